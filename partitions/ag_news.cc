@@ -50,11 +50,13 @@ Split load_news(const std::string& path) {
       field += text[at];
     }
   };
-  if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\",")) at = text.find_first_of("\r\n");  // Kaggle's header
+  if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\","))
+    at = text.find_first_of("\r\n");  // Kaggle's header
   while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)
-      fail("{} holds class '{}' at record {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)), split.count, kClasses);
+      fail("{} holds class '{}' at record {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)),
+           split.count, kClasses);
     split.labels.push_back(label[0] - '1');
     split.samples.resize(split.samples.size() + kHashBuckets);
     for (int i = 0; i < 2; ++i) {

@@ -35,7 +35,8 @@ void append_file(const std::filesystem::path& path, int64_t records, int64_t lab
 
 std::filesystem::path find_cifar(const std::string& directory, const std::string& name, const std::string& file) {
   const std::string advice = fmt::format(
-      "run 'skewbench data fetch {}', which downloads the binary version; with --from PATH it converts an archive or the Python version",
+      "run 'skewbench data fetch {}', which downloads the binary version; with --from PATH it converts an archive or "
+      "the Python version",
       name);
   return find_dataset({name, file, {name + "-batches-bin", name + "-binary", "cifar"}, advice}, directory);
 }
@@ -55,7 +56,8 @@ Dataset empty_cifar(const std::filesystem::path& folder, int classes, int64_t re
 Dataset load_cifar10(const std::string& directory, int64_t records) {
   const auto folder = find_cifar(directory, "cifar10", "data_batch_1.bin");
   Dataset dataset = empty_cifar(folder, 10, records);
-  for (int i = 1; i <= kTrainFiles; ++i) append_file(folder / fmt::format("data_batch_{}.bin", i), records, 1, 10, dataset.train);
+  for (int i = 1; i <= kTrainFiles; ++i)
+    append_file(folder / fmt::format("data_batch_{}.bin", i), records, 1, 10, dataset.train);
   append_file(folder / "test_batch.bin", records, 1, 10, dataset.test);
   return dataset;
 }

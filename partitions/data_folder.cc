@@ -32,7 +32,8 @@ std::vector<std::string> visible_entries(const fs::path& folder) {
 }
 
 /// Appends `folder` and the subfolders that may contain the dataset.
-void add_candidate_folders(const DatasetLayout& layout, const fs::path& folder, int depth, std::vector<fs::path>& candidates) {
+void add_candidate_folders(const DatasetLayout& layout, const fs::path& folder, int depth,
+                           std::vector<fs::path>& candidates) {
   candidates.push_back(folder);
   if (depth == 0) return;
   for (const std::string& entry : visible_entries(folder)) {
@@ -46,10 +47,12 @@ void add_candidate_folders(const DatasetLayout& layout, const fs::path& folder, 
 std::string folder_with_entries(const fs::path& folder, const std::string& set) {
   constexpr std::size_t kShown = 8;
   std::error_code error;
-  if (const fs::directory_iterator probe(folder, error); error) return fmt::format("{} ({})", folder.string(), error.message());
+  if (const fs::directory_iterator probe(folder, error); error)
+    return fmt::format("{} ({})", folder.string(), error.message());
   std::vector<std::string> names = visible_entries(folder);
-  std::stable_partition(names.begin(), names.end(),
-                        [&](const auto& name) { return letters_and_digits(name).starts_with(letters_and_digits(set)); });
+  std::stable_partition(names.begin(), names.end(), [&](const auto& name) {
+    return letters_and_digits(name).starts_with(letters_and_digits(set));
+  });
   if (names.size() > kShown) {
     names[kShown] = fmt::format("{} more", names.size() - kShown);
     names.resize(kShown + 1);
@@ -66,8 +69,10 @@ std::vector<fs::path> dataset_places() {
     places.push_back(program.parent_path().parent_path() / "share/datasets");
   const char *const data_home = std::getenv("XDG_DATA_HOME"), *home = std::getenv("HOME");
   if (const passwd* const user = home ? nullptr : getpwuid(getuid())) home = user->pw_dir;
-  if (data_home && data_home[0] == '/') places.push_back(fs::path(data_home) / "skewbench/datasets");
-  else if (home) places.push_back(fs::path(home) / ".local/share/skewbench/datasets");
+  if (data_home && data_home[0] == '/')
+    places.push_back(fs::path(data_home) / "skewbench/datasets");
+  else if (home)
+    places.push_back(fs::path(home) / ".local/share/skewbench/datasets");
   places.insert(places.end(), {"/usr/local/share/datasets", "/usr/share/datasets"});
   return places;
 }
@@ -78,7 +83,8 @@ std::string find_data_file(const fs::path& folder, const std::string& name) {
   const auto matching = [&](const fs::path& parent) {
     std::vector<fs::path> paths = {parent / name, parent / (name + ".gz")};
     for (const std::string& entry : visible_entries(parent))
-      if (letters_and_digits(entry) == wanted || letters_and_digits(entry) == wanted + "gz") paths.push_back(parent / entry);
+      if (letters_and_digits(entry) == wanted || letters_and_digits(entry) == wanted + "gz")
+        paths.push_back(parent / entry);
     return paths;
   };
   for (const fs::path& path : matching(folder)) {
@@ -97,11 +103,12 @@ fs::path find_dataset(const DatasetLayout& layout, const std::string& data) {
   for (const fs::path& folder : candidates) {
     std::error_code ignored;
     if (fs::is_regular_file(find_data_file(folder, layout.file), ignored)) return folder;
-    searched.push_back(data.empty() && !fs::exists(folder, ignored) ? folder.string() : folder_with_entries(folder, layout.name));
+    searched.push_back(data.empty() && !fs::exists(folder, ignored) ? folder.string()
+                                                                    : folder_with_entries(folder, layout.name));
   }
   // jobs/run/queue.py parses this message.
-  fail("{} of {} is missing in {}: specify its folder with --data, or {}", layout.file, layout.name, fmt::join(searched, ", "),
-       layout.advice);
+  fail("{} of {} is missing in {}: specify its folder with --data, or {}", layout.file, layout.name,
+       fmt::join(searched, ", "), layout.advice);
 }
 
 }  // namespace skewbench::partitions

@@ -44,27 +44,39 @@ void measure_channels(Dataset& dataset) {
 
 int64_t element_bytes(SampleType type) {
   switch (type) {
-    case SampleType::u8: return 1;
-    case SampleType::f32: return 4;
-    case SampleType::f64: return 8;
+    case SampleType::u8:
+      return 1;
+    case SampleType::f32:
+      return 4;
+    case SampleType::f64:
+      return 8;
   }
   fail("sample type {} does not exist", static_cast<int>(type));
 }
 
-int64_t SampleShape::elements() const { return std::accumulate(dims.begin(), dims.end(), int64_t{1}, std::multiplies<>()); }
+int64_t SampleShape::elements() const {
+  return std::accumulate(dims.begin(), dims.end(), int64_t{1}, std::multiplies<>());
+}
 
 int64_t SampleShape::bytes() const { return elements() * element_bytes(type); }
 
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed) {
   const NameWithArgument parts = split_argument(name);
   Dataset dataset;
-  if (parts.name == "synthetic") dataset = make_synthetic(parts.has_argument ? parts.argument : kSyntheticRecipe, seed);
-  else if (parts.name == "file" && parts.has_argument) dataset = load_image_file(parts.argument);
-  else if (name == "fashion_mnist") dataset = load_fashion_mnist(data_dir);
-  else if (name == "cifar10") dataset = load_cifar10(data_dir);
-  else if (name == "cifar100") dataset = load_cifar100(data_dir);
-  else if (name == "ag_news") dataset = load_ag_news(data_dir);
-  else fail_unknown("dataset", name, {"fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic"});
+  if (parts.name == "synthetic")
+    dataset = make_synthetic(parts.has_argument ? parts.argument : kSyntheticRecipe, seed);
+  else if (parts.name == "file" && parts.has_argument)
+    dataset = load_image_file(parts.argument);
+  else if (name == "fashion_mnist")
+    dataset = load_fashion_mnist(data_dir);
+  else if (name == "cifar10")
+    dataset = load_cifar10(data_dir);
+  else if (name == "cifar100")
+    dataset = load_cifar100(data_dir);
+  else if (name == "ag_news")
+    dataset = load_ag_news(data_dir);
+  else
+    fail_unknown("dataset", name, {"fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic"});
   dataset.name = name;
   measure_channels(dataset);
   return dataset;
@@ -72,12 +84,15 @@ Dataset load_dataset(const std::string& name, const std::string& data_dir, uint6
 
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
   Split& train = dataset.train;
-  REQUIRE(count >= 1 && count < train.count, "cannot hold out {} of the {} training samples of {}", count, train.count, dataset.name);
+  REQUIRE(count >= 1 && count < train.count, "cannot hold out {} of the {} training samples of {}", count, train.count,
+          dataset.name);
   const std::vector<int64_t> held = balanced_subset(train.labels, dataset.classes, count, seed);
   const auto label = [&](int64_t i) { return train.labels[static_cast<std::size_t>(i)]; };
   const SampleShape from = dataset.train_shape();
-  const int64_t height = dataset.shape.dims[0], row = dataset.shape.bytes() / height, from_row = from.bytes() / from.dims[0];
-  const int64_t first = (from.dims[0] - height) / 2 * from_row + (from.dims[1] - dataset.shape.dims[1]) / 2 * from.dims[2];
+  const int64_t height = dataset.shape.dims[0], row = dataset.shape.bytes() / height,
+                from_row = from.bytes() / from.dims[0];
+  const int64_t first =
+      (from.dims[0] - height) / 2 * from_row + (from.dims[1] - dataset.shape.dims[1]) / 2 * from.dims[2];
   Split test;
   test.count = count;
   for (const int64_t i : held) {
@@ -108,7 +123,9 @@ std::vector<Named> list_datasets() {
       {"fashion_mnist", "60,000 + 10,000 clothing images, 28x28x1, 10 classes (IDX files, gzipped or plain)"},
       {"cifar10", "50,000 + 10,000 photographs, 32x32x3, 10 classes: 'skewbench data fetch cifar10' downloads them"},
       {"cifar100", "50,000 + 10,000 photographs, 32x32x3, 100 classes: 'skewbench data fetch cifar100' downloads them"},
-      {"ag_news", "120,000 + 7,600 articles as hashed word counts, 1x4096x1, 4 classes, for mlp and logistic (train.csv, test.csv)"},
+      {"ag_news",
+       "120,000 + 7,600 articles as hashed word counts, 1x4096x1, 4 classes, for mlp and logistic (train.csv, "
+       "test.csv)"},
       {"file:PATH", "your own images in an HDF5 file (see partitions/own_images.md)"},
       {"synthetic:HxWxC,CLASSES,TRAIN,TEST",
        fmt::format("smooth patterns with noise, generated from the seed; default {}", kSyntheticRecipe)},

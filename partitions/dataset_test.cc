@@ -16,7 +16,8 @@ namespace skewbench::partitions {
 namespace {
 
 std::string big_endian(uint32_t value) {
-  return {static_cast<char>(value >> 24), static_cast<char>(value >> 16), static_cast<char>(value >> 8), static_cast<char>(value)};
+  return {static_cast<char>(value >> 24), static_cast<char>(value >> 16), static_cast<char>(value >> 8),
+          static_cast<char>(value)};
 }
 
 std::string gzip(const std::string& bytes) {
@@ -107,10 +108,12 @@ TEST(FashionMnist, RejectsMissingFiles) {
   TemporaryFolder folder;
   write_idx(folder);
   std::filesystem::remove(folder.path("train-labels-idx1-ubyte.gz"));
-  EXPECT_EQ(refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); }), folder.path("train-labels-idx1-ubyte") + " is missing");
+  EXPECT_EQ(refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); }),
+            folder.path("train-labels-idx1-ubyte") + " is missing");
   std::filesystem::create_directory(folder.path("train-labels-idx1-ubyte"));
   EXPECT_NE(refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); }).find("is not a file"), std::string::npos);
-  EXPECT_NE(refusal([&] { load_dataset("fashion_mnist", folder.path("nowhere"), 1); }).find("nowhere"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("fashion_mnist", folder.path("nowhere"), 1); }).find("nowhere"),
+            std::string::npos);
 }
 
 // The published files themselves (Debian's dataset-fashion-mnist).
@@ -199,7 +202,8 @@ TEST(Cifar10, RejectsEachBadFileWithItsName) {
   }
   TemporaryFolder folder;
   write_cifar(folder);
-  EXPECT_NE(refusal([&] { load_dataset("cifar10", folder.path(), 1); }).find("expected 30730000 bytes"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("cifar10", folder.path(), 1); }).find("expected 30730000 bytes"),
+            std::string::npos);
   std::filesystem::remove(folder.path("data_batch_5.bin"));
   EXPECT_EQ(refusal([&] { load_cifar10(folder.path(), kRecords); }), folder.path("data_batch_5.bin") + " is missing");
   EXPECT_NE(refusal([&] { load_cifar10(folder.path("nowhere"), kRecords); }).find("nowhere"), std::string::npos);
@@ -210,7 +214,8 @@ TEST(Cifar100, TakesTheFineLabel) {
   // Records have one byte more than in CIFAR-10: the coarse label, set here to an invalid class.
   const auto write = [&](const std::string& name, int records, int label) {
     std::string bytes;
-    for (int i = 0; i < records; ++i) bytes += std::string{'\xff', static_cast<char>(label + i)} + cifar_file(i, 1).substr(1);
+    for (int i = 0; i < records; ++i)
+      bytes += std::string{'\xff', static_cast<char>(label + i)} + cifar_file(i, 1).substr(1);
     return folder.write(name, bytes);
   };
   const std::string train = write("train.bin", 5 * kRecords, 85);
@@ -222,14 +227,17 @@ TEST(Cifar100, TakesTheFineLabel) {
   EXPECT_EQ(dataset.train.labels.back(), 99);
   EXPECT_EQ(std::to_integer<int>(dataset.train.sample(2, dataset.shape)[1]), 2 * 50 + 80);  // the first pixel's green
   write("train.bin", 5 * kRecords, 86);
-  EXPECT_EQ(refusal([&] { load_cifar100(folder.path(), kRecords); }), train + " holds label 100 at record 14, expected 0 to 99");
-  EXPECT_NE(refusal([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("skewbench data fetch cifar100"), std::string::npos);
+  EXPECT_EQ(refusal([&] { load_cifar100(folder.path(), kRecords); }),
+            train + " holds label 100 at record 14, expected 0 to 99");
+  EXPECT_NE(refusal([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("skewbench data fetch cifar100"),
+            std::string::npos);
 }
 
 // Hash buckets, computed independently: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.
 TEST(AgNews, CountsWordsByHashBucket) {
   TemporaryFolder folder;
-  const std::string good = "\"3\",\"Ford's FORD\",\"5 \"\"cars\"\", ford\"\n\"1\",\"\",\"\"\r\n", test = "\"4\",\"cars\",\"\"";
+  const std::string good = "\"3\",\"Ford's FORD\",\"5 \"\"cars\"\", ford\"\n\"1\",\"\",\"\"\r\n",
+                    test = "\"4\",\"cars\",\"\"";
   const std::string path = folder.write("train.csv", good);
   folder.write("test.csv.gz", gzip(test));
   const Dataset dataset = load_dataset("ag_news", folder.path(), 1);
@@ -256,8 +264,8 @@ TEST(AgNews, CountsWordsByHashBucket) {
 TEST(AgNews, ReadsOtherCsvDialects) {
   TemporaryFolder folder;
   folder.write("test.csv", "\"3\",\"a\",\"b, c\"\n\"1\",\"d\",\"e\"\n");
-  for (const char* text :
-       {"\xef\xbb\xbf\"3\",a,\"b, c\"\r\n1,d,e\r\n\r\n", "Class Index,Title,Description\n3,a,b c\n1,d,e", "3,a,b c\r1,d,e\r"}) {
+  for (const char* text : {"\xef\xbb\xbf\"3\",a,\"b, c\"\r\n1,d,e\r\n\r\n",
+                           "Class Index,Title,Description\n3,a,b c\n1,d,e", "3,a,b c\r1,d,e\r"}) {
     folder.write("train.csv", text);
     const Dataset dataset = load_ag_news(folder.path());
     EXPECT_EQ(dataset.train.labels, dataset.test.labels) << text;
@@ -305,19 +313,22 @@ TEST(Synthetic, CanBeLearnt) {
     for (const auto& mean : means) {
       double& sum = distances.emplace_back(0.0);
       for (int64_t p = 0; p < pixels; ++p) {
-        sum += std::pow(std::to_integer<int>(dataset.test.sample(i, dataset.shape)[p]) - mean[static_cast<std::size_t>(p)], 2);
+        sum += std::pow(
+            std::to_integer<int>(dataset.test.sample(i, dataset.shape)[p]) - mean[static_cast<std::size_t>(p)], 2);
       }
     }
-    right += std::ranges::min_element(distances) - distances.begin() == dataset.test.labels[static_cast<std::size_t>(i)];
+    right +=
+        std::ranges::min_element(distances) - distances.begin() == dataset.test.labels[static_cast<std::size_t>(i)];
   }
   EXPECT_GT(right, 700);
 }
 
 TEST(Synthetic, RejectsBadRecipes) {
   for (const char* bad :
-       {"synthetic:", "synthetic:28x28,10,60,10", "synthetic:28x28x1,10,60", "synthetic:28x28x1,10,60,10,5", "synthetic:0x28x1,10,60,10",
-        "synthetic:28x28x1,0,60,10", "synthetic:28x28x1,10,0,10", "synthetic:28x28x1,10,60,0", "synthetic:28x-28x1,10,60,10",
-        "synthetic:axbxc,10,60,10", "synthetic:28,28,1,10,60,10", "synthetic:16384x16384x16384,10,60,10",
+       {"synthetic:", "synthetic:28x28,10,60,10", "synthetic:28x28x1,10,60", "synthetic:28x28x1,10,60,10,5",
+        "synthetic:0x28x1,10,60,10", "synthetic:28x28x1,0,60,10", "synthetic:28x28x1,10,0,10",
+        "synthetic:28x28x1,10,60,0", "synthetic:28x-28x1,10,60,10", "synthetic:axbxc,10,60,10",
+        "synthetic:28,28,1,10,60,10", "synthetic:16384x16384x16384,10,60,10",
         "synthetic:28x28x1,10,99999999999999999999,10", "synthetic:28x28x1,10,60,10 "}) {
     EXPECT_NE(refusal([&] { load_dataset(bad, "", 1); }), "") << bad;
   }
@@ -335,7 +346,8 @@ TEST(Channels, MeanAndStandardDeviationOfTheTrainingSet) {
 }
 
 TEST(Names, UnknownNameSuggestsTheClosest) {
-  EXPECT_NE(refusal([&] { load_dataset("fashion-mnist", "", 1); }).find("did you mean 'fashion_mnist'"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("fashion-mnist", "", 1); }).find("did you mean 'fashion_mnist'"),
+            std::string::npos);
   EXPECT_NE(refusal([&] { load_dataset("cifar", "", 1); }).find("did you mean 'cifar10'"), std::string::npos);
   EXPECT_NE(refusal([&] { load_dataset("fashion_mnist:3", "", 1); }), "");
   EXPECT_NE(refusal([&] { load_dataset("", "", 1); }), "");

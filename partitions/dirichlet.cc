@@ -71,7 +71,8 @@ Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
       remainder[static_cast<std::size_t>(w)] = exact - std::floor(exact);
     }
     std::iota(by_remainder.begin(), by_remainder.end(), int64_t{0});
-    std::ranges::stable_sort(by_remainder, std::greater<>(), [&](int64_t w) { return remainder[static_cast<std::size_t>(w)]; });
+    std::ranges::stable_sort(by_remainder, std::greater<>(),
+                             [&](int64_t w) { return remainder[static_cast<std::size_t>(w)]; });
     for (std::size_t i = 0; missing > 0; ++i, --missing) ++counts.at(by_remainder[i % by_remainder.size()], c);
   }
   return counts;
@@ -123,7 +124,8 @@ Partition deal(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& 
 // Common input of both partitioners: the shuffled samples of each non-empty class, the class sizes and equal shard sizes.
 struct Supplies {
   Supplies(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
-      : buckets(bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes)) {
+      : buckets(
+            bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes)) {
     std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });  // an empty column cannot be scaled
     for (const auto& bucket : buckets) supply.push_back(std::ssize(bucket));
     for (int w = 0; w < workers; ++w) shards.push_back(equal_shard_size(std::ssize(labels), workers, w));
@@ -151,7 +153,8 @@ Partition classes_partition(int64_t each, std::span<const int32_t> labels, int c
   const Supplies input(labels, classes, workers, seed);
   const int64_t present = std::ssize(input.buckets);
   REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
-  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes", workers, each, present);
+  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes", workers, each,
+          present);
   Table<double> log_counts{workers, present};
   std::ranges::fill(log_counts.values, -std::numeric_limits<double>::infinity());
   std::vector<int64_t> holders(input.buckets.size());

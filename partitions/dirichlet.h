@@ -9,7 +9,8 @@
 
 namespace skewbench::partitions {
 
-inline constexpr double kMinAlpha = 1e-6, kMaxAlpha = 1e6;  // accepted range, in which the logarithms are accurate enough
+inline constexpr double kMinAlpha = 1e-6,
+                        kMaxAlpha = 1e6;  // accepted range, in which the logarithms are accurate enough
 
 /// Returns equal shards with class proportions ~ Dir(alpha * 1_K), as closely as using each sample once allows.
 ///
@@ -40,7 +41,8 @@ Partition dirichlet_partition(double alpha, std::span<const int32_t> labels, int
 ///     those of step 2, so a worker may hold a slice of its neighbour's samples. That is published behaviour.
 ///
 /// Throws if 100,000 draws of a group do not satisfy step 2 (few classes, many workers and a small alpha).
-Partition dirichlet_published_partition(double alpha, std::span<const int32_t> labels, int classes, int workers, uint64_t seed);
+Partition dirichlet_published_partition(double alpha, std::span<const int32_t> labels, int classes, int workers,
+                                        uint64_t seed);
 
 /// Gives every worker `each` classes. Workers in turn pick the classes with the fewest holders, breaking ties at random, so every class has
 /// a holder and holder counts differ by at most one. Sample counts are fitted as in dirichlet_partition(), to shards as equal as the

@@ -35,7 +35,9 @@ void FeatureSkew::rotate(const SampleShape& shape, double degrees, uint8_t* imag
   const double angle = degrees * std::numbers::pi / 180, sine = std::sin(angle), cosine = std::cos(angle);
   const double centre_y = static_cast<double>(height - 1) / 2, centre_x = static_cast<double>(width - 1) / 2;
   const auto at = [&](int64_t y, int64_t x, int64_t c) {
-    return y >= 0 && y < height && x >= 0 && x < width ? before_[static_cast<std::size_t>((y * width + x) * channels + c)] : 0.0;
+    return y >= 0 && y < height && x >= 0 && x < width
+               ? before_[static_cast<std::size_t>((y * width + x) * channels + c)]
+               : 0.0;
   };
   for (int64_t h = 0; h < height; ++h) {
     for (int64_t w = 0; w < width; ++w) {

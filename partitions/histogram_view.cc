@@ -107,10 +107,17 @@ std::string escape(const std::string& text) {
   std::string escaped;
   for (const char letter : text) {
     switch (letter) {
-      case '&': escaped += "&amp;"; break;
-      case '<': escaped += "&lt;"; break;
-      case '>': escaped += "&gt;"; break;
-      default: escaped += letter;
+      case '&':
+        escaped += "&amp;";
+        break;
+      case '<':
+        escaped += "&lt;";
+        break;
+      case '>':
+        escaped += "&gt;";
+        break;
+      default:
+        escaped += letter;
     }
   }
   return escaped;
@@ -166,14 +173,16 @@ std::string histogram_svg(const Histogram& histogram, const std::string& title) 
     }
   }
 
-  fmt::format_to(out, "<text transform='translate(16 {:.1f}) rotate(-90)' text-anchor='middle'>worker</text>\n", (top + bottom) / 2);
+  fmt::format_to(out, "<text transform='translate(16 {:.1f}) rotate(-90)' text-anchor='middle'>worker</text>\n",
+                 (top + bottom) / 2);
   for (const double part : {0.0, 0.5, 1.0}) {
     fmt::format_to(out,
                    "<path d='M{0:.1f} {1:.1f}v5' stroke='#222'/>"
                    "<text x='{0:.1f}' y='{2:.1f}' text-anchor='middle'>{3:.0f}</text>\n",
                    left + part * plot_width, bottom + 2, bottom + 20, part * static_cast<double>(largest));
   }
-  fmt::format_to(out, "<text x='{:.1f}' y='{:.1f}' text-anchor='middle'>samples</text>\n", left + plot_width / 2, bottom + 38);
+  fmt::format_to(out, "<text x='{:.1f}' y='{:.1f}' text-anchor='middle'>samples</text>\n", left + plot_width / 2,
+                 bottom + 38);
   for (std::size_t c = 0; c < legend; ++c) {
     const double y = top + 20.0 * static_cast<double>(c);
     fmt::format_to(out,

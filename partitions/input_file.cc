@@ -22,7 +22,8 @@ int64_t InputFile::read_some(std::byte* out, int64_t count) {
   int code = Z_OK;
   const char* message = gzerror(file_.get(), &code);
   // A truncated gzip stream gives Z_BUF_ERROR after its last complete byte. A bad checksum gives Z_DATA_ERROR.
-  REQUIRE(code != Z_BUF_ERROR, "{} is truncated: its gzip stream ends after {} bytes", path_, offset_ + std::max(got, 0));
+  REQUIRE(code != Z_BUF_ERROR, "{} is truncated: its gzip stream ends after {} bytes", path_,
+          offset_ + std::max(got, 0));
   REQUIRE(got >= 0 && code == Z_OK, "{} is corrupt: {} after {} bytes", path_, message, offset_);
   offset_ += got;
   return got;

@@ -29,7 +29,8 @@ TEST(MappedSamples, MatchTheFile) {
     samples.prefetch(&samples.bytes()[static_cast<std::size_t>(i * kBytes)]);
     EXPECT_EQ(std::to_integer<int>(samples.bytes()[static_cast<std::size_t>((i + 1) * kBytes - 1)]), i);
   }
-  EXPECT_EQ(refusal([&] { MappedSamples(path, "images of x", kOffset, kCount + 1, kBytes); }), path + " ends within images of x");
+  EXPECT_EQ(refusal([&] { MappedSamples(path, "images of x", kOffset, kCount + 1, kBytes); }),
+            path + " ends within images of x");
 }
 
 TEST(MappedSamples, DetectChangesToTheFile) {

@@ -34,8 +34,9 @@ Partition iid_partition(const Request& r) {
 
 Partition quantity_partition(const Request& r) {
   const int64_t total = std::ssize(r.labels), more = total - r.workers;  // every worker gets at least one
-  std::vector<double> parts;                                             // in log space at first: a small ALPHA draws e^-10000
-  for (int64_t w = 0; w < r.workers; ++w) parts.push_back(partition_random(r.seed, w, Draw::proportions).log_gamma_draw(r.argument));
+  std::vector<double> parts;  // in log space at first: a small ALPHA draws e^-10000
+  for (int64_t w = 0; w < r.workers; ++w)
+    parts.push_back(partition_random(r.seed, w, Draw::proportions).log_gamma_draw(r.argument));
   const double largest = std::ranges::max(parts);
   for (double& part : parts) part = std::exp(part - largest);
   const double sum = std::accumulate(parts.begin(), parts.end(), 0.0);
@@ -45,7 +46,8 @@ Partition quantity_partition(const Request& r) {
   int64_t begin = 0;
   for (int64_t w = 0; w < r.workers; ++w) {
     before += parts[static_cast<std::size_t>(w)];
-    const int64_t end = w + 1 == r.workers ? total : w + 1 + std::min(more, std::lround(before / sum * static_cast<double>(more)));
+    const int64_t end =
+        w + 1 == r.workers ? total : w + 1 + std::min(more, std::lround(before / sum * static_cast<double>(more)));
     partition.emplace_back(order.begin() + begin, order.begin() + end);
     begin = end;
   }
@@ -55,7 +57,8 @@ Partition quantity_partition(const Request& r) {
 /// Assigns each group, largest first, to the worker with the fewest samples. The seed orders groups of equal size.
 Partition groups_partition(const Request& r) {
   REQUIRE(r.samples && !r.samples->train.groups.empty(),
-          "skew 'groups' needs a group for each sample: pass groups= to TorchTask, or use a file: dataset with train/groups");
+          "skew 'groups' needs a group for each sample: pass groups= to TorchTask, or use a file: dataset with "
+          "train/groups");
   const std::vector<int64_t>& group = r.samples->train.groups;
   std::map<int64_t, std::vector<int64_t>> samples;
   for (std::size_t i = 0; i < group.size(); ++i) samples[group[i]].push_back(static_cast<int64_t>(i));
@@ -68,7 +71,8 @@ Partition groups_partition(const Request& r) {
   std::ranges::stable_sort(order, std::greater<>(), [](const auto* members) { return members->size(); });
   Partition partition(static_cast<std::size_t>(r.workers));
   for (const auto* members : order) {
-    auto& shard = *std::ranges::min_element(partition, std::less<>(), [](const auto& samples_of) { return samples_of.size(); });
+    auto& shard =
+        *std::ranges::min_element(partition, std::less<>(), [](const auto& samples_of) { return samples_of.size(); });
     shard.insert(shard.end(), members->begin(), members->end());
   }
   return partition;
@@ -93,8 +97,8 @@ Partition partition_of_file(const Request& r) {
   std::size_t samples = 0;
   for (const auto& shard : file.partition) samples += shard.size();
   REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
-  REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text, file.dataset,
-          file.partition.size(), r.workers);
+  REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text,
+          file.dataset, file.partition.size(), r.workers);
   const bool has_holdout = r.samples && !r.samples->train.places.empty();
   const std::size_t all = r.labels.size() + (has_holdout ? r.samples->test.labels.size() : 0);
   REQUIRE(samples == all, "{} is a partition of {} samples of {}, which has {}", r.text, samples, file.dataset, all);
@@ -120,9 +124,13 @@ const std::vector<Partitioner>& partitioners() {
        "class proportions of each worker ~ Dir(ALPHA), equal shards; 0.1 = a few classes each, 100 = all mixed",
        [](const Request& r) { return dirichlet_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
       {"dirichlet-published", "ALPHA", kMinAlpha, kMaxAlpha,
-       "as in the RelaySum and quasi-global momentum code: Dirichlet within groups of ten workers, recut into equal shards",
-       [](const Request& r) { return dirichlet_published_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
-      {"label", "PERCENT", 0, 100, "PERCENT of the samples sorted by label and cut into equal shards, the others at random",
+       "as in the RelaySum and quasi-global momentum code: Dirichlet within groups of ten workers, recut into equal "
+       "shards",
+       [](const Request& r) {
+         return dirichlet_published_partition(r.argument, r.labels, r.classes, r.workers, r.seed);
+       }},
+      {"label", "PERCENT", 0, 100,
+       "PERCENT of the samples sorted by label and cut into equal shards, the others at random",
        [](const Request& r) { return label_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
       {"label-mod", "", 0, 0, "worker w has the samples with label % workers == w; at most as many workers as classes",
        [](const Request& r) { return label_mod_partition(r.labels, r.classes, r.workers); }},
@@ -132,14 +140,17 @@ const std::vector<Partitioner>& partitioners() {
          return classes_partition(static_cast<int64_t>(r.argument), r.labels, r.classes, r.workers, r.seed);
        }},
       {"quantity", "ALPHA", kMinAlpha, kMaxAlpha, "random samples, with shard sizes ~ Dir(ALPHA)", quantity_partition},
-      {"groups", "", 0, 0, "all samples of a group (a user, a place) on one worker, for tasks with groups= and files with train/groups",
+      {"groups", "", 0, 0,
+       "all samples of a group (a user, a place) on one worker, for tasks with groups= and files with train/groups",
        groups_partition},
       {"noise", "SIGMA", 0, 1,
-       "iid with Gaussian noise on training images, rising linearly from 0 on worker 0 to SIGMA of the pixel range on the last",
+       "iid with Gaussian noise on training images, rising linearly from 0 on worker 0 to SIGMA of the pixel range on "
+       "the last",
        iid_partition},
-      {"rotation", "DEGREES", -360, 360, "iid with rotated training images, rising linearly from 0 on worker 0 to DEGREES on the last",
-       iid_partition},
-      {"similar", "P", 1, 1, "one cluster of similar samples per worker, for training and for testing; the replication factor P must be 1",
+      {"rotation", "DEGREES", -360, 360,
+       "iid with rotated training images, rising linearly from 0 on worker 0 to DEGREES on the last", iid_partition},
+      {"similar", "P", 1, 1,
+       "one cluster of similar samples per worker, for training and for testing; the replication factor P must be 1",
        [](const Request& r) {
          REQUIRE(r.samples, "skew 'similar' needs the samples, but only labels were given");
          return similar_partition(*r.samples, r.workers, r.seed);
@@ -164,25 +175,28 @@ double parse_argument(const Partitioner& partitioner, const NameWithArgument& pa
     REQUIRE(!parts.has_argument, "skew '{}' takes no argument, but '{}' was given", parts.name, parts.argument);
     return 0;
   }
-  REQUIRE(parts.has_argument, "skew '{}' requires {}, as in {}:{} ({})", parts.name, argument, parts.name, argument, partitioner.sentence);
+  REQUIRE(parts.has_argument, "skew '{}' requires {}, as in {}:{} ({})", parts.name, argument, parts.name, argument,
+          partitioner.sentence);
   if (argument == kPath) return 0;
   const double value = parse_number(parts.argument, fmt::format("{} of skew '{}'", argument, parts.name));
-  REQUIRE(value >= partitioner.smallest && value <= partitioner.largest, "{} of skew '{}' must be from {} to {}, not {}", argument,
-          parts.name, partitioner.smallest, partitioner.largest, parts.argument);
+  REQUIRE(value >= partitioner.smallest && value <= partitioner.largest,
+          "{} of skew '{}' must be from {} to {}, not {}", argument, parts.name, partitioner.smallest,
+          partitioner.largest, parts.argument);
   return value;
 }
 
 void check_labels(std::span<const int32_t> labels, int classes) {
   REQUIRE(classes >= 1, "the number of classes must be at least 1, not {}", classes);
   for (std::size_t i = 0; i < labels.size(); ++i) {
-    REQUIRE(labels[i] >= 0 && labels[i] < classes, "sample {} has label {}, expected 0 to {}", i, labels[i], classes - 1);
+    REQUIRE(labels[i] >= 0 && labels[i] < classes, "sample {} has label {}, expected 0 to {}", i, labels[i],
+            classes - 1);
   }
 }
 
 }  // namespace
 
-Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers, uint64_t seed,
-                         const std::string& dataset, const Dataset* samples) {
+Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
+                         uint64_t seed, const std::string& dataset, const Dataset* samples) {
   const NameWithArgument parts = split_argument(spec);
   const Partitioner& partitioner = find_partitioner(parts.name);
   const double argument = parse_argument(partitioner, parts);
@@ -210,8 +224,8 @@ std::vector<Named> list_partitioners() {
   return list;
 }
 
-Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds, std::span<const int64_t> test_kinds,
-                     uint64_t seed) {
+Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds,
+                     std::span<const int64_t> test_kinds, uint64_t seed) {
   std::map<int64_t, std::vector<std::size_t>> holders;  // [kind] the worker of each training sample, ascending
   for (std::size_t w = 0; w < training.size(); ++w)
     for (const int64_t i : training[w]) holders[training_kinds[static_cast<std::size_t>(i)]].push_back(w);
@@ -271,7 +285,8 @@ double mean_skew(const Histogram& histogram) {
 }
 
 std::vector<int64_t> balanced_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed) {
-  REQUIRE(count >= 1 && count <= std::ssize(labels), "a subset of {} samples cannot be chosen from {}", count, labels.size());
+  REQUIRE(count >= 1 && count <= std::ssize(labels), "a subset of {} samples cannot be chosen from {}", count,
+          labels.size());
   check_labels(labels, classes);
   const auto order = permutation(std::ssize(labels), Random(seed, 0, 0, Purpose::evaluation_subset));
   const auto buckets = bucket_by_class(order, labels, classes);

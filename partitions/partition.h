@@ -25,8 +25,8 @@ struct Dataset;
 /// describes the whole training set, and its shards lose the held-out samples. `samples` is for partitioners that need more than
 /// labels. "Equal" shards differ in size by at most one, with the larger ones first. The same arguments give the same partition everywhere.
 /// Throws for an unknown or malformed spec, a label outside [0, classes), workers < 1, more workers than samples, or an empty shard.
-Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers, uint64_t seed,
-                         const std::string& dataset = "", const Dataset* samples = nullptr);
+Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
+                         uint64_t seed, const std::string& dataset = "", const Dataset* samples = nullptr);
 
 /// Throws like make_partition() for an unknown or malformed spec, without needing the data.
 void check_partition_spec(const std::string& spec);
@@ -37,8 +37,8 @@ std::vector<Named> list_partitioners();
 /// Deals test samples to the workers whose training samples are of the same kind, such as a label or a group. A worker gets about the
 /// share of a kind that it has in `training`, and the seed picks the samples. Kinds that no worker has go to nobody, and shards may be
 /// empty. Returns ascending indices into `test_kinds`.
-Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds, std::span<const int64_t> test_kinds,
-                     uint64_t seed);
+Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds,
+                     std::span<const int64_t> test_kinds, uint64_t seed);
 
 /// Returns each distinct pair of a group and a worker that has samples of it, in ascending order.
 std::vector<std::array<int64_t, 2>> workers_of_groups(const Partition& partition, std::span<const int64_t> groups);

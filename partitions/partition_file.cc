@@ -61,7 +61,8 @@ class Reader {
               H5Sget_simple_extent_dims(space, dims.data(), nullptr) >= 0,
           name);
     // A corrupt extent does not match the storage size.
-    check(H5Dget_storage_size(set) == static_cast<hsize_t>(H5Sget_simple_extent_npoints(space)) * H5Tget_size(type), name);
+    check(H5Dget_storage_size(set) == static_cast<hsize_t>(H5Sget_simple_extent_npoints(space)) * H5Tget_size(type),
+          name);
     std::vector<int64_t> values(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
     check(H5Dread(set, H5T_NATIVE_INT64, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()) >= 0, name);
     return values;
@@ -72,7 +73,8 @@ class Reader {
     Handle attribute(H5Aopen(file_, name, H5P_DEFAULT), H5Aclose);
     check(attribute >= 0, name);
     Handle space(H5Aget_space(attribute), H5Sclose), type(H5Aget_type(attribute), H5Tclose);
-    check(space >= 0 && type >= 0 && H5Sget_simple_extent_npoints(space) == 1 && H5Tget_class(type) == H5T_INTEGER, name);
+    check(space >= 0 && type >= 0 && H5Sget_simple_extent_npoints(space) == 1 && H5Tget_class(type) == H5T_INTEGER,
+          name);
     T value{};
     check(H5Aread(attribute, memory, &value) >= 0, name);
     return value;
@@ -118,7 +120,8 @@ void write_contents(const std::string& path, const PartitionFile& file) {
 
 void write_partition_file(const std::string& path, const PartitionFile& file) {
   REQUIRE(!file.partition.empty() && file.histogram.size() == file.partition.size(),
-          "a partition of {} workers with a histogram of {} rows cannot be written", file.partition.size(), file.histogram.size());
+          "a partition of {} workers with a histogram of {} rows cannot be written", file.partition.size(),
+          file.histogram.size());
   REQUIRE(!fs::exists(path), "{} already exists and will not be overwritten", path);
   const auto folder = fs::absolute(path).parent_path();
   REQUIRE(fs::is_directory(folder), "{} cannot be written: there is no folder {}", path, folder.string());

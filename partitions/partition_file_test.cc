@@ -55,9 +55,12 @@ TEST(PartitionFile, RemovesPartialFilesOfDeadWriters) {
   const pid_t dead = fork();
   if (dead == 0) _exit(0);
   waitpid(dead, nullptr, 0);
-  const auto partial = [](const std::string& space, pid_t writer) { return fmt::format(".skewbench-{}-{}.partial", space, writer); };
+  const auto partial = [](const std::string& space, pid_t writer) {
+    return fmt::format(".skewbench-{}-{}.partial", space, writer);
+  };
   folder.write(partial(pid_space(), dead), "half");
-  const std::vector<std::string> others = {partial(pid_space(), getppid()), partial("elsewhere", dead), "split.h5.partial"};
+  const std::vector<std::string> others = {partial(pid_space(), getppid()), partial("elsewhere", dead),
+                                           "split.h5.partial"};
   for (const std::string& name : others) folder.write(name, "somebody's");
   write_partition_file(folder.path("split.h5"), make_file());
   EXPECT_EQ(files_in(folder), 1 + others.size());
@@ -70,34 +73,42 @@ TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
   const std::string path = folder.path("split.h5");
   write_partition_file(path, file);
   const auto split = [&](int64_t samples, int workers, const char* dataset) {
-    return make_partition("file:" + path, std::vector<int32_t>(static_cast<std::size_t>(samples)), 5, workers, 1, dataset);
+    return make_partition("file:" + path, std::vector<int32_t>(static_cast<std::size_t>(samples)), 5, workers, 1,
+                          dataset);
   };
   const char* own = "synthetic:4x4x1,5,101,10";
   EXPECT_EQ(split(101, 7, own), file.partition);
-  EXPECT_EQ(refusal([&] { split(101, 7, "cifar10"); }), path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
-  EXPECT_EQ(refusal([&] { split(101, 8, own); }), path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
-  EXPECT_EQ(refusal([&] { split(100, 7, own); }), path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
+  EXPECT_EQ(refusal([&] { split(101, 7, "cifar10"); }),
+            path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
+  EXPECT_EQ(refusal([&] { split(101, 8, own); }),
+            path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
+  EXPECT_EQ(refusal([&] { split(100, 7, own); }),
+            path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
 }
 
 TEST(PartitionFile, NeverOverwrites) {
   TemporaryFolder folder;
   const std::string path = folder.write("split.h5", "precious");
-  EXPECT_EQ(refusal([&] { write_partition_file(path, make_file()); }), path + " already exists and will not be overwritten");
+  EXPECT_EQ(refusal([&] { write_partition_file(path, make_file()); }),
+            path + " already exists and will not be overwritten");
   EXPECT_EQ(file_bytes(path), "precious");
   EXPECT_EQ(files_in(folder), 1u);
-  EXPECT_NE(refusal([&] { write_partition_file(folder.path("nowhere/split.h5"), make_file()); }).find("there is no folder"),
-            std::string::npos);
+  EXPECT_NE(
+      refusal([&] { write_partition_file(folder.path("nowhere/split.h5"), make_file()); }).find("there is no folder"),
+      std::string::npos);
 }
 
 TEST(PartitionFile, RejectsForeignAndDamagedFiles) {
   TemporaryFolder folder;
   EXPECT_NE(refusal([&] { read_partition_file(folder.path("none.h5")); }).find("is missing"), std::string::npos);
-  EXPECT_NE(refusal([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"), std::string::npos);
+  EXPECT_NE(refusal([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"),
+            std::string::npos);
 
   const hid_t foreign = H5Fcreate(folder.path("foreign.h5").c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT);
   ASSERT_GE(H5Fclose(foreign), 0);
-  EXPECT_NE(refusal([&] { read_partition_file(folder.path("foreign.h5")); }).find("is not a partition file: its 'schema'"),
-            std::string::npos);
+  EXPECT_NE(
+      refusal([&] { read_partition_file(folder.path("foreign.h5")); }).find("is not a partition file: its 'schema'"),
+      std::string::npos);
 
   write_partition_file(folder.path("good.h5"), make_file());
   const std::string good = file_bytes(folder.path("good.h5"));
@@ -108,7 +119,8 @@ TEST(PartitionFile, RejectsForeignAndDamagedFiles) {
 
 // Overwrites one stored number: dataset, position, value.
 void damage(const std::string& path, const char* name, hsize_t position, int64_t value) {
-  const hid_t file = H5Fopen(path.c_str(), H5F_ACC_RDWR, H5P_DEFAULT), set = H5Dopen2(file, name, H5P_DEFAULT), space = H5Dget_space(set);
+  const hid_t file = H5Fopen(path.c_str(), H5F_ACC_RDWR, H5P_DEFAULT), set = H5Dopen2(file, name, H5P_DEFAULT),
+              space = H5Dget_space(set);
   const hsize_t coordinates[2] = {position, 0};
   ASSERT_GE(H5Sselect_elements(space, H5S_SELECT_SET, 1, coordinates), 0);
   const hid_t one = H5Screate(H5S_SCALAR);
@@ -146,7 +158,8 @@ TEST(PartitionFile, RejectsAnotherVersion) {
   TemporaryFolder folder;
   const std::string path = folder.path("split.h5");
   write_partition_file(path, make_file());
-  const hid_t file = H5Fopen(path.c_str(), H5F_ACC_RDWR, H5P_DEFAULT), attribute = H5Aopen(file, "schema_version", H5P_DEFAULT);
+  const hid_t file = H5Fopen(path.c_str(), H5F_ACC_RDWR, H5P_DEFAULT),
+              attribute = H5Aopen(file, "schema_version", H5P_DEFAULT);
   const int64_t version = 2;
   ASSERT_GE(H5Awrite(attribute, H5T_NATIVE_INT64, &version), 0);
   H5Aclose(attribute);

@@ -52,8 +52,10 @@ void describe(CLI::App& app, Options& options) {
 }
 
 void print_list() {
-  for (const Named& entry : list_datasets()) fmt::print("{}", two_columns("dataset  " + entry.name, entry.sentence, 32));
-  for (const Named& entry : list_partitioners()) fmt::print("{}", two_columns("skew     " + entry.name, entry.sentence, 32));
+  for (const Named& entry : list_datasets())
+    fmt::print("{}", two_columns("dataset  " + entry.name, entry.sentence, 32));
+  for (const Named& entry : list_partitioners())
+    fmt::print("{}", two_columns("skew     " + entry.name, entry.sentence, 32));
 }
 
 void write_text(const std::string& path, const std::string& text) {
@@ -70,7 +72,8 @@ void print_counts(const Histogram& histogram) {
 /// Returns the number of workers. The default gives way to a skew that cannot have that many.
 int workers_for(const Options& options, const std::string& skew, const Dataset& dataset) {
   if (!options.has_default_workers) return options.workers;
-  if (skew.starts_with("file:")) return static_cast<int>(read_partition_file(split_argument(skew).argument).partition.size());
+  if (skew.starts_with("file:"))
+    return static_cast<int>(read_partition_file(split_argument(skew).argument).partition.size());
   return skew == "label-mod" ? std::min(options.workers, dataset.classes) : options.workers;
 }
 
@@ -79,21 +82,27 @@ void run(const Options& options) {
   for (const std::string& path : {options.out, options.figure}) {  // fail before doing any work
     REQUIRE(path.empty() || !std::filesystem::exists(path), "{} already exists and will not be overwritten", path);
   }
-  const auto [data_name, located] = name_by_content(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
-  const auto [skew_name, skew] = name_by_content(one_spelling(as_listed(options.skew, list_partitioners())), options.data);
+  const auto [data_name, located] =
+      name_by_content(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
+  const auto [skew_name, skew] =
+      name_by_content(one_spelling(as_listed(options.skew, list_partitioners())), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
           "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
   REQUIRE(options.holdout >= 0, "--holdout must be at least 0, not {}", options.holdout);
   Dataset dataset = load_dataset(located, options.data, options.seed);
-  for (const std::string& warning : data_warnings(dataset)) fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
+  for (const std::string& warning : data_warnings(dataset))
+    fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
   if (options.holdout > 0) hold_out(dataset, options.holdout, options.seed);
   const int workers = workers_for(options, skew, dataset);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
-  file.partition = make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name, &dataset);
+  file.partition =
+      make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name, &dataset);
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);
   const std::string title = fmt::format("{}, {} over {} workers, seed {}", data_name, skew_name, workers, options.seed);
-  if (options.counts) print_counts(file.histogram);
-  else fmt::print("{}\n{}", title, histogram_text(file.histogram));
+  if (options.counts)
+    print_counts(file.histogram);
+  else
+    fmt::print("{}\n{}", title, histogram_text(file.histogram));
   if (!options.out.empty()) write_partition_file(options.out, file);
   if (!options.figure.empty()) write_text(options.figure, histogram_svg(file.histogram, title));
 }

@@ -56,7 +56,8 @@ void expect_each_sample_once(const Partition& partition, int64_t samples, const 
 void expect_equal_sizes(const Partition& partition, int64_t samples, const std::string& what) {
   const auto workers = std::ssize(partition);
   for (int64_t w = 0; w < workers; ++w) {
-    EXPECT_EQ(std::ssize(partition[static_cast<std::size_t>(w)]), samples / workers + (w < samples % workers)) << what << ", worker " << w;
+    EXPECT_EQ(std::ssize(partition[static_cast<std::size_t>(w)]), samples / workers + (w < samples % workers))
+        << what << ", worker " << w;
   }
 }
 
@@ -91,16 +92,21 @@ TEST_P(EverySplit, PutsEverySampleOnExactlyOneWorker) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Splits, EverySplit,
-                         testing::Values("iid", "dirichlet:0.1", "dirichlet:0.0001", "dirichlet:1e-6", "dirichlet:1", "dirichlet:10000",
-                                         "dirichlet:1e6", "dirichlet-published:0.1", "dirichlet-published:1", "dirichlet-published:10000",
-                                         "label:0", "label:37.5", "label:100", "label-mod", "classes:4", "quantity:0.5", "noise:0.1",
+                         testing::Values("iid", "dirichlet:0.1", "dirichlet:0.0001", "dirichlet:1e-6", "dirichlet:1",
+                                         "dirichlet:10000", "dirichlet:1e6", "dirichlet-published:0.1",
+                                         "dirichlet-published:1", "dirichlet-published:10000", "label:0", "label:37.5",
+                                         "label:100", "label-mod", "classes:4", "quantity:0.5", "noise:0.1",
                                          "rotation:90"));
 
 // All but `dirichlet` were reproduced by a NumPy program that runs the published loop on the same random numbers.
 TEST(Split, GoldenHashes) {
   const std::map<std::string, uint64_t> golden = {
-      {"iid", 5672970016744946793u},          {"dirichlet:0.1", 7192684706211529209u}, {"dirichlet-published:0.1", 14094671674193412825u},
-      {"label:80", 2437374190142590729u},     {"label-mod", 11282429507316621277u},    {"classes:2", 2082560958409052341u},
+      {"iid", 5672970016744946793u},
+      {"dirichlet:0.1", 7192684706211529209u},
+      {"dirichlet-published:0.1", 14094671674193412825u},
+      {"label:80", 2437374190142590729u},
+      {"label-mod", 11282429507316621277u},
+      {"classes:2", 2082560958409052341u},
       {"quantity:0.5", 4298673409507910648u},
   };
   const auto labels = make_labels(5000, 10);
@@ -126,7 +132,8 @@ TEST(Split, ClassesWithoutSamples) {
     expect_each_sample_once(make_partition(spec, labels, 10, 7, 3), 1000, spec);
   }
   // With only these two classes, workers 3 and 7 would get all samples.
-  EXPECT_NE(refusal([&] { make_partition("label-mod", labels, 10, 10, 3); }).find("without a sample"), std::string::npos);
+  EXPECT_NE(refusal([&] { make_partition("label-mod", labels, 10, 10, 3); }).find("without a sample"),
+            std::string::npos);
 }
 
 TEST(Skew, HandComputed) {
@@ -177,7 +184,8 @@ TEST(Dirichlet, LargeAlphaIsTheGlobalMix) {
 TEST(Dirichlet, SecondMomentMatchesTheDistribution) {
   const auto labels = make_labels(100000, 10);
   for (const double alpha : {0.1, 1.0, 10.0}) {
-    const auto histogram = class_histogram(make_partition(fmt::format("dirichlet:{}", alpha), labels, 10, 500, 1), labels, 10);
+    const auto histogram =
+        class_histogram(make_partition(fmt::format("dirichlet:{}", alpha), labels, 10, 500, 1), labels, 10);
     double sum = 0;
     for (const auto& row : histogram) {
       for (const int64_t count : row) sum += static_cast<double>(count * count) / (200.0 * 200.0) / 500.0;
@@ -198,7 +206,8 @@ TEST(DirichletPublished, GroupsOfTenAreIndependentOfEachOther) {
       const auto& shard = partition[static_cast<std::size_t>(w)];
       held.insert(held.end(), shard.begin(), shard.end());
     }
-    std::vector<int64_t> expected(whole[0].begin() + 10000 * group, whole[0].begin() + std::min(32000, 10000 * (group + 1)));
+    std::vector<int64_t> expected(whole[0].begin() + 10000 * group,
+                                  whole[0].begin() + std::min(32000, 10000 * (group + 1)));
     std::ranges::sort(held);
     std::ranges::sort(expected);
     EXPECT_EQ(held, expected) << group;
@@ -222,7 +231,8 @@ TEST(DirichletPublished, AllZeroRowGoesToTheLastWorker) {
 
 TEST(DirichletPublished, GivesUpInsteadOfDrawingForEver) {
   std::vector<int32_t> labels(1000, 0);  // one class at a tiny alpha goes to one worker; nine stay empty
-  EXPECT_NE(refusal([&] { make_partition("dirichlet-published:1e-6", labels, 1, 10, 1); }).find("draws"), std::string::npos);
+  EXPECT_NE(refusal([&] { make_partition("dirichlet-published:1e-6", labels, 1, 10, 1); }).find("draws"),
+            std::string::npos);
 }
 
 TEST(Label, ZeroPercentIsIid) {
@@ -246,7 +256,8 @@ TEST(Label, FollowsItsRuleOnASmallCase) {
   std::vector<int64_t> sorted(order.begin(), order.begin() + 5);  // 62.5 % of 8
   std::ranges::stable_sort(sorted, {}, [&](int64_t i) { return labels[static_cast<std::size_t>(i)]; });
   // The five sorted samples split 2, 2, 1 and the shard sizes are 3, 3, 2, so each worker gets one more.
-  const Partition expected = {{sorted[0], sorted[1], order[5]}, {sorted[2], sorted[3], order[6]}, {sorted[4], order[7]}};
+  const Partition expected = {
+      {sorted[0], sorted[1], order[5]}, {sorted[2], sorted[3], order[6]}, {sorted[4], order[7]}};
   EXPECT_EQ(make_partition("label:62.5", labels, 3, 3, 9), expected);
 }
 
@@ -269,7 +280,8 @@ TEST(Classes, EveryWorkerHasKClassesAndAllAreCovered) {
     EXPECT_LE(most - least, 1) << workers;
   }
   // Ten workers with all ten classes can have equal shards, up to rounding in each class.
-  for (const auto& shard : make_partition("classes:10", labels, 10, 10, 3)) EXPECT_NEAR(static_cast<double>(shard.size()), 1600, 10);
+  for (const auto& shard : make_partition("classes:10", labels, 10, 10, 3))
+    EXPECT_NEAR(static_cast<double>(shard.size()), 1600, 10);
 }
 
 // Dir(α) over n workers: the mean of Σ p² is (α + 1) / (nα + 1).
@@ -280,8 +292,10 @@ TEST(Quantity, SizesMatchTheDistribution) {
     for (const auto& shard : make_partition("quantity:0.5", labels, 10, 10, seed))
       sum += std::pow(static_cast<double>(shard.size()) / 20000, 2) / 200;
   EXPECT_NEAR(sum / (1.5 / 6), 1.0, 0.1);
-  for (const auto& shard : make_partition("quantity:1e6", labels, 10, 10, 1)) EXPECT_NEAR(static_cast<double>(shard.size()), 2000, 20);
-  expect_each_sample_once(make_partition("quantity:1e-6", labels, 10, 10, 1), 20000, "a tiny ALPHA leaves everyone a sample");
+  for (const auto& shard : make_partition("quantity:1e6", labels, 10, 10, 1))
+    EXPECT_NEAR(static_cast<double>(shard.size()), 2000, 20);
+  expect_each_sample_once(make_partition("quantity:1e-6", labels, 10, 10, 1), 20000,
+                          "a tiny ALPHA leaves everyone a sample");
 }
 
 TEST(DealAlike, GivesEachWorkerItsShareOfEachKind) {
@@ -299,13 +313,16 @@ TEST(Groups, StayTogetherOnTheLeastLoadedWorker) {
   const std::vector<int32_t> labels(12);
   Dataset data;
   data.train.groups = {7, 7, -3, 7, 9, 9, 7, 2, 9, -3, 7, 4};  // sizes 5, 3, 2, 1, 1
-  const auto split = [&](int workers, uint64_t seed) { return make_partition("groups", labels, 1, workers, seed, "", &data); };
+  const auto split = [&](int workers, uint64_t seed) {
+    return make_partition("groups", labels, 1, workers, seed, "", &data);
+  };
   std::set<Partition> seen;
   for (uint64_t seed = 0; seed < 20; ++seed) seen.insert(split(2, seed));
   const Partition one = {{0, 1, 3, 6, 10, 7}, {4, 5, 8, 2, 9, 11}}, other = {{0, 1, 3, 6, 10, 11}, {4, 5, 8, 2, 9, 7}};
   EXPECT_EQ(seen, (std::set{one, other}));
   EXPECT_EQ(refusal([&] { split(6, 1); }), "5 groups are too few for 6 workers");
-  EXPECT_NE(refusal([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"), std::string::npos);
+  EXPECT_NE(refusal([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"),
+            std::string::npos);
 }
 
 TEST(BadInput, IsRejectedWithAMessage) {
@@ -314,11 +331,13 @@ TEST(BadInput, IsRejectedWithAMessage) {
     return refusal([&] { make_partition(spec, labels, 10, workers, 1); });
   };
   EXPECT_EQ(message("dirichlet:0"), "ALPHA of skew 'dirichlet' must be from 1e-06 to 1000000, not 0");
-  EXPECT_TRUE(message("dirichlet").starts_with("skew 'dirichlet' requires ALPHA, as in dirichlet:ALPHA (class proportions of"));
+  EXPECT_TRUE(
+      message("dirichlet").starts_with("skew 'dirichlet' requires ALPHA, as in dirichlet:ALPHA (class proportions of"));
   EXPECT_EQ(message("iid:3"), "skew 'iid' takes no argument, but '3' was given");
   EXPECT_EQ(message("iid", 0), "the number of workers must be at least 1, not 0");
   EXPECT_EQ(message("iid", 101), "100 samples are too few for 101 workers");
-  EXPECT_EQ(message("label-mod", 11), "label-mod gives every worker a class of its own, so 10 classes are too few for 11 workers");
+  EXPECT_EQ(message("label-mod", 11),
+            "label-mod gives every worker a class of its own, so 10 classes are too few for 11 workers");
   EXPECT_NE(message("dirichle:0.1").find("did you mean 'dirichlet'"), std::string::npos);
   for (const char* bad : {"dirichlet:",
                           "dirichlet:-1",

@@ -20,7 +20,9 @@ class Sampler {
   /// Appends the next `count` >= 0 samples to `indices`, and their pass numbers to `passes` if given.
   void next(int64_t count, std::vector<int64_t>& indices, std::vector<int64_t>* passes = nullptr);
 
-  int64_t sample(int64_t number) const { return shard_[static_cast<std::size_t>(number)]; }  ///< in unshuffled shard order
+  int64_t sample(int64_t number) const {
+    return shard_[static_cast<std::size_t>(number)];
+  }  ///< in unshuffled shard order
   int64_t shard_size() const { return static_cast<int64_t>(shard_.size()); }
   int64_t pass() const { return pass_; }          ///< completed passes
   int64_t position() const { return position_; }  ///< position in the current pass, in [0, shard_size())
@@ -66,7 +68,8 @@ struct ImageChange {
 /// `shape` is the output shape. `larger` is the input [H, W, C], or empty if it is the same. Larger images are centre-cropped unless
 /// resized_crop is set. Resized crops follow torchvision's RandomResizedCrop: ten attempts to find a box that fits, then the centre.
 /// Throws unless samples are H, W, C and crop_pad is in 0 .. min(H, W).
-std::vector<ImageChange> draw_changes(const SampleShape& shape, std::span<const int64_t> larger, const Augmentation& augmentation,
-                                      uint64_t seed, int worker, std::span<const int64_t> indices, std::span<const int64_t> passes);
+std::vector<ImageChange> draw_changes(const SampleShape& shape, std::span<const int64_t> larger,
+                                      const Augmentation& augmentation, uint64_t seed, int worker,
+                                      std::span<const int64_t> indices, std::span<const int64_t> passes);
 
 }  // namespace skewbench::partitions

@@ -34,7 +34,8 @@ TEST(Sampler, CoversItsShardOncePerPassForAnyBatchSize) {
     ASSERT_EQ(indices.size(), passes.size());
     EXPECT_EQ(sampler.samples_seen(), std::ssize(indices));
     for (std::size_t pass = 0; pass < 4; ++pass) {
-      std::vector<int64_t> seen(indices.begin() + static_cast<int64_t>(10 * pass), indices.begin() + static_cast<int64_t>(10 * pass + 10));
+      std::vector<int64_t> seen(indices.begin() + static_cast<int64_t>(10 * pass),
+                                indices.begin() + static_cast<int64_t>(10 * pass + 10));
       std::ranges::sort(seen);
       EXPECT_EQ(seen, some_shard(10)) << "batch " << batch << ", pass " << pass;
       for (std::size_t i = 0; i < 10; ++i) EXPECT_EQ(passes[10 * pass + i], static_cast<int64_t>(pass));
@@ -43,7 +44,8 @@ TEST(Sampler, CoversItsShardOncePerPassForAnyBatchSize) {
 }
 
 TEST(Sampler, OrderIsKeyedBySeedWorkerAndPass) {
-  Sampler a(some_shard(50), 1, 3), same(some_shard(50), 1, 3), other_seed(some_shard(50), 2, 3), other_worker(some_shard(50), 1, 4);
+  Sampler a(some_shard(50), 1, 3), same(some_shard(50), 1, 3), other_seed(some_shard(50), 2, 3),
+      other_worker(some_shard(50), 1, 4);
   const auto first = take(a, 50);
   EXPECT_EQ(first, take(same, 50));
   EXPECT_NE(first, take(other_seed, 50));
@@ -98,10 +100,11 @@ struct FlipAndShift {
   auto operator<=>(const FlipAndShift&) const = default;
 };
 
-std::vector<FlipAndShift> drawn(const Augmentation& augmentation, uint64_t seed, int worker, const std::vector<int64_t>& indices,
-                                const std::vector<int64_t>& passes) {
+std::vector<FlipAndShift> drawn(const Augmentation& augmentation, uint64_t seed, int worker,
+                                const std::vector<int64_t>& indices, const std::vector<int64_t>& passes) {
   std::vector<FlipAndShift> result;
-  for (const auto& [mirror, down, right, height, width] : draw_changes(kSmall, {}, augmentation, seed, worker, indices, passes))
+  for (const auto& [mirror, down, right, height, width] :
+       draw_changes(kSmall, {}, augmentation, seed, worker, indices, passes))
     result.push_back({mirror, down, right});
   return result;
 }
@@ -112,9 +115,11 @@ TEST(DrawChanges, ResizedCrops) {
   std::vector<int64_t> indices(4000), passes(4000), larger = {90, 100, 3};
   std::iota(indices.begin(), indices.end(), int64_t{0});
   double area = 0, mirrored = 0;
-  for (const ImageChange& change : draw_changes(shape, larger, {.mirror = true, .resized_crop = true}, 1, 2, indices, passes)) {
+  for (const ImageChange& change :
+       draw_changes(shape, larger, {.mirror = true, .resized_crop = true}, 1, 2, indices, passes)) {
     const auto height = static_cast<double>(change.height), width = static_cast<double>(change.width);
-    EXPECT_TRUE(change.down >= 0 && change.down + change.height <= 90 && change.right >= 0 && change.right + change.width <= 100);
+    EXPECT_TRUE(change.down >= 0 && change.down + change.height <= 90 && change.right >= 0 &&
+                change.right + change.width <= 100);
     EXPECT_GE((height + 0.5) * (width + 0.5), 0.08 * 9000);
     EXPECT_LE((width - 0.5) / (height + 0.5), 4.0 / 3);
     EXPECT_GE((width + 0.5) / (height - 0.5), 3.0 / 4);
@@ -124,7 +129,8 @@ TEST(DrawChanges, ResizedCrops) {
   EXPECT_NEAR(area, 0.477, 0.015);  // from a NumPy version of the same rule; large boxes often do not fit
   EXPECT_NEAR(mirrored, 0.5, 0.04);
   const auto centre = draw_changes(shape, larger, {}, 1, 2, std::vector<int64_t>{5}, std::vector<int64_t>{0})[0];
-  EXPECT_EQ((std::array{centre.down, centre.right, centre.height, centre.width}), (std::array<int64_t, 4>{33, 38, 24, 24}));
+  EXPECT_EQ((std::array{centre.down, centre.right, centre.height, centre.width}),
+            (std::array<int64_t, 4>{33, 38, 24, 24}));
 }
 
 TEST(DrawChanges, DependOnTheirKeyAlone) {
@@ -136,7 +142,8 @@ TEST(DrawChanges, DependOnTheirKeyAlone) {
   EXPECT_NE(batch, drawn(both, 2, 2, indices, passes));
   EXPECT_NE(batch, drawn(both, 1, 3, indices, passes));
   EXPECT_NE(batch, drawn(both, 1, 2, indices, std::vector<int64_t>(64, 4)));
-  for (std::size_t i = 0; i < 64; ++i) EXPECT_EQ(drawn(both, 1, 2, {indices[i]}, {3}), std::vector<FlipAndShift>{batch[i]}) << i;
+  for (std::size_t i = 0; i < 64; ++i)
+    EXPECT_EQ(drawn(both, 1, 2, {indices[i]}, {3}), std::vector<FlipAndShift>{batch[i]}) << i;
   EXPECT_GT(std::set(batch.begin(), batch.end()).size(), 30u);  // of 50 possible
   for (int64_t& i : indices) i += int64_t{1} << 32;
   EXPECT_NE(batch, drawn(both, 1, 2, indices, passes));

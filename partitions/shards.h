@@ -18,7 +18,9 @@ inline Random partition_random(uint64_t seed, int64_t worker, Draw draw) {
 }
 
 /// Returns the size of shard `part` out of `parts` equal shards. The first total % parts are larger by one.
-constexpr int64_t equal_shard_size(int64_t total, int64_t parts, int64_t part) { return total / parts + (part < total % parts ? 1 : 0); }
+constexpr int64_t equal_shard_size(int64_t total, int64_t parts, int64_t part) {
+  return total / parts + (part < total % parts ? 1 : 0);
+}
 
 /// Cuts `order` into consecutive equal shards (numpy.array_split).
 inline Partition cut_equally(std::span<const int64_t> order, int workers) {
@@ -32,7 +34,8 @@ inline Partition cut_equally(std::span<const int64_t> order, int workers) {
 }
 
 /// [class] -> the samples of `order` with that label, in that order.
-inline std::vector<std::vector<int64_t>> bucket_by_class(std::span<const int64_t> order, std::span<const int32_t> labels, int classes) {
+inline std::vector<std::vector<int64_t>> bucket_by_class(std::span<const int64_t> order,
+                                                         std::span<const int32_t> labels, int classes) {
   std::vector<std::vector<int64_t>> buckets(static_cast<std::size_t>(classes));
   for (const int64_t i : order) buckets[static_cast<std::size_t>(labels[static_cast<std::size_t>(i)])].push_back(i);
   return buckets;

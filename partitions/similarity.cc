@@ -34,9 +34,12 @@ std::size_t nearest(const Point& to, const std::vector<Point>& points) {
 /// A random projection and the projected training samples that are clustered.
 class ProjectedSubset {
  public:
-  ProjectedSubset(const Dataset& dataset, uint64_t seed) : shape_(dataset.shape), signs_(static_cast<std::size_t>(shape_.elements())) {
-    REQUIRE(shape_.type == SampleType::u8, "skew 'similar' needs uint8 samples, but those of {} are floats", dataset.name);
-    REQUIRE(dataset.larger.empty(), "skew 'similar' compares training and test images, but those of {} differ in size", dataset.name);
+  ProjectedSubset(const Dataset& dataset, uint64_t seed)
+      : shape_(dataset.shape), signs_(static_cast<std::size_t>(shape_.elements())) {
+    REQUIRE(shape_.type == SampleType::u8, "skew 'similar' needs uint8 samples, but those of {} are floats",
+            dataset.name);
+    REQUIRE(dataset.larger.empty(), "skew 'similar' compares training and test images, but those of {} differ in size",
+            dataset.name);
     Random random = partition_random(seed, 0, Draw::signs);
     for (Point& signs : signs_)
       for (uint32_t bits = random.bits(); int16_t& sign : signs) sign = bits & 1 ? 1 : -1, bits >>= 1;
@@ -86,7 +89,8 @@ std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Ran
   std::vector<int64_t> square(points.size(), std::numeric_limits<int64_t>::max());
   while (std::ssize(centres) < count) {
     int64_t total = 0;
-    for (std::size_t i = 0; i < points.size(); ++i) total += square[i] = std::min(square[i], distance(points[i], centres.back()));
+    for (std::size_t i = 0; i < points.size(); ++i)
+      total += square[i] = std::min(square[i], distance(points[i], centres.back()));
     auto left = static_cast<int64_t>(random.below(static_cast<uint64_t>(std::max<int64_t>(total, 1))));
     std::size_t i = 0;
     while (i + 1 < points.size() && left >= square[i]) left -= square[i++];
@@ -96,7 +100,8 @@ std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Ran
 }
 
 void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
-  const std::size_t n = clusters.size(), least = std::max<std::size_t>(1, points.size() / (2 * n)), most = (2 * points.size() + n - 1) / n;
+  const std::size_t n = clusters.size(), least = std::max<std::size_t>(1, points.size() / (2 * n)),
+                    most = (2 * points.size() + n - 1) / n;
   const auto size = [](const Cluster& cluster) { return cluster.members.size(); };
   for (;;) {  // terminates because the sum of squared sizes decreases
     Cluster& smallest = *std::ranges::min_element(clusters, {}, size);
@@ -108,7 +113,8 @@ void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
     smallest.members.clear();
     Cluster& largest = *std::ranges::max_element(clusters, {}, size);
     std::vector<std::size_t> dealt;
-    for (std::size_t k = 0; k < largest.members.size(); ++k) (k % 2 ? smallest.members : dealt).push_back(largest.members[k]);
+    for (std::size_t k = 0; k < largest.members.size(); ++k)
+      (k % 2 ? smallest.members : dealt).push_back(largest.members[k]);
     largest.members = std::move(dealt);
     for (Cluster* changed : {&smallest, &neighbour, &largest}) changed->centre_on(points);
   }
@@ -118,15 +124,17 @@ void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
 
 Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed) {
   const ProjectedSubset subset(dataset, seed);
-  REQUIRE(workers <= std::ssize(subset.points), "skew 'similar' clusters {} samples, too few for {} workers", subset.points.size(),
-          workers);
+  REQUIRE(workers <= std::ssize(subset.points), "skew 'similar' clusters {} samples, too few for {} workers",
+          subset.points.size(), workers);
   std::vector<Point> centres = draw_centres(subset.points, workers, partition_random(seed, 0, Draw::centres));
   std::vector<Cluster> clusters;
   for (int step = 0; step < kSteps; ++step) {
     clusters.clear();
     for (const Point& centre : centres) clusters.push_back({centre, {}});
-    for (std::size_t i = 0; i < subset.points.size(); ++i) clusters[nearest(subset.points[i], centres)].members.push_back(i);
-    for (std::size_t w = 0; w < centres.size(); ++w) clusters[w].centre_on(subset.points), centres[w] = clusters[w].centre;
+    for (std::size_t i = 0; i < subset.points.size(); ++i)
+      clusters[nearest(subset.points[i], centres)].members.push_back(i);
+    for (std::size_t w = 0; w < centres.size(); ++w)
+      clusters[w].centre_on(subset.points), centres[w] = clusters[w].centre;
   }
   balance(clusters, subset.points);
 
@@ -142,7 +150,8 @@ Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed) 
     }
   }
   for (int64_t i = 0; i < dataset.train.count; ++i)
-    if (!is_placed[static_cast<std::size_t>(i)]) partition[worker_of[nearest(subset.point(dataset.train, i), subset.points)]].push_back(i);
+    if (!is_placed[static_cast<std::size_t>(i)])
+      partition[worker_of[nearest(subset.point(dataset.train, i), subset.points)]].push_back(i);
   return partition;
 }
 
@@ -152,7 +161,8 @@ std::vector<int32_t> best_workers(const Dataset& dataset, const Partition& parti
   for (std::size_t w = 0; w < partition.size(); ++w)
     for (const int64_t i : partition[w]) worker_of[static_cast<std::size_t>(i)] = static_cast<int32_t>(w);
   for (int64_t i = 0; i < dataset.test.count; ++i)
-    best.push_back(worker_of[static_cast<std::size_t>(subset.numbers[nearest(subset.point(dataset.test, i), subset.points)])]);
+    best.push_back(
+        worker_of[static_cast<std::size_t>(subset.numbers[nearest(subset.point(dataset.test, i), subset.points)])]);
   return best;
 }
 

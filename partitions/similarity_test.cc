@@ -43,7 +43,8 @@ TEST(Similar, SimilarTrainingAndTestSamplesGoToOneWorker) {
   int known = 0;
   for (std::size_t i = 0; i < best.size(); ++i) {
     const auto c = static_cast<std::size_t>(data.test.labels[i]);
-    known += std::ranges::all_of(histogram, [&](const auto& row) { return row[c] <= histogram[static_cast<std::size_t>(best[i])][c]; });
+    known += std::ranges::all_of(
+        histogram, [&](const auto& row) { return row[c] <= histogram[static_cast<std::size_t>(best[i])][c]; });
   }
   EXPECT_GT(known, 340);  // chance level is 100
 }
@@ -53,7 +54,8 @@ TEST(Similar, RejectsReplicationAndFloatSamples) {
   EXPECT_EQ(refusal([&] { make_partition("similar:2", data.train.labels, 2, 4, 1, "", &data); }),
             "P of skew 'similar' must be from 1 to 1, not 2");
   data.shape.type = SampleType::f32;
-  EXPECT_EQ(refusal([&] { split(data, 4); }), "skew 'similar' needs uint8 samples, but those of synthetic:4x4x1,2,16,10 are floats");
+  EXPECT_EQ(refusal([&] { split(data, 4); }),
+            "skew 'similar' needs uint8 samples, but those of synthetic:4x4x1,2,16,10 are floats");
 }
 
 }  // namespace

@@ -36,7 +36,8 @@ Recipe parse_recipe(const std::string& text) {
                         recipe.width <= kMaxSide && recipe.channels <= kMaxSide && recipe.classes <= kMaxSide &&
                         recipe.train <= kMaxCount && recipe.test <= kMaxCount &&
                         recipe.height * recipe.width * recipe.channels <= kMaxBytes / (recipe.train + recipe.test);
-  REQUIRE(is_valid, "synthetic data '{}' has a number that is zero, negative or too large (the limit is 64 GiB in total)", text);
+  REQUIRE(is_valid,
+          "synthetic data '{}' has a number that is zero, negative or too large (the limit is 64 GiB in total)", text);
   return recipe;
 }
 
@@ -64,7 +65,8 @@ Pattern draw_pattern(const Recipe& recipe, Random random) {
   return pattern;
 }
 
-Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int64_t count, uint64_t seed, Stream stream) {
+Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int64_t count, uint64_t seed,
+                 Stream stream) {
   const int64_t row = recipe.width * recipe.channels, image = recipe.height * row;
   Split split;
   split.count = count;
@@ -95,13 +97,14 @@ Dataset make_synthetic(const std::string& recipe_text, uint64_t seed) {
   const Recipe recipe = parse_recipe(recipe_text);
   std::vector<Pattern> patterns;
   for (int64_t k = 0; k < recipe.classes; ++k) {
-    patterns.push_back(draw_pattern(recipe, Random(seed, kPatterns, static_cast<uint32_t>(k), Purpose::synthetic_data)));
+    patterns.push_back(
+        draw_pattern(recipe, Random(seed, kPatterns, static_cast<uint32_t>(k), Purpose::synthetic_data)));
   }
   Dataset dataset;
   dataset.shape = {SampleType::u8, {recipe.height, recipe.width, recipe.channels}};
   dataset.classes = static_cast<int>(recipe.classes);
-  dataset.source = fmt::format("synthetic:{}x{}x{},{},{},{} with seed {}", recipe.height, recipe.width, recipe.channels, recipe.classes,
-                               recipe.train, recipe.test, seed);
+  dataset.source = fmt::format("synthetic:{}x{}x{},{},{},{} with seed {}", recipe.height, recipe.width, recipe.channels,
+                               recipe.classes, recipe.train, recipe.test, seed);
   dataset.train = make_split(recipe, patterns, recipe.train, seed, kTrain);
   dataset.test = make_split(recipe, patterns, recipe.test, seed, kTest);
   return dataset;

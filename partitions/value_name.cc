@@ -48,7 +48,8 @@ std::string content_checksum(const fs::path& path) {
   REQUIRE(file, "{} cannot be opened: {}", path.string(), std::strerror(errno));
   std::vector<unsigned char> buffer(1 << 18);
   uLong crc = 0;
-  while (const std::size_t count = std::fread(buffer.data(), 1, buffer.size(), file.get())) crc = crc32_z(crc, buffer.data(), count);
+  while (const std::size_t count = std::fread(buffer.data(), 1, buffer.size(), file.get()))
+    crc = crc32_z(crc, buffer.data(), count);
   REQUIRE(!std::ferror(file.get()), "{} cannot be read: {}", path.string(), std::strerror(errno));
   return fmt::format("{:08x}", crc);
 }
@@ -56,15 +57,16 @@ std::string content_checksum(const fs::path& path) {
 /// Returns the length of a name without its optional "@1a2b3c4d" suffix.
 std::size_t name_length(const std::string& typed) {
   const std::size_t at = typed.size() - std::min(typed.size(), kDigits + 1);
-  const bool has_digits =
-      typed.size() > kDigits + 1 && typed[at] == '@' && typed.find_first_not_of("0123456789abcdef", at + 1) == std::string::npos;
+  const bool has_digits = typed.size() > kDigits + 1 && typed[at] == '@' &&
+                          typed.find_first_not_of("0123456789abcdef", at + 1) == std::string::npos;
   return has_digits ? at : typed.size();
 }
 
 }  // namespace
 
 std::string one_spelling(std::string_view text) {
-  if (text.starts_with("file:") || text.find("..") != text.npos) return std::string(text);  // 0..1 is a range, not "0." and ".1"
+  if (text.starts_with("file:") || text.find("..") != text.npos)
+    return std::string(text);  // 0..1 is a range, not "0." and ".1"
   const char *at = text.data(), *const end = at + text.size();
   std::string spelled;
   while (at != end) {
@@ -73,11 +75,14 @@ std::string one_spelling(std::string_view text) {
     const auto [number_end, error] = std::from_chars(at, end, number);
     const auto [integer_end, integer_error] = std::from_chars(at, end, integer);
     const bool is_integer = integer_end == number_end;
-    if (is_integer && integer_error == std::errc()) spelled += fmt::format("{}", integer);
-    else if (!is_integer && error == std::errc() && std::isfinite(number)) spelled += fmt::format("{}", number + 0.0);  // -0 is 0
-    else spelled.append(at, number_end);
-    const char* const next =
-        std::find_if(number_end, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
+    if (is_integer && integer_error == std::errc())
+      spelled += fmt::format("{}", integer);
+    else if (!is_integer && error == std::errc() && std::isfinite(number))
+      spelled += fmt::format("{}", number + 0.0);  // -0 is 0
+    else
+      spelled.append(at, number_end);
+    const char* const next = std::find_if(
+        number_end, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
     const char* const rest = next == end ? end : next + 1;
     spelled.append(number_end, rest);
     at = rest;
@@ -93,8 +98,8 @@ NamedValue name_by_content(const std::string& value, const std::string& folder, 
   if (is_only_named && length < typed.size()) return {value, ""};
   const fs::path path = find_file(typed.substr(0, length), folder);
   const std::string digits = content_checksum(path);
-  REQUIRE(length == typed.size() || typed.substr(length + 1) == digits, "{} does not match '{}': its CRC-32 is {}", path.string(), value,
-          digits);
+  REQUIRE(length == typed.size() || typed.substr(length + 1) == digits, "{} does not match '{}': its CRC-32 is {}",
+          path.string(), value, digits);
   return {fmt::format("file:{}@{}", path.filename().string(), digits), "file:" + path.string()};
 }
 

@@ -35,7 +35,8 @@ class BaselineGossip : public WeightedOperation {
       const topology::MixingRow& row = weights_.rows[static_cast<std::size_t>(worker)];
       float* __restrict sum = destination(worker);
       for (std::size_t k = 0; k < row.worker.size(); ++k) {
-        const float* __restrict x = row.worker[k] == worker ? source(worker) : messages_.received(row.worker[k], worker);
+        const float* __restrict x =
+            row.worker[k] == worker ? source(worker) : messages_.received(row.worker[k], worker);
         const float weight = static_cast<float>(row.weight[k]);
         if (k == 0)
           for (int64_t i = 0; i < count; ++i) sum[i] = weight * x[i];
@@ -59,8 +60,8 @@ class AlltoallvOperation : public Operation {
  public:
   explicit AlltoallvOperation(CaseFixture& fixture) : fixture_(fixture) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      calls_.push_back(std::make_unique<NeighbourAlltoallv>(fixture.exchange.communicator(), fixture.placement, fixture.topology.graph(0),
-                                                            fixture.count));
+      calls_.push_back(std::make_unique<NeighbourAlltoallv>(fixture.exchange.communicator(), fixture.placement,
+                                                            fixture.topology.graph(0), fixture.count));
   }
   void prepare(int64_t round, int slot) override {
     NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];

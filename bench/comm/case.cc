@@ -19,15 +19,17 @@ bool is_all_reduce(const std::string& operation) { return operation.starts_with(
 
 constexpr Unit kBinarySizes[] = {{"B", 1}, {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}};
 /// A single letter is binary, as in nccl-tests.
-constexpr Unit kTypedSizes[] = {{"B", 1},        {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},   {"TB", 1e12},  {"PB", 1e15},
-                                {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}, {"K", 0x1p10}, {"M", 0x1p20}, {"G", 0x1p30}};
+constexpr Unit kTypedSizes[] = {{"B", 1},        {"KB", 1e3},   {"MB", 1e6},     {"GB", 1e9},
+                                {"TB", 1e12},    {"PB", 1e15},  {"KiB", 0x1p10}, {"MiB", 0x1p20},
+                                {"GiB", 0x1p30}, {"K", 0x1p10}, {"M", 0x1p20},   {"G", 0x1p30}};
 
 int64_t parse_bytes(const std::string& text) {
   const bool is_plain_number = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
   const double typed = parse_quantity(is_plain_number ? text + "B" : text, "a vector's size", kTypedSizes);
   const double bytes = std::round(typed);  // 4.1 * 1e9 is inexact
-  REQUIRE(bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
-          "a vector's size must be a positive multiple of 4 B, not {}", text);
+  REQUIRE(
+      bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
+      "a vector's size must be a positive multiple of 4 B, not {}", text);
   return static_cast<int64_t>(bytes);
 }
 
@@ -39,7 +41,8 @@ std::string exact_size(int64_t bytes, std::span<const Unit> units) {
 }
 
 int parse_count(const std::string& text, char letter, const std::string& name) {
-  REQUIRE(text.size() > 1 && text[0] == letter, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
+  REQUIRE(text.size() > 1 && text[0] == letter,
+          "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
   return static_cast<int>(std::clamp<int64_t>(parse_integer(text.substr(1), name), 0, 1 << 30));
 }
 
@@ -64,8 +67,10 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
   std::set<int> remote_senders;
   for (const auto& [from, to] : graph.edges()) {
     if (!placement.hosts(to)) continue;
-    if (each.operation == "relay_sum" || (each.is_baseline() && each.operation == "gossip")) vectors += 2;
-    else if (!placement.hosts(from)) remote_senders.insert(from);
+    if (each.operation == "relay_sum" || (each.is_baseline() && each.operation == "gossip"))
+      vectors += 2;
+    else if (!placement.hosts(from))
+      remote_senders.insert(from);
   }
   const bool reads_in_place = !each.is_baseline() && exchange::uses_arena(each.transport);
   const bool copies_vectors = !reads_in_place && !has_codec && !is_all_reduce(each.operation);
@@ -74,7 +79,9 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
 
 }  // namespace
 
-std::string Case::heading() const { return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, transport); }
+std::string Case::heading() const {
+  return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, transport);
+}
 std::string Case::name() const { return fmt::format("{}/{}/{}", heading(), operation, exact_size(bytes, kSizes)); }
 
 std::string Case::label() const {
@@ -93,13 +100,19 @@ Case parse_case(const std::string& name) {
   std::size_t end = name.size();
   for (int k = 6; k > 0; --k) {
     const std::size_t slash = end == 0 ? std::string::npos : name.rfind('/', end - 1);
-    REQUIRE(slash != std::string::npos, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
+    REQUIRE(slash != std::string::npos,
+            "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
     parts[k] = name.substr(slash + 1, end - slash - 1);
     end = slash;
   }
   parts[0] = name.substr(0, end);
-  return {
-      parts[0], parse_count(parts[1], 'n', name), parse_count(parts[2], 'r', name), parts[3], parts[4], parts[5], parse_bytes(parts[6])};
+  return {parts[0],
+          parse_count(parts[1], 'n', name),
+          parse_count(parts[2], 'r', name),
+          parts[3],
+          parts[4],
+          parts[5],
+          parse_bytes(parts[6])};
 }
 
 std::vector<int64_t> parse_sizes(const std::string& text) {
@@ -108,7 +121,8 @@ std::vector<int64_t> parse_sizes(const std::string& text) {
   const NameWithArgument to = split_argument(from.argument);
   const int64_t least = parse_bytes(from.name), most = parse_bytes(to.name);
   const int64_t factor = to.has_argument ? parse_integer(to.argument, "the factor of a range of sizes") : 2;
-  REQUIRE(least <= most && factor >= 2, "a range of sizes is MIN:MAX[:FACTOR], with MIN <= MAX and FACTOR >= 2, not {}", text);
+  REQUIRE(least <= most && factor >= 2, "a range of sizes is MIN:MAX[:FACTOR], with MIN <= MAX and FACTOR >= 2, not {}",
+          text);
   std::vector<int64_t> sizes = {least};
   while (sizes.back() <= most / factor) sizes.push_back(sizes.back() * factor);
   return sizes;
@@ -126,7 +140,13 @@ std::vector<Case> cases_of(const Axes& axes) {
           for (const std::string& transport : axes.transports)
             for (const std::string& operation : axes.operations)
               for (const int64_t size : sizes) {
-                Case each{is_all_reduce(operation) ? "complete" : topology, workers, ranks, memory, transport, operation, size};
+                Case each{is_all_reduce(operation) ? "complete" : topology,
+                          workers,
+                          ranks,
+                          memory,
+                          transport,
+                          operation,
+                          size};
                 if (axes.has_default_workers)
                   each.workers = topology::fixed_size(topology.substr(0, topology.rfind('@'))).value_or(workers);
                 if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
@@ -137,13 +157,16 @@ std::vector<Case> cases_of(const Axes& axes) {
 }
 
 void require_possible(const Case& each, int launched) {
-  REQUIRE(each.ranks >= 1 && each.ranks <= launched, "the case needs {} ranks, but {} were started", each.ranks, launched);
+  REQUIRE(each.ranks >= 1 && each.ranks <= launched, "the case needs {} ranks, but {} were started", each.ranks,
+          launched);
   exchange::Placement(each.workers, each.ranks, 0);
   if (each.memory != "host" && each.memory != "device") fail_unknown("memory", each.memory, {"host", "device"});
   const std::string no_device = each.memory == "device" ? device::why_unusable() : "";
   REQUIRE(no_device.empty(), "cannot use device memory: {}", no_device);
-  if (each.is_baseline()) REQUIRE(each.memory == "host", "the baseline needs vectors on the host");
-  else exchange::require_transport(each.transport, each.memory == "device");
+  if (each.is_baseline())
+    REQUIRE(each.memory == "host", "the baseline needs vectors on the host");
+  else
+    exchange::require_transport(each.transport, each.memory == "device");
   require_compatible(each, each.make_topology());
 }
 
@@ -157,10 +180,11 @@ std::string exceeded_limit(const Case& each, const exchange::Communicator& commu
   try {
     exchange::agree(communicator, [&] {
       if (each.is_baseline())
-        NeighbourAlltoallv::require_sizes(placement, graph, each.count(), each.operation == "exchange" ? Edges::between_ranks : Edges::all);
+        NeighbourAlltoallv::require_sizes(placement, graph, each.count(),
+                                          each.operation == "exchange" ? Edges::between_ranks : Edges::all);
       const double available = available_memory();
-      REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available", quantity_text(needed, kSizes),
-              quantity_text(available, kSizes));
+      REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
+              quantity_text(needed, kSizes), quantity_text(available, kSizes));
     });
   } catch (const Error& limit) {
     return limit.what();

@@ -14,20 +14,24 @@ constexpr int64_t kFloatsPerCacheLine = kAlignment / 4;
 /// Chooses enough slots that a sample of short rounds takes about 0.1 ms, while the vectors still fit in a core's cache.
 int slots_of(const Case& each) {
   constexpr int64_t kBytes = 1 << 18, kMost = 64;
-  return static_cast<int>(std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMost));
+  return static_cast<int>(
+      std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMost));
 }
 
 }  // namespace
 
 CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory)
-    : config(given), topology(given.make_topology()), placement(given.workers, communicator.size(), communicator.rank()),
+    : config(given), topology(given.make_topology()),
+      placement(given.workers, communicator.size(), communicator.rank()),
       arena(memory.on_device() || given.is_baseline() ? nullptr : exchange::make_arena(communicator, given.transport)),
       state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
-      exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport), placement, topology,
-               meter, state),
+      exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport),
+               placement, topology, meter, state),
       slots(slots_of(given)), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
-      sources_(state.memory(), slots * placement.local() * stride_), results_(state.memory(), slots * placement.local() * stride_) {
-  for (int64_t k = 0; k < stride_ + kPeriod; ++k) sequence_.push_back(static_cast<float>(k * 389 % kPeriod - kPeriod / 2));
+      sources_(state.memory(), slots * placement.local() * stride_),
+      results_(state.memory(), slots * placement.local() * stride_) {
+  for (int64_t k = 0; k < stride_ + kPeriod; ++k)
+    sequence_.push_back(static_cast<float>(k * 389 % kPeriod - kPeriod / 2));
 }
 
 exchange::VectorOf<float> CaseFixture::vectors_in(Buffer<float>& buffer, int slot) {
@@ -65,7 +69,8 @@ std::string CaseFixture::compare(const float* got, const float* want, int64_t pe
     const int64_t length = std::min(period, count - k);
     if (std::memcmp(got + k, want, 4 * static_cast<std::size_t>(length)) == 0) continue;
     for (int64_t e = 0; e < length; ++e)
-      if (std::memcmp(got + k + e, want + e, 4) != 0) return fmt::format("element {} is {} instead of {}", k + e, got[k + e], want[e]);
+      if (std::memcmp(got + k + e, want + e, 4) != 0)
+        return fmt::format("element {} is {} instead of {}", k + e, got[k + e], want[e]);
   }
   return "";
 }

@@ -38,7 +38,8 @@ struct CommandLine {
 };
 
 void add_patience(CLI::App& app, double& patience) {
-  app.add_option("--patience", patience, "Abort after this many seconds without progress\non any rank; 0 disables the limit")
+  app.add_option("--patience", patience,
+                 "Abort after this many seconds without progress\non any rank; 0 disables the limit")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
 }
@@ -51,19 +52,23 @@ void add_options(CLI::App& app, CommandLine& line) {
         ->each([&](const std::string&) { line.has_axes = true; })
         ->default_str(fmt::format("{}", fmt::join(values, ",")));
   };
-  axis("--topologies", line.axes.topologies, "Topologies, as in `skewbench list topologies`;\nappend @RULE for other mixing weights")
+  axis("--topologies", line.axes.topologies,
+       "Topologies, as in `skewbench list topologies`;\nappend @RULE for other mixing weights")
       ->transform([](const std::string& name) { return as_listed(name, topology::list_topologies()); });
   axis("--workers", line.axes.workers, "Worker counts");
   axis("--ranks", line.axes.ranks, "Rank counts, up to the number started");
-  axis("--sizes", line.axes.sizes, "Vector sizes per worker, or MIN:MAX[:FACTOR] as\nin 4:16M:4; 1MB is 10^6 bytes, 1M or 1MiB 2^20");
+  axis("--sizes", line.axes.sizes,
+       "Vector sizes per worker, or MIN:MAX[:FACTOR] as\nin 4:16M:4; 1MB is 10^6 bytes, 1M or 1MiB 2^20");
   axis("--transports", line.axes.transports, "Transports, listed below")->transform(in_lower_case);
   axis("--operations", line.axes.operations, "Operations, listed below")->transform(in_lower_case);
   axis("--memory", line.axes.memory, "Location of the vectors: host, device")->transform(place_name);
-  app.add_option("--case", line.cases, "Rerun a row by its name; may be repeated. The\noptions above add rows, and do not change it");
+  app.add_option("--case", line.cases,
+                 "Rerun a row by its name; may be repeated. The\noptions above add rows, and do not change it");
   app.add_option("--seconds", line.seconds, "Time budget per row, including inputs and checks")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
+  app.add_option("--out", line.out,
+                 "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
   add_patience(app, line.patience);
 
   std::string footer = "Transports:\n";
@@ -93,8 +98,10 @@ double patience_of(int argc, char** argv) {
 void join_parameters(std::vector<std::string>& names) {
   std::vector<std::string> joined;
   for (const std::string& name : names) {
-    if (!joined.empty() && name.find('=') < name.find(':')) joined.back() += "," + name;
-    else joined.push_back(name);
+    if (!joined.empty() && name.find('=') < name.find(':'))
+      joined.back() += "," + name;
+    else
+      joined.push_back(name);
   }
   names = joined;
 }
@@ -122,8 +129,8 @@ std::vector<Case> standard_cases(int ranks) {
 }
 
 /// Collective. Returns the attributes of the result file (results/schema.md). Latency and bandwidth are NaN with a single rank.
-harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
-                          const std::string& argv) {
+harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores,
+                          const std::string& device, const std::string& argv) {
   // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
   double latency = Row::kNone, bandwidth = Row::kNone;
   if (communicator.size() > 1) {
@@ -145,7 +152,8 @@ void print_heading(const harness::Columns& facts) {
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
     fmt::print("# ping-pong: latency {} at 4 B, bandwidth {} at 4 MiB\n", quantity_text(latency, kTimes),
                quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
-  if (known.contains("network") && !text("network").empty()) fmt::print("# links between the hosts: {}\n", text("network"));
+  if (known.contains("network") && !text("network").empty())
+    fmt::print("# links between the hosts: {}\n", text("network"));
 }
 
 /// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
@@ -170,9 +178,11 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
 }
 
 /// Collective over all ranks. Those that a case does not need sleep until the others are done.
-void run_row(Row& row, const exchange::Communicator& all, const std::vector<std::string>& hosts, Memory memory, double seconds) {
+void run_row(Row& row, const exchange::Communicator& all, const std::vector<std::string>& hosts, Memory memory,
+             double seconds) {
   const int group = all.rank() < row.config.ranks ? 0 : MPI_UNDEFINED;
-  run_in_groups(all, group, [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, seconds); });
+  run_in_groups(all, group,
+                [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, seconds); });
 }
 
 /// Collective. Measures the links between the hosts and writes them beside the result. Returns the file's name on rank 0, if there is one.
@@ -200,7 +210,8 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   std::vector<Row> rows = plan_rows(cases, communicator);
 
   std::unique_ptr<device::Queue> queue;
-  if (std::ranges::any_of(rows, [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
+  if (std::ranges::any_of(rows,
+                          [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
     device::select(exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank());
     queue = std::make_unique<device::Queue>();
   }

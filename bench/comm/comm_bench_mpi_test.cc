@@ -19,9 +19,11 @@ const exchange::Communicator& all() { return *exchange::test_communicator(); }
 
 Row row_of(const std::string& topology, const std::string& transport, const std::string& operation, int64_t bytes,
            const MakeOperation& make = make_operation) {
-  Case each{.topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
+  Case each{
+      .topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
   require_possible(each, all().size());
-  return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(), 1e-6, make);
+  return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(), 1e-6,
+                 make);
 }
 
 void expect_passed(const Row& row) {
@@ -62,7 +64,8 @@ TEST(Links, HostsAppearInTheOrderOfTheirRanks) {
 }
 
 TEST(Baseline, MatchesGossipOnStaticGraphs) {
-  for (const char* topology : {"ring@lazy", "star", "exponential"}) expect_passed(row_of(topology, kBaseline, "gossip", kBytes));
+  for (const char* topology : {"ring@lazy", "star", "exponential"})
+    expect_passed(row_of(topology, kBaseline, "gossip", kBytes));
   if (all().size() > 1) expect_passed(row_of("ring", kBaseline, "exchange", kBytes));
   EXPECT_THROW(row_of("exponential_one_peer", kBaseline, "gossip", kBytes), Error);
 }
@@ -73,11 +76,14 @@ TEST(NeighbourAlltoallv, CarriesOnlyEdgesBetweenRanksByDefault) {
   const exchange::Placement placement(16, communicator.size(), communicator.rank());
   NeighbourAlltoallv messages(communicator, placement, topology.graphs[0], 1);
   EXPECT_EQ(messages.outgoing().size(), communicator.size() == 1 ? 0u : 2u);
-  for (std::size_t k = 0; k < messages.outgoing().size(); ++k) *messages.message(k) = static_cast<float>(messages.outgoing()[k].from);
+  for (std::size_t k = 0; k < messages.outgoing().size(); ++k)
+    *messages.message(k) = static_cast<float>(messages.outgoing()[k].from);
   messages.round();
   const int first = placement.first(), before = (first + 15) % 16;
-  if (communicator.size() == 1) EXPECT_THROW(messages.received(before, first), Error);
-  else EXPECT_EQ(*messages.received(before, first), static_cast<float>(before));
+  if (communicator.size() == 1)
+    EXPECT_THROW(messages.received(before, first), Error);
+  else
+    EXPECT_EQ(*messages.received(before, first), static_cast<float>(before));
 }
 
 TEST(Operations, MatchTheirReferences) {
@@ -153,7 +159,8 @@ TEST(Sizes, AreTakenAsOsuAndNcclTestsTakeThem) {
   EXPECT_EQ(parse_sizes("4:32"), (Sizes{4, 8, 16, 32}));
   EXPECT_EQ(parse_sizes("1K:1MB:32"), (Sizes{1024, 32768}));
   EXPECT_EQ(parse_sizes("1MiB:1G:1024"), (Sizes{1 << 20, 1 << 30}));
-  for (const char* text : {"", "6", "8:4", "4:8:1", "4:", "4:8:2:2", "1Mb"}) EXPECT_THROW(parse_sizes(text), Error) << text;
+  for (const char* text : {"", "6", "8:4", "4:8:1", "4:", "4:8:2:2", "1Mb"})
+    EXPECT_THROW(parse_sizes(text), Error) << text;
   const Case each = parse_case("ring/n16/r1/host/auto/gossip/1M");
   EXPECT_EQ(each.label(), "gossip/1MiB");
   EXPECT_EQ(each.name(), "ring/n16/r1/host/auto/gossip/1048576B");
@@ -216,8 +223,9 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
       {"element 7 is nan", [](float* x) { x[7] = NAN; }},
       {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // shifted by one element
   for (const auto& [sentence, corrupt] : corruptions) {
-    const Row row = row_of("ring", "auto", "gossip", kBytes,
-                           [&how = corrupt](CaseFixture& fixture) { return std::make_unique<Corrupted>(fixture, how); });
+    const Row row = row_of("ring", "auto", "gossip", kBytes, [&how = corrupt](CaseFixture& fixture) {
+      return std::make_unique<Corrupted>(fixture, how);
+    });
     EXPECT_EQ(row.verdict, "INCORRECT");
     EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(sentence)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {
@@ -241,7 +249,8 @@ TEST(Measure, StaleDataAreFound) {
    private:
     std::unique_ptr<Operation> inner_;
   };
-  const Row row = row_of("ring", "auto", "gossip", 4 * 100'000, [](CaseFixture& fixture) { return std::make_unique<Stale>(fixture); });
+  const Row row = row_of("ring", "auto", "gossip", 4 * 100'000,
+                         [](CaseFixture& fixture) { return std::make_unique<Stale>(fixture); });
   EXPECT_EQ(row.verdict, "INCORRECT");
   EXPECT_NE(row.reason.find("round 6"), std::string::npos) << row.reason;
 }

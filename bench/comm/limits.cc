@@ -10,7 +10,8 @@
 
 namespace skewbench::bench_comm {
 
-PingPong::PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes) : communicator_(communicator), a_(a), b_(b) {
+PingPong::PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes)
+    : communicator_(communicator), a_(a), b_(b) {
   REQUIRE(bytes <= std::numeric_limits<int>::max(), "a ping-pong message must be below 2 GiB, not {} bytes", bytes);
   if (communicator.rank() == a || communicator.rank() == b) message_.resize(static_cast<std::size_t>(bytes));
 }
@@ -38,7 +39,8 @@ double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes
   return least;
 }
 
-void run_in_groups(const exchange::Communicator& all, int group, const std::function<void(const exchange::Communicator&)>& action) {
+void run_in_groups(const exchange::Communicator& all, int group,
+                   const std::function<void(const exchange::Communicator&)>& action) {
   MPI_Comm some = MPI_COMM_NULL;
   MPI_CALL(MPI_Comm_split(all.handle(), group, all.rank(), &some));
   if (some != MPI_COMM_NULL) {
@@ -56,7 +58,8 @@ void run_in_groups(const exchange::Communicator& all, int group, const std::func
   exchange::wait_until(are_all_done, [] { return std::vector<exchange::PendingMessage>(); });
 }
 
-void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges) {
+void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, const topology::Graph& graph,
+                                       int64_t count, Edges edges) {
   constexpr int64_t kMost = std::numeric_limits<int>::max();
   for (const bool sent : {true, false}) {
     std::map<int, int64_t> with_rank;
@@ -67,16 +70,20 @@ void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, con
       ++with_rank[placement.rank_of(other)];
       ++messages;
     }
-    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank overflow MPI_Neighbor_alltoallv", messages, count);
+    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank overflow MPI_Neighbor_alltoallv",
+            messages, count);
     for (const auto& [rank, part] : with_rank)
-      REQUIRE(part * count <= kMost / 4, "{} floats from one rank to another in one message: it must be below 2 GiB", part * count);
+      REQUIRE(part * count <= kMost / 4, "{} floats from one rank to another in one message: it must be below 2 GiB",
+              part * count);
   }
 }
 
 NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement,
                                        const topology::Graph& graph, int64_t count, Edges edges)
     : count_(count) {
-  const auto remote_of = [&](const topology::Edge& edge, bool sent) { return placement.rank_of(sent ? edge.to : edge.from); };
+  const auto remote_of = [&](const topology::Edge& edge, bool sent) {
+    return placement.rank_of(sent ? edge.to : edge.from);
+  };
   std::set<int> neighbours;  // in both directions, because MPICH 4.0 loses messages if in-degree and out-degree differ
   for (const topology::Edge& edge : graph.edges()) {
     if (edges == Edges::between_ranks && placement.rank_of(edge.from) == placement.rank_of(edge.to)) continue;
@@ -91,11 +98,13 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
     for (const bool sent : {true, false}) {
       Direction& direction = sent ? out_ : in_;
       // The sender orders by the receiver's rank, the receiver by the sender's: between two ranks both see (from, to).
-      std::ranges::sort(direction.edges, {}, [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
+      std::ranges::sort(direction.edges, {},
+                        [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
       int64_t before = 0;
       for (const int rank : neighbours) {
-        const int64_t part =
-            count * std::ranges::count(direction.edges, rank, [&](const topology::Edge& edge) { return remote_of(edge, sent); });
+        const int64_t part = count * std::ranges::count(direction.edges, rank, [&](const topology::Edge& edge) {
+                               return remote_of(edge, sent);
+                             });
         direction.counts.push_back(static_cast<int>(part));
         direction.displacements.push_back(static_cast<int>(before));
         before += part;
@@ -105,8 +114,8 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
   });
   const std::vector<int> ranks(neighbours.begin(), neighbours.end());
   const int degree = static_cast<int>(ranks.size());
-  MPI_CALL(MPI_Dist_graph_create_adjacent(communicator.handle(), degree, ranks.data(), MPI_UNWEIGHTED, degree, ranks.data(), MPI_UNWEIGHTED,
-                                          MPI_INFO_NULL, 0, &graph_));
+  MPI_CALL(MPI_Dist_graph_create_adjacent(communicator.handle(), degree, ranks.data(), MPI_UNWEIGHTED, degree,
+                                          ranks.data(), MPI_UNWEIGHTED, MPI_INFO_NULL, 0, &graph_));
   MPI_CALL(MPI_Comm_set_errhandler(graph_, MPI_ERRORS_RETURN));
 }
 
@@ -115,8 +124,8 @@ NeighbourAlltoallv::~NeighbourAlltoallv() {
 }
 
 void NeighbourAlltoallv::round() {
-  MPI_CALL(MPI_Neighbor_alltoallv(out_.packed.data(), out_.counts.data(), out_.displacements.data(), MPI_FLOAT, in_.packed.data(),
-                                  in_.counts.data(), in_.displacements.data(), MPI_FLOAT, graph_));
+  MPI_CALL(MPI_Neighbor_alltoallv(out_.packed.data(), out_.counts.data(), out_.displacements.data(), MPI_FLOAT,
+                                  in_.packed.data(), in_.counts.data(), in_.displacements.data(), MPI_FLOAT, graph_));
 }
 
 const float* NeighbourAlltoallv::received(int from, int to) const {

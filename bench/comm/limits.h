@@ -32,7 +32,8 @@ constexpr int64_t kLongPingPongBytes = 4 << 20;  ///< for the bandwidth
 double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples = 11);
 
 /// Collective. Ranks with the same `group` run `action` together. Those with MPI_UNDEFINED or that are done sleep until all are done.
-void run_in_groups(const exchange::Communicator& all, int group, const std::function<void(const exchange::Communicator&)>& action);
+void run_in_groups(const exchange::Communicator& all, int group,
+                   const std::function<void(const exchange::Communicator&)>& action);
 
 /// One MPI_Neighbor_alltoallv that sends a vector along each directed edge, between packed buffers.
 class NeighbourAlltoallv {
@@ -40,10 +41,11 @@ class NeighbourAlltoallv {
   enum class Edges { between_ranks, all };  ///< `all` includes edges within a rank, which then sends to itself
 
   /// Collective. Sends `count` floats per edge. Rejects 2^31 floats in total, or 2 GiB between two ranks, which crashes Open MPI 4.1.
-  NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement, const topology::Graph& graph,
-                     int64_t count, Edges edges = Edges::between_ranks);
+  NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement,
+                     const topology::Graph& graph, int64_t count, Edges edges = Edges::between_ranks);
   /// Throws if the constructor would reject these sizes on this rank. Allocates no messages.
-  static void require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges);
+  static void require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count,
+                            Edges edges);
   ~NeighbourAlltoallv();
   NeighbourAlltoallv(const NeighbourAlltoallv&) = delete;
   NeighbourAlltoallv& operator=(const NeighbourAlltoallv&) = delete;

@@ -20,7 +20,8 @@ topology::Link measure_link(const exchange::Communicator& pair) {
   constexpr double kBatchSeconds = 1e-3, kLongSeconds = 0.05, kLatenciesInLongMessage = 20;
   constexpr int64_t kFirstBytes = 64 << 10, kMostBytes = 256 << 20;
   const double roughly = seconds_one_way(pair, 4, /*rounds=*/1, kFewSamples);
-  const double latency = seconds_one_way(pair, 4, static_cast<int>(std::clamp<double>(kBatchSeconds / roughly, 1, kShortPingPongs)));
+  const double latency =
+      seconds_one_way(pair, 4, static_cast<int>(std::clamp<double>(kBatchSeconds / roughly, 1, kShortPingPongs)));
   for (int64_t bytes = kFirstBytes;; bytes *= 4) {
     const double seconds = seconds_one_way(pair, bytes, /*rounds=*/1, kFewSamples);
     const bool is_long = bytes >= kLongPingPongBytes || seconds >= kLongSeconds;
@@ -51,7 +52,8 @@ std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string
   std::vector<std::vector<RankPair>> rounds(ranks.size());  // hosts a and b meet in round (a + b) mod hosts
   for (std::size_t a = 0; a < ranks.size(); ++a) {
     if (ranks[a].size() > 1) rounds[2 * a % ranks.size()].emplace_back(ranks[a].front(), ranks[a].back());
-    for (std::size_t b = a + 1; b < ranks.size(); ++b) rounds[(a + b) % ranks.size()].emplace_back(ranks[a].front(), ranks[b].front());
+    for (std::size_t b = a + 1; b < ranks.size(); ++b)
+      rounds[(a + b) % ranks.size()].emplace_back(ranks[a].front(), ranks[b].front());
   }
   return rounds;
 }
@@ -69,10 +71,12 @@ std::string measure_links(const exchange::Communicator& all, const std::vector<s
       figures[2 * static_cast<std::size_t>(own)] = link.latency;
       figures[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
     });
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, figures.data(), static_cast<int>(figures.size()), MPI_DOUBLE, MPI_MAX, all.handle()));
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, figures.data(), static_cast<int>(figures.size()), MPI_DOUBLE, MPI_MAX,
+                           all.handle()));
     for (std::size_t k = 0; k < pairs.size(); ++k) links.push_back({pairs[k], {figures[2 * k], figures[2 * k + 1]}});
   }
-  std::ranges::sort(links, {}, [](const auto& each) { return each.first; });  // a file numbers its sites as they first appear
+  std::ranges::sort(links, {},
+                    [](const auto& each) { return each.first; });  // a file numbers its sites as they first appear
 
   std::string text = "from,to,latency,bandwidth\n";
   for (const auto& [pair, link] : links)

@@ -17,7 +17,8 @@ constexpr double kMostLimitShare = 2;
 
 template <class T>
 void reduce(std::vector<T>& values, MPI_Datatype type, MPI_Op operation, const exchange::Communicator& communicator) {
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, values.data(), static_cast<int>(values.size()), type, operation, communicator.handle()));
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, values.data(), static_cast<int>(values.size()), type, operation,
+                         communicator.handle()));
 }
 
 /// Collective. Takes each sample from the rank on which it took longest.
@@ -27,7 +28,8 @@ harness::Spread of_slowest_rank(std::vector<double> samples, const exchange::Com
 }
 
 /// Collective. Returns the bytes of an average round.
-Load load_of(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator, int64_t rounds) {
+Load load_of(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator,
+             int64_t rounds) {
   const exchange::ByteLedger& ledger = fixture.meter.ledger;
   std::vector<int64_t> received(static_cast<std::size_t>(fixture.config.workers));
   for (const auto& [edge, bytes] : ledger.edges()) received[static_cast<std::size_t>(edge.to)] += bytes.payload;
@@ -52,14 +54,16 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
 }
 
 /// Collective. Returns the most bytes that a host sends to other hosts in an average round. `hosts` names the host of each rank.
-int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
-                              int64_t rounds) {
+int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Communicator& communicator,
+                              const std::vector<std::string>& hosts, int64_t rounds) {
   const std::span<const std::string> used(hosts.data(), static_cast<std::size_t>(communicator.size()));
   const std::string& own = used[static_cast<std::size_t>(communicator.rank())];
   int64_t on_edges = 0, to_all = 0;
   for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) {
-    if (edge.from == edge.to) to_all += bytes.wire;
-    else if (used[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] != own) on_edges += bytes.wire;
+    if (edge.from == edge.to)
+      to_all += bytes.wire;
+    else if (used[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] != own)
+      on_edges += bytes.wire;
   }
   // The ledger does not name the receivers of an all-reduce. If some are on this host, only one vector is certain to leave it.
   const int64_t ranks_here = std::ranges::count(used, own);
@@ -119,8 +123,8 @@ class Sampler {
 /// another host. It is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
-  Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, const Load& load, const exchange::Communicator& communicator,
-        const std::vector<std::string>& hosts)
+  Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, const Load& load,
+        const exchange::Communicator& communicator, const std::vector<std::string>& hosts)
       : fixture_(fixture), sampler_(sampler), communicator_(communicator), touches_bytes_(load.touched > 0) {
     // A round may touch more bytes than the vectors have. The copy's time is then scaled up.
     const int64_t wanted = fixture.slots * operation.touched_bytes() / (2 * 4);
@@ -188,11 +192,13 @@ class Limit {
 
 /// Collective. Fills in the times of an exchange during a computation of the same length, and the share of it that is hidden, as OSU's
 /// benchmarks of non-blocking collectives do. Rounds with and without the computation take turns.
-void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples, const exchange::Communicator& communicator) {
+void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples,
+                  const exchange::Communicator& communicator) {
   std::vector<double> first, alone, together;  // [sample]
   for (int k = 0; k < kMinSamples; ++k) first.push_back(sampler.sample());
   row.compute = of_slowest_rank(first, communicator).p50;
-  for (int k = 0; k < std::max(kMinSamples, samples / 3); ++k) {  // a turn takes up to three times as long as an exchange
+  for (int k = 0; k < std::max(kMinSamples, samples / 3);
+       ++k) {  // a turn takes up to three times as long as an exchange
     fixture.compute_seconds = 0;
     alone.push_back(sampler.sample());
     fixture.compute_seconds = row.compute;
@@ -215,7 +221,8 @@ double share_of_limit(Limit& limit, double median) {
 }
 
 /// Collective. Fills in the times of a round and its phases, the bandwidth and the share of the limit.
-void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples, const exchange::Communicator& communicator) {
+void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples,
+                 const exchange::Communicator& communicator) {
   std::vector<double> seconds, phase_seconds[4];  // [sample]
   for (int k = 0; k < samples; ++k) {
     const exchange::PhaseSeconds then = fixture.meter.seconds, &now = fixture.meter.seconds;
@@ -238,8 +245,8 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
 
 }  // namespace
 
-Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts, Memory memory,
-            double budget, const MakeOperation& make) {
+Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+            Memory memory, double budget, const MakeOperation& make) {
   Row row{each};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
   row.reason = exceeded_limit(each, communicator, memory);
@@ -263,7 +270,8 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   cost[0] = MPI_Wtime() - cost[0];
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
   const int samples = static_cast<int>(std::clamp<double>(budget / cost[0], kMinSamples, kMaxSamples));
-  while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();  // the graphs of a period carry different loads
+  while (sampler.rounds() % fixture->topology.period != 0)
+    sampler.sample();  // the graphs of a period carry different loads
   row.load = load_of(*fixture, *operation, communicator, sampler.rounds());
 
   if (each.operation == kOverlap) {

@@ -11,7 +11,8 @@ namespace {
 
 class GossipOperation : public WeightedOperation {
  public:
-  explicit GossipOperation(CaseFixture& fixture) : WeightedOperation(fixture, fixture.topology), gossip_(fixture.exchange, fixture.count) {}
+  explicit GossipOperation(CaseFixture& fixture)
+      : WeightedOperation(fixture, fixture.topology), gossip_(fixture.exchange, fixture.count) {}
   void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
 
  private:
@@ -55,7 +56,8 @@ class PushSumOperation : public WeightedOperation {
     for (int i = 0; i < fixture_.config.workers; ++i) *number(slot, i) = given(round, i);
   }
   void run(int64_t round, int slot) override {
-    gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}, [this, slot](int i) { return number(slot, i); });
+    gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}},
+                [this, slot](int i) { return number(slot, i); });
   }
   std::string check(int64_t round, int slot) override {
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i) {
@@ -74,14 +76,17 @@ class PushSumOperation : public WeightedOperation {
     return topology;
   }
   static double given(int64_t round, int worker) { return static_cast<double>(1 + worker + 7 * (round % 5)); }
-  double* number(int slot, int worker) { return &numbers_[static_cast<std::size_t>(slot * fixture_.config.workers + worker)]; }
+  double* number(int slot, int worker) {
+    return &numbers_[static_cast<std::size_t>(slot * fixture_.config.workers + worker)];
+  }
   std::vector<double> numbers_;  // [slot][worker]
   gossip::Gossip<float> gossip_;
 };
 
 class AllReduceOperation : public PeriodicOperation {
  public:
-  explicit AllReduceOperation(CaseFixture& fixture) : AllReduceOperation(fixture, 1.0 / fixture.config.workers, std::nullopt) {}
+  explicit AllReduceOperation(CaseFixture& fixture)
+      : AllReduceOperation(fixture, 1.0 / fixture.config.workers, std::nullopt) {}
   AllReduceOperation(CaseFixture& fixture, double weight, std::optional<all_reduce::Method> method)
       : PeriodicOperation(fixture), weights_(static_cast<std::size_t>(fixture.config.workers), weight),
         sums_(static_cast<std::size_t>(fixture.slots)) {
@@ -92,10 +97,14 @@ class AllReduceOperation : public PeriodicOperation {
     const auto at = static_cast<std::size_t>(slot);
     sums_[at] = reduces_[at].combine(weights_, fixture_.sources(slot));
   }
-  int64_t touched_bytes() const override { return fixture_.local_bytes() + fixture_.config.bytes; }  // one result per rank
+  int64_t touched_bytes() const override {
+    return fixture_.local_bytes() + fixture_.config.bytes;
+  }  // one result per rank
 
  protected:
-  Vectors reference(int64_t, const Vectors& x) override { return Vectors(x.size(), all_reduce::all_reduce_ref<float>(weights_, x)); }
+  Vectors reference(int64_t, const Vectors& x) override {
+    return Vectors(x.size(), all_reduce::all_reduce_ref<float>(weights_, x));
+  }
   const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
 
  private:
@@ -115,7 +124,8 @@ class ExchangeOperation : public Operation {
  public:
   explicit ExchangeOperation(CaseFixture& fixture) : fixture_(fixture) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      channels_.push_back(fixture.exchange.open({.name = "vector", .element_bytes = 4, .bound = fixture.count, .is_read_in_place = true}));
+      channels_.push_back(fixture.exchange.open(
+          {.name = "vector", .element_bytes = 4, .bound = fixture.count, .is_read_in_place = true}));
   }
   void run(int64_t round, int slot) override {
     const int channel = channels_[static_cast<std::size_t>(slot)];
@@ -164,7 +174,8 @@ class CodecOperation : public PeriodicOperation {
         compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed),
         codec_(choice, layout_, fixture.count, Memory(), kSeed) {
     if (choice.has_feedback())
-      kept_.assign(static_cast<std::size_t>(fixture.config.workers), std::vector<float>(static_cast<std::size_t>(fixture.count)));
+      kept_.assign(static_cast<std::size_t>(fixture.config.workers),
+                   std::vector<float>(static_cast<std::size_t>(fixture.count)));
   }
   void prepare(int64_t, int slot) override {
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
@@ -184,7 +195,8 @@ class CodecOperation : public PeriodicOperation {
  protected:
   int64_t period() const override { return fixture_.count; }
   Vectors reference(int64_t round, const Vectors& x) override {
-    Vectors want(static_cast<std::size_t>(fixture_.config.workers), std::vector<float>(static_cast<std::size_t>(fixture_.count)));
+    Vectors want(static_cast<std::size_t>(fixture_.config.workers),
+                 std::vector<float>(static_cast<std::size_t>(fixture_.count)));
     compressed::compressed_ref<float>(codec_, round, fixture_.topology.mixing(round), x, kept_, want);
     return want;
   }
@@ -253,9 +265,10 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
   if (has_codec) codec::Choice(codec_of(each));
   if (entry.needs_weights) topology.mixing(0);
   if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
-  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || has_codec), "{} sends whole vectors, but {} splits them over {} graphs",
-          each.operation, topology.name, topology.lanes);
-  REQUIRE(!each.is_baseline() || ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
+  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || has_codec),
+          "{} sends whole vectors, but {} splits them over {} graphs", each.operation, topology.name, topology.lanes);
+  REQUIRE(!each.is_baseline() ||
+              ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
           "the baseline supports gossip and exchange on a single graph, not {} on {}", each.operation, topology.name);
 }
 

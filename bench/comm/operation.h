@@ -50,7 +50,8 @@ class PeriodicOperation : public Operation {
 /// Base class for weighted sums over neighbours.
 class WeightedOperation : public PeriodicOperation {
  public:
-  WeightedOperation(CaseFixture& fixture, topology::Topology weighted) : PeriodicOperation(fixture), weighted_(std::move(weighted)) {}
+  WeightedOperation(CaseFixture& fixture, topology::Topology weighted)
+      : PeriodicOperation(fixture), weighted_(std::move(weighted)) {}
 
  protected:
   Vectors reference(int64_t round, const Vectors& x) override {

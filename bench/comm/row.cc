@@ -26,7 +26,8 @@ std::string text_after_times(const Row& row) {
   std::string text = fmt::format("{:>9}{:>6}", bandwidth, limit);
   const double percent = (row.encode + row.exchange + row.decode + row.mix) / 100;
   if (percent > 0)
-    for (const double phase : {row.encode, row.exchange, row.decode, row.mix}) text += fmt::format("{:>4.0f}", phase / percent);
+    for (const double phase : {row.encode, row.exchange, row.decode, row.mix})
+      text += fmt::format("{:>4.0f}", phase / percent);
   return text;
 }
 

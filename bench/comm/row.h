@@ -24,14 +24,16 @@ struct Load {
 struct Row {
   static constexpr double kNone = std::numeric_limits<double>::quiet_NaN();
   Case config;
-  std::string verdict = "PASSED", reason{};  ///< PASSED, INCORRECT, MISTRUSTED, FAILED, SKIPPED; only the first has times
-  harness::Spread seconds{};                 ///< time per round on the slowest rank
-  double bandwidth = kNone;                  ///< at the busiest worker's links, bytes per second; none if only pointers are passed
-  double limit_share = kNone;                ///< the time for the bytes that a round must touch, divided by the median
+  std::string verdict = "PASSED",
+              reason{};        ///< PASSED, INCORRECT, MISTRUSTED, FAILED, SKIPPED; only the first has times
+  harness::Spread seconds{};   ///< time per round on the slowest rank
+  double bandwidth = kNone;    ///< at the busiest worker's links, bytes per second; none if only pointers are passed
+  double limit_share = kNone;  ///< the time for the bytes that a round must touch, divided by the median
   /// Seconds per round, averaged over ranks. The baseline does not report them.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
-  double compute = kNone, hidden_share = kNone;  ///< of `overlap`: seconds of computation, and the share of the exchange behind it
-  std::optional<Fit> fit{};                      ///< in the last row of a series of sizes
+  double compute = kNone,
+         hidden_share = kNone;  ///< of `overlap`: seconds of computation, and the share of the exchange behind it
+  std::optional<Fit> fit{};     ///< in the last row of a series of sizes
   Load load{};
   bool is_oversubscribed = false;  ///< more ranks than cores, so times are unreliable
 

@@ -55,8 +55,10 @@ std::optional<std::string> output_of(std::vector<std::string> arguments) {
   std::array<char, 4096> buffer;
   while (error == 0) {
     const ssize_t count = read(ends[0], buffer.data(), buffer.size());
-    if (count > 0) output.append(buffer.data(), static_cast<std::size_t>(count));
-    else if (count == 0 || errno != EINTR) break;
+    if (count > 0)
+      output.append(buffer.data(), static_cast<std::size_t>(count));
+    else if (count == 0 || errno != EINTR)
+      break;
   }
   close(ends[0]);
   if (error != 0) return std::nullopt;
@@ -75,7 +77,8 @@ GitState git_state() {
   std::error_code error;
   const fs::path folder = fs::read_symlink("/proc/self/exe", error).parent_path();
   if (error) return {};
-  if (GitState packed; std::ifstream(folder / "revision") >> packed.revision >> packed.dirty) return packed;  // from `make bundle`
+  if (GitState packed; std::ifstream(folder / "revision") >> packed.revision >> packed.dirty)
+    return packed;  // from `make bundle`
   const std::vector<std::string> git = {"git", "--no-optional-locks", "-C", folder.string()};
   const auto ask = [&git](std::initializer_list<std::string> command) {
     auto arguments = git;
@@ -175,7 +178,8 @@ int granted_cpus() {
   for (std::string id, controllers, place;
        std::getline(groups, id, ':') && std::getline(groups, controllers, ':') && std::getline(groups, place);) {
     if (!controllers.empty() && fmt::format(",{},", controllers).find(",cpu,") == std::string::npos) continue;
-    for (fs::path folder = "/sys/fs/cgroup/" + controllers + place; folder.has_relative_path(); folder = folder.parent_path()) {
+    for (fs::path folder = "/sys/fs/cgroup/" + controllers + place; folder.has_relative_path();
+         folder = folder.parent_path()) {
       long quota = 0, period = 0;
       std::ifstream(folder / "cpu.max") >> quota >> period;
       std::ifstream(folder / "cpu.cfs_quota_us") >> quota;
@@ -241,7 +245,8 @@ std::string compiler() {
 }
 
 std::string communication_settings() {
-  constexpr const char* kLibraries[] = {"OMPI_MCA_", "PMIX_MCA_", "PRTE_MCA_", "MPICH_", "MPIR_", "I_MPI_", "FI_", "UCX_", "NCCL_"};
+  constexpr const char* kLibraries[] = {"OMPI_MCA_", "PMIX_MCA_", "PRTE_MCA_", "MPICH_", "MPIR_",
+                                        "I_MPI_",    "FI_",       "UCX_",      "NCCL_"};
   constexpr const char* kLauncherVariables[] = {"OMPI_MCA_orte_", "OMPI_MCA_ess",    "OMPI_MCA_initial_",
                                                 "OMPI_MCA_pmix",  "OMPI_MCA_shmem_", "OMPI_MCA_rmaps_",
                                                 "PRTE_MCA_ess",   "PRTE_MCA_prte_",  "PMIX_MCA_mca_base_"};

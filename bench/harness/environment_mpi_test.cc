@@ -69,20 +69,22 @@ TEST(Environment, SettingsOmitSecretsAndLauncherVariables) {
   std::istringstream words(after);
   for (std::string word; words >> word;)
     if (before.find(word) == std::string::npos) added.push_back(word);
-  EXPECT_EQ(added, (std::vector<std::string>{"FI_PROVIDER=verbs", "NCCL_DEBUG=WARN", "OMPI_MCA_btl_tcp_if_include=eth0", "UCX_TLS=tcp"}));
+  EXPECT_EQ(added, (std::vector<std::string>{"FI_PROVIDER=verbs", "NCCL_DEBUG=WARN", "OMPI_MCA_btl_tcp_if_include=eth0",
+                                             "UCX_TLS=tcp"}));
 }
 
 TEST(Environment, HasTheKeysOfTheSchemaAndNoEmptyValue) {
-  const auto texts =
-      describe_environment({.ranks = 3, .cores = 2, .is_oversubscribed = true, .hosts = {"a", "b", "a"}}, "train --epochs 1");
+  const auto texts = describe_environment({.ranks = 3, .cores = 2, .is_oversubscribed = true, .hosts = {"a", "b", "a"}},
+                                          "train --epochs 1");
   std::vector<std::string> keys;
   for (const auto& [key, value] : texts) {
     keys.push_back(key);
     EXPECT_FALSE(value.empty()) << key;
     EXPECT_EQ(value.find('\n'), std::string::npos) << key;
   }
-  EXPECT_EQ(keys, (std::vector<std::string>{"version", "git_revision", "git_dirty", "cpu", "cores", "ranks", "oversubscribed", "mpi",
-                                            "hdf5", "compiler", "placement", "job", "node_list", "settings", "argv", "host"}));
+  EXPECT_EQ(keys, (std::vector<std::string>{"version", "git_revision", "git_dirty", "cpu", "cores", "ranks",
+                                            "oversubscribed", "mpi", "hdf5", "compiler", "placement", "job",
+                                            "node_list", "settings", "argv", "host"}));
   std::map<std::string, std::string> values(texts.begin(), texts.end());
   EXPECT_EQ(values["cores"], "2");
   EXPECT_EQ(values["ranks"], "3");
@@ -94,7 +96,8 @@ TEST(Environment, HasTheKeysOfTheSchemaAndNoEmptyValue) {
     EXPECT_EQ(values["git_dirty"], "unknown");
   } else {
     EXPECT_GE(values["git_revision"].size(), 40u);
-    EXPECT_EQ(values["git_revision"].find_first_not_of("0123456789abcdef"), std::string::npos) << values["git_revision"];
+    EXPECT_EQ(values["git_revision"].find_first_not_of("0123456789abcdef"), std::string::npos)
+        << values["git_revision"];
     EXPECT_TRUE(values["git_dirty"] == "yes" || values["git_dirty"] == "no");
   }
 }

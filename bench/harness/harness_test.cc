@@ -41,7 +41,8 @@ TEST(Spread, ConfidenceIntervalOfTheMedian) {
 TEST(Share, OnlyPaddingMayExceedThePeak) {
   EXPECT_EQ(why_mistrusted(0.55, 0.5), "");
   EXPECT_EQ(why_mistrusted(1.1, 0.99), "");
-  EXPECT_EQ(why_mistrusted(1.74, 1.48), "174.0 % of the peak, 148.0 % without the work that it may skip: the measured peak is too low");
+  EXPECT_EQ(why_mistrusted(1.74, 1.48),
+            "174.0 % of the peak, 148.0 % without the work that it may skip: the measured peak is too low");
   EXPECT_EQ(why_mistrusted(1.03, 1.03), "103.0 % of the peak: the measured peak is too low");
   EXPECT_NE(why_mistrusted(1, std::numeric_limits<double>::quiet_NaN()), "");
 }
@@ -59,7 +60,8 @@ TEST(Results, EveryFormatHasTheColumns) {
             "{\"case\": \"b\", \"samples\": 0}\n");
   EXPECT_EQ(file_bytes(name + ".csv"), "case,samples,t_p50_s\n\"a \"\"quoted\"\" row\",3,0.10000000000000001\nb,0,\n");
 
-  const hdf5::Handle file = hdf5::take(H5Fopen((name + ".h5").c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose, "opening");
+  const hdf5::Handle file =
+      hdf5::take(H5Fopen((name + ".h5").c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose, "opening");
   EXPECT_EQ(hdf5::read_text(file, "host"), "here");
   const hdf5::Handle column = hdf5::take(H5Dopen2(file, "rows/t_p50_s", H5P_DEFAULT), H5Dclose, "opening the column");
   double times[2] = {};

@@ -17,8 +17,10 @@ std::string quoted(const std::string& text) {
   std::string result = "\"";
   for (const char c : text) {
     if (c == '"' || c == '\\') result += '\\';
-    if (static_cast<unsigned char>(c) < 0x20) result += fmt::format("\\u{:04x}", static_cast<int>(c));
-    else result += c;
+    if (static_cast<unsigned char>(c) < 0x20)
+      result += fmt::format("\\u{:04x}", static_cast<int>(c));
+    else
+      result += c;
   }
   return result + "\"";
 }
@@ -63,14 +65,15 @@ template <class T>
 void write_column(hid_t group, const std::string& name, const Handle& type, const std::vector<T>& values) {
   const hsize_t extent = values.size();
   const Handle space = take(H5Screate_simple(1, &extent, nullptr), H5Sclose, "the extent of {}", name);
-  const Handle column =
-      take(H5Dcreate2(group, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose, "the column {}", name);
+  const Handle column = take(H5Dcreate2(group, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT),
+                             H5Dclose, "the column {}", name);
   check(H5Dwrite(column, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "writing {}", name);
 }
 
 template <class T>
 Handle number_type() {
-  return take(H5Tcopy(std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64), H5Tclose, "cannot create a numeric type");
+  return take(H5Tcopy(std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64), H5Tclose,
+              "cannot create a numeric type");
 }
 
 }  // namespace
@@ -91,7 +94,8 @@ Results::Results(std::string name, Columns facts) : name_(std::move(name)), fact
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "the folder {} cannot be written: {}", folder.string(), error.message());
-  std::filesystem::remove(name_ + ".h5", error);  // it is written last, and an interrupted run must not leave the one before
+  std::filesystem::remove(name_ + ".h5",
+                          error);  // it is written last, and an interrupted run must not leave the one before
   lines_ = open(name_ + ".jsonl");
   table_ = open(name_ + ".csv");
   fmt::print(lines_, "{}\n", to_json(facts_));
@@ -114,18 +118,24 @@ void Results::add(Columns row) {
 void Results::finish() const {
   hdf5::silence();
   const std::string path = name_ + ".h5";
-  const Handle file = take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "{} cannot be written", path);
+  const Handle file =
+      take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "{} cannot be written", path);
   for (const auto& [name, value] : facts_) hdf5::write_text(file, name, text_of(value));
-  const Handle group = take(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "the group rows");
+  const Handle group =
+      take(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "the group rows");
   for (std::size_t c = 0; !rows_.empty() && c < rows_[0].size(); ++c)
     std::visit(
         [&]<class T>(const T&) {
           std::vector<std::conditional_t<std::is_same_v<T, std::string>, const char*, T>> values;
           for (const Columns& row : rows_)
-            if constexpr (std::is_same_v<T, std::string>) values.push_back(std::get<T>(row[c].second).c_str());
-            else values.push_back(std::get<T>(row[c].second));
-          if constexpr (std::is_same_v<T, std::string>) write_column(group, rows_[0][c].first, hdf5::text_type(), values);
-          else write_column(group, rows_[0][c].first, number_type<T>(), values);
+            if constexpr (std::is_same_v<T, std::string>)
+              values.push_back(std::get<T>(row[c].second).c_str());
+            else
+              values.push_back(std::get<T>(row[c].second));
+          if constexpr (std::is_same_v<T, std::string>)
+            write_column(group, rows_[0][c].first, hdf5::text_type(), values);
+          else
+            write_column(group, rows_[0][c].first, number_type<T>(), values);
         },
         rows_[0][c].second);
 }

@@ -36,11 +36,14 @@ Spread summarise(std::vector<double> samples) {
 
 std::string why_mistrusted(double share, double least) {
   if (least <= 1) return "";
-  const std::string rest = least < share ? fmt::format(", {:.1f} % without the work that it may skip", 100 * least) : "";
+  const std::string rest =
+      least < share ? fmt::format(", {:.1f} % without the work that it may skip", 100 * least) : "";
   return fmt::format("{:.1f} % of the peak{}: the measured peak is too low", 100 * share, rest);
 }
 
-std::string three_digits(double value) { return fmt::format("{:.{}f}", value, value < 9.995 ? 2 : value < 99.95 ? 1 : 0); }
+std::string three_digits(double value) {
+  return fmt::format("{:.{}f}", value, value < 9.995 ? 2 : value < 99.95 ? 1 : 0);
+}
 
 std::string text_of_seconds(double seconds) {
   if (seconds < 1e-3) return three_digits(1e6 * seconds) + "us";

@@ -27,15 +27,16 @@ std::string compare_array(const Array& array, const std::vector<std::byte>& got,
   if (array.is_exact) {
     const auto [where, other] = std::mismatch(got.begin(), got.end(), array.want.begin(), array.want.end());
     return where == got.end() ? ""
-                              : fmt::format("{}: byte {} of {} differs from the reference", array.name, where - got.begin(), got.size());
+                              : fmt::format("{}: byte {} of {} differs from the reference", array.name,
+                                            where - got.begin(), got.size());
   }
   const auto values = as_floats(got), want = as_floats(array.want);
   const double scale = root_mean_square(want);
   for (std::size_t i = 0; i < want.size(); ++i) {
     const double bound = tolerance * (std::fabs(double(want[i])) + scale);
     if (!(std::fabs(double(values[i]) - double(want[i])) <= bound))
-      return fmt::format("{}: element {} of {} is {:.9g}, the reference has {:.9g}, bound {:.3g}", array.name, i, want.size(), values[i],
-                         want[i], bound);
+      return fmt::format("{}: element {} of {} is {:.9g}, the reference has {:.9g}, bound {:.3g}", array.name, i,
+                         want.size(), values[i], want[i], bound);
   }
   return "";
 }
@@ -44,7 +45,9 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
     : contest_(contest), contestant_(contestant), stream_(stream) {
   std::vector<int64_t> offsets;
   int64_t set_bytes = 0;
-  const auto reserve = [&](int64_t bytes) { offsets.push_back(set_bytes), set_bytes += round_up(bytes, kArrayAlignment); };
+  const auto reserve = [&](int64_t bytes) {
+    offsets.push_back(set_bytes), set_bytes += round_up(bytes, kArrayAlignment);
+  };
   for (const Array& array : contest.arrays) reserve(array.bytes);
   if (contestant.workspace_bytes > 0) reserve(contestant.workspace_bytes);
   std::byte* const memory = allocate(set_bytes * copies);
@@ -88,9 +91,10 @@ void Arena::reset() {
   for (std::size_t i = 0; i < contest_.arrays.size(); ++i) {
     const Array& array = contest_.arrays[i];
     if (!array.is_written) continue;
-    const std::vector<std::byte> poison(array.before.empty() ? static_cast<std::size_t>(array.bytes) : 0, std::byte{0xFF});  // NaN
-    move(sets_[0].at<void>(static_cast<int>(i)), array.before.empty() ? poison.data() : array.before.data(), array.bytes,
-         device::copy_to_device);
+    const std::vector<std::byte> poison(array.before.empty() ? static_cast<std::size_t>(array.bytes) : 0,
+                                        std::byte{0xFF});  // NaN
+    move(sets_[0].at<void>(static_cast<int>(i)), array.before.empty() ? poison.data() : array.before.data(),
+         array.bytes, device::copy_to_device);
   }
 }
 
@@ -100,7 +104,8 @@ std::string Arena::check() const {
     if (!array.is_checked || array.bytes == 0) continue;
     const std::vector<std::byte> got = get(sets_[0].at<void>(static_cast<int>(i)), array.bytes);
     if (!array.is_written) {
-      if (!array.before.empty() && got != array.before) return fmt::format("{} is an input and was overwritten", array.name);
+      if (!array.before.empty() && got != array.before)
+        return fmt::format("{} is an input and was overwritten", array.name);
       continue;
     }
     const double tolerance = std::max(array.tolerance * contestant_.tolerance_factor, contestant_.least_tolerance);

@@ -63,13 +63,18 @@ std::string without_unit(std::string seconds) {
 void require_known_benchmark_option(const CLI::App& app, const std::string& word) {
   const std::string name = word.substr(0, word.find('='));
   REQUIRE(!name.starts_with("--benchmark_") || app.get_option_no_throw(name),
-          "{} does not apply: only --benchmark_filter, --benchmark_min_time and --benchmark_list_tests do, and --out writes files", name);
+          "{} does not apply: only --benchmark_filter, --benchmark_min_time and --benchmark_list_tests do, and --out "
+          "writes files",
+          name);
 }
 
 void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
   app.add_option("--networks", line.networks, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
-  app.add_option("--batches", line.batches, "Batch sizes")->delimiter(',')->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--batches", line.batches, "Batch sizes")
+      ->delimiter(',')
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
   app.add_option("--place", line.place, "Where to run the kernels")
       ->transform(place_name)
       ->check(CLI::IsMember({"all", "host", "device"}))
@@ -78,7 +83,8 @@ void describe(CLI::App& app, CommandLine& line) {
       ->transform(in_lower_case)
       ->check(CLI::IsMember({"all", "cold", "hot"}))
       ->capture_default_str();
-  app.add_option("--only,--benchmark_filter", line.run.only, "Run only rows that match this regex;\n-REGEX leaves them out")
+  app.add_option("--only,--benchmark_filter", line.run.only,
+                 "Run only rows that match this regex;\n-REGEX leaves them out")
       ->transform(regex_of_filter);
   app.add_option("--min-time,--benchmark_min_time", line.run.min_time_s, "Sampling time per row, in seconds")
       ->transform(without_unit)
@@ -100,10 +106,12 @@ std::string why_no_gpu() {
   return device::properties().is_on_cpu ? "these kernels run translated on the CPU" : "";
 }
 
-harness::Columns facts_of(const Peaks& host, const Peaks& on_device, const std::string& device_name, const std::string& argv) {
+harness::Columns facts_of(const Peaks& host, const Peaks& on_device, const std::string& device_name,
+                          const std::string& argv) {
   const auto cores = static_cast<int>(sysconf(_SC_NPROCESSORS_ONLN));
   harness::Columns facts;
-  for (auto& [name, text] : harness::describe_environment({1, cores, false, {host_name()}}, argv)) facts.emplace_back(name, text);
+  for (auto& [name, text] : harness::describe_environment({1, cores, false, {host_name()}}, argv))
+    facts.emplace_back(name, text);
   facts.emplace_back("onednn", dnnl_support::onednn_version());
   facts.emplace_back("instruction_set", dnnl_support::instruction_set());
   facts.insert(facts.end(), {{"device", device_name},
@@ -117,12 +125,16 @@ harness::Columns facts_of(const Peaks& host, const Peaks& on_device, const std::
 
 void print_peaks(const CommandLine& line, const Peaks& host, const Peaks& on_device, const std::string& device_name) {
   if (line.run.on_host)
-    fmt::print("# host: one core, {:.1f} GB/s in place, {:.1f} GFLOP/s FMA\n", 1e-9 * host.bytes_per_second, 1e-9 * host.flops_per_second);
-  if (!line.run.on_device) fmt::print("# device: {}\n", device_name);
-  else if (on_device.bytes_per_second == 0) fmt::print("# device: {}: counts, no times\n", device_name);
+    fmt::print("# host: one core, {:.1f} GB/s in place, {:.1f} GFLOP/s FMA\n", 1e-9 * host.bytes_per_second,
+               1e-9 * host.flops_per_second);
+  if (!line.run.on_device)
+    fmt::print("# device: {}\n", device_name);
+  else if (on_device.bytes_per_second == 0)
+    fmt::print("# device: {}: counts, no times\n", device_name);
   else
     fmt::print("# device: {}, {:.0f} GB/s, {:.0f} GFLOP/s FMA, {:.0f} GFLOP/s tf32 tensor cores\n", device_name,
-               1e-9 * on_device.bytes_per_second, 1e-9 * on_device.flops_per_second, 1e-9 * on_device.tensor_flops_per_second);
+               1e-9 * on_device.bytes_per_second, 1e-9 * on_device.flops_per_second,
+               1e-9 * on_device.tensor_flops_per_second);
 }
 
 void add_contests(Runner& runner, const CommandLine& line) {
@@ -133,7 +145,9 @@ void add_contests(Runner& runner, const CommandLine& line) {
   for (const std::string& network : line.networks)
     if (std::ranges::count(known, network) == 0) fail_unknown("network", network, known);
   for (const Shape& shape : shapes) {
-    if (!line.networks.empty() && std::find(line.networks.begin(), line.networks.end(), shape.network) == line.networks.end()) continue;
+    if (!line.networks.empty() &&
+        std::find(line.networks.begin(), line.networks.end(), shape.network) == line.networks.end())
+      continue;
     for (const int64_t n : line.batches)
       for (Contest& contest : contests_of(shape, n)) runner.add(std::move(contest));
   }

@@ -22,7 +22,8 @@ namespace skewbench::bench_kernels {
 class Addresses {
  public:
   Addresses() = default;
-  explicit Addresses(std::vector<void*> addresses, void* workspace = nullptr) : addresses_(std::move(addresses)), workspace_(workspace) {}
+  explicit Addresses(std::vector<void*> addresses, void* workspace = nullptr)
+      : addresses_(std::move(addresses)), workspace_(workspace) {}
   template <class T = float>
   T* at(int array) const {
     if (addresses_.empty()) return reinterpret_cast<T*>((uintptr_t{1} << 40) * static_cast<uintptr_t>(array + 1));
@@ -50,8 +51,8 @@ struct Array {
   double tolerance = 0;   ///< relative to |want| + the root mean square of want
   bool is_checked = true;
   enum Content { none, normals, image, zeros } content = none;  ///< what generate_inputs() puts into `before`
-  std::vector<std::byte> before{};                              ///< initial content; empty for an output, which starts as NaN
-  std::vector<std::byte> want{};                                ///< the reference's result
+  std::vector<std::byte> before{};  ///< initial content; empty for an output, which starts as NaN
+  std::vector<std::byte> want{};    ///< the reference's result
 };
 
 struct Contestant {
@@ -69,12 +70,12 @@ struct Contestant {
 };
 
 struct Contest {
-  std::string operation;                      ///< "group_norm/forward"
-  std::string shape;                          ///< "resnet20.norm16"
-  std::string dimensions;                     ///< "h32w32c16g2"
-  int64_t n = 1;                              ///< batch
-  double flops = 0;                           ///< 2 x multiply-adds of convolutions and linear layers, taps on the padding included
-  double skippable_flops = 0;                 ///< those on the padding
+  std::string operation;       ///< "group_norm/forward"
+  std::string shape;           ///< "resnet20.norm16"
+  std::string dimensions;      ///< "h32w32c16g2"
+  int64_t n = 1;               ///< batch
+  double flops = 0;            ///< 2 x multiply-adds of convolutions and linear layers, taps on the padding included
+  double skippable_flops = 0;  ///< those on the padding
   double skippable_host_flops = 0;            ///< or those that Winograd's algorithm saves
   int64_t bytes_read = 0, bytes_written = 0;  ///< minimum memory traffic
   std::vector<Array> arrays;
@@ -90,8 +91,9 @@ struct Contest {
   Addresses allocate_expected();  ///< returns addresses on which the reference reads `before` and writes `want`
 
   void on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run);
-  Contestant& add_onednn(const std::string& idea, std::function<void(const Addresses&)> run);  ///< becomes the host's baseline
-  Contestant& on_device(int version, const std::string& idea);                                 ///< version 0 is the vendor's
+  Contestant& add_onednn(const std::string& idea,
+                         std::function<void(const Addresses&)> run);  ///< becomes the host's baseline
+  Contestant& on_device(int version, const std::string& idea);        ///< version 0 is the vendor's
 };
 
 }  // namespace skewbench::bench_kernels

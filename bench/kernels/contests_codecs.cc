@@ -23,8 +23,9 @@ std::vector<T> sawtooth(int64_t count) {
 void qsgd_contests(Contests& contests, const Shape& s, int64_t n) {
   if (n != 1) return;
   const Qsgd p{s.of("count"), s.of("bucket"), static_cast<int32_t>(s.of("levels")), Norm::two};
-  contests.add("encode",
-               [=](Arrays& a) { return QsgdEncode{p, kDraws, a.in("x", p.count), a.exact_out<uint32_t>("message", p.message_words())}; });
+  contests.add("encode", [=](Arrays& a) {
+    return QsgdEncode{p, kDraws, a.in("x", p.count), a.exact_out<uint32_t>("message", p.message_words())};
+  });
   const auto decode = [=](Arrays& a) {
     return QsgdDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
   };
@@ -37,7 +38,8 @@ void scaled_sign_contests(Contests& contests, const Shape& s, int64_t n) {
   if (n != 1) return;
   const ScaledSign p{s.of("count")};
   contests.add("encode", [=](Arrays& a) {
-    return ScaledSignEncode{p, a.in("x", p.count), a.in_out("memory", p.count, 0), a.exact_out<uint32_t>("message", p.message_words())};
+    return ScaledSignEncode{p, a.in("x", p.count), a.in_out("memory", p.count, 0),
+                            a.exact_out<uint32_t>("message", p.message_words())};
   });
   const auto decode = [=](Arrays& a) {
     return ScaledSignDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
@@ -54,15 +56,18 @@ void ternary_contests(Contests& contests, const Shape& s, int64_t n) {
   contests.add("scale", [=](Arrays& a) { return TernaryScale{p, a.in("x", p.count), a.exact_out("scale", 1)}; });
   const auto encode = [=](Arrays& a) {
     const float* const scale = a.in("scale", 1);
-    return TernaryEncode{p, kDraws, a.in("x", p.count), scale, scale, a.exact_out<uint32_t>("message", p.message_words())};
+    return TernaryEncode{p,     kDraws, a.in("x", p.count),
+                         scale, scale,  a.exact_out<uint32_t>("message", p.message_words())};
   };
-  contests.add("encode", encode, [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
+  contests.add("encode", encode,
+               [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
 }
 
 void image_levels_contests(Contests& contests, const Shape& s, int64_t n) {
   const ImageLevels p{n * s.of("count"), static_cast<int32_t>(s.of("bits")), 0, 255, Rounding::stochastic};
   contests.add("encode", [=](Arrays& a) {
-    return ImageLevelsEncode{p, kDraws, a.in<uint8_t>("images", p.count), a.exact_out<uint32_t>("message", p.message_words())};
+    return ImageLevelsEncode{p, kDraws, a.in<uint8_t>("images", p.count),
+                             a.exact_out<uint32_t>("message", p.message_words())};
   });
   const auto decode = [=](Arrays& a) {
     return ImageLevelsToBytes{p, a.in<uint32_t>("message", p.message_words()), a.exact_out<uint8_t>("images", p.count)};
@@ -91,12 +96,13 @@ void sparse_contests(Contests& contests, const Shape& s, int64_t n) {
   // Selects about k coordinates: the ratio of two normals exceeds T with a probability of about 2 / (pi T).
   const Significance significance{p.count, 0.64f * ratio};
   contests.add("significant", [=](Arrays& a) {
-    return Significant<float>{significance, a.in("v", p.count), a.in("w", p.count), a.unchecked_out<int32_t>("indices", p.count),
-                              a.exact_out<int64_t>("found", 1)};
+    return Significant<float>{significance, a.in("v", p.count), a.in("w", p.count),
+                              a.unchecked_out<int32_t>("indices", p.count), a.exact_out<int64_t>("found", 1)};
   });
   const auto spread_indices = [](const auto& a) {  // evenly spaced, with every third one shifted by one
     const int64_t step = a.problem.count / a.problem.k;
-    for (int64_t j = 0; j < a.problem.k; ++j) writable(a.indices)[j] = static_cast<int32_t>(j * step + (j % 3 == 1 && step > 1));
+    for (int64_t j = 0; j < a.problem.k; ++j)
+      writable(a.indices)[j] = static_cast<int32_t>(j * step + (j % 3 == 1 && step > 1));
   };
   const auto gather = [=](Arrays& a) {
     return Gather{p, a.in<int32_t>("indices", p.k), a.in("x", p.count), ratio, a.exact_out("values", p.k)};

@@ -21,31 +21,42 @@ void relu_contests(Contests& contests, const Shape& s, int64_t n) {
   const int64_t count = n * s.of("count");
   const auto forward = [=](Arrays& a) { return ReluForward{count, a.in("x", count), a.exact_out("y", count)}; };
   contests.add("forward", forward).add_onednn("eltwise", onednn::relu(count));
-  contests.add("backward", [=](Arrays& a) { return ReluBackward{count, a.in("y", count), a.in("dy", count), a.exact_out("dx", count)}; });
+  contests.add("backward", [=](Arrays& a) {
+    return ReluBackward{count, a.in("y", count), a.in("dy", count), a.exact_out("dx", count)};
+  });
 }
 
 void add_contests(Contests& contests, const Shape& s, int64_t n) {
   const int64_t count = n * s.of("count");
-  const auto forward = [=](Arrays& a) { return Add{count, a.in("a", count), a.in("b", count), a.exact_out("out", count)}; };
+  const auto forward = [=](Arrays& a) {
+    return Add{count, a.in("a", count), a.in("b", count), a.exact_out("out", count)};
+  };
   contests.add("forward", forward).add_onednn("binary", onednn::add(count));
 }
 
 void dropout_contests(Contests& contests, const Shape& s, int64_t n) {
   const Mask mask(s.of("size"), 0.5, {1, 0, 0, Purpose::dropout});
-  contests.add("forward", [=](Arrays& a) { return Dropout{mask, n, a.in("x", n * mask.size), a.exact_out("y", n * mask.size)}; });
+  contests.add("forward",
+               [=](Arrays& a) { return Dropout{mask, n, a.in("x", n * mask.size), a.exact_out("y", n * mask.size)}; });
 }
 
 // Extracts c channels from the gradient of a concatenation.
 void copy_channels_contests(Contests& contests, const Shape& s, int64_t n) {
   const int64_t pixels = n * s.of("pixels"), c = s.of("c"), all = s.of("of");
-  contests.add("backward",
-               [=](Arrays& a) { return CopyChannels{pixels, c, a.in("x", pixels * all), all, a.exact_out("y", pixels * c), c}; });
+  contests.add("backward", [=](Arrays& a) {
+    return CopyChannels{pixels, c, a.in("x", pixels * all), all, a.exact_out("y", pixels * c), c};
+  });
 }
 
 void image_to_real_contests(Contests& contests, const Shape& s, int64_t n) {
   const int64_t pixels = n * s.of("pixels"), c = s.of("c");
   contests.add("forward", [=](Arrays& a) {
-    return ImageToReal{pixels, c, a.in<uint8_t>("images", pixels * c), a.in("mean", c), a.in("scale", c), a.exact_out("out", pixels * c)};
+    return ImageToReal{pixels,
+                       c,
+                       a.in<uint8_t>("images", pixels * c),
+                       a.in("mean", c),
+                       a.in("scale", c),
+                       a.exact_out("out", pixels * c)};
   });
 }
 
@@ -54,7 +65,8 @@ void augment_contests(Contests& contests, const Shape& s, int64_t n) {
   const augment::Problem p{s.of("h"), s.of("w"), s.of("bytes")};
   const int64_t bytes = n * p.image_bytes();
   const auto forward = [=](Arrays& a) {
-    return augment::Augment{p, n, a.in<uint8_t>("images", bytes), a.in<augment::Change>("changes", n), a.exact_out<uint8_t>("out", bytes)};
+    return augment::Augment{p, n, a.in<uint8_t>("images", bytes), a.in<augment::Change>("changes", n),
+                            a.exact_out<uint8_t>("out", bytes)};
   };
   contests.add("forward", forward, [](const augment::Augment& a) {
     for (int32_t i = 0; i < a.n; ++i) writable(a.changes)[i] = {i % 2, i % 9 - 4, (i + 3) % 9 - 4};
@@ -65,16 +77,25 @@ void pooling_contests(Contests& contests, const Shape& s, int64_t n) {
   using namespace pooling;
   Problem p{Kind::global_average, s.of("h"), s.of("w"), s.of("c")};
   if (!s.of("global", 0))
-    p = {s.of("max") ? Kind::max : Kind::average, p.h, p.w, p.c, s.of("window"), s.of("stride"), s.of("pad"), s.of("ceil") == 1};
+    p = {s.of("max") ? Kind::max : Kind::average,
+         p.h,
+         p.w,
+         p.c,
+         s.of("window"),
+         s.of("stride"),
+         s.of("pad"),
+         s.of("ceil") == 1};
   contests.add("forward", [=](Arrays& a) {
     return Forward{p, n, a.in("x", p.x_size(n)), a.out("y", p.y_size(n), sum_tolerance(p.h * p.w)),
                    a.exact_out<uint8_t>("winners", p.workspace_bytes(n))};
   });
   const auto backward = [=](Arrays& a) {
-    return Backward{p, n, a.in("dy", p.y_size(n)), a.in<uint8_t>("winners", p.workspace_bytes(n)), a.out("dx", p.x_size(n), kRoundings)};
+    return Backward{p, n, a.in("dy", p.y_size(n)), a.in<uint8_t>("winners", p.workspace_bytes(n)),
+                    a.out("dx", p.x_size(n), kRoundings)};
   };
   contests.add("backward", backward, [](const Backward& a) {
-    std::vector<float> x(static_cast<std::size_t>(a.problem.x_size(a.n))), y(static_cast<std::size_t>(a.problem.y_size(a.n)));
+    std::vector<float> x(static_cast<std::size_t>(a.problem.x_size(a.n))),
+        y(static_cast<std::size_t>(a.problem.y_size(a.n)));
     for (std::size_t i = 0; i < x.size(); ++i) x[i] = a.dy[i % y.size()];
     run_ref(Forward{a.problem, a.n, x.data(), y.data(), writable(a.workspace)});
   });
@@ -100,7 +121,8 @@ void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t 
   });
   // One logit per row is 200 and the rest are 0. Every loss is then exactly 0 or 200, so the result can be compared bitwise.
   const auto evaluate = [=](Arrays& a) {
-    return Evaluate{n, classes, a.in("logits", n * classes), a.in<int32_t>("labels", n), a.exact_out<Evaluation>("result", 1)};
+    return Evaluate{n, classes, a.in("logits", n * classes), a.in<int32_t>("labels", n),
+                    a.exact_out<Evaluation>("result", 1)};
   };
   contests.add("evaluate", evaluate, [](const Evaluate& a) {
     for (int64_t i = 0; i < a.n; ++i) {
@@ -115,8 +137,10 @@ void mix_contests(Contests& contests, const Shape& s, int64_t n) {
   if (n != 1) return;
   const int64_t count = s.of("count"), vectors = s.of("vectors");
   std::vector<float> weights;
-  for (int64_t i = 1; i <= vectors; ++i) weights.push_back(2.0f * static_cast<float>(i) / static_cast<float>(vectors * (vectors + 1)));
-  const auto lists = std::make_shared<std::deque<std::vector<mix::Input<float>>>>();  // Mix does not own its list of inputs
+  for (int64_t i = 1; i <= vectors; ++i)
+    weights.push_back(2.0f * static_cast<float>(i) / static_cast<float>(vectors * (vectors + 1)));
+  const auto lists =
+      std::make_shared<std::deque<std::vector<mix::Input<float>>>>();  // Mix does not own its list of inputs
   const auto forward = [=](Arrays& a) {
     auto& inputs = lists->emplace_back();
     for (const float weight : weights) inputs.push_back({a.in("x", count), 1, weight});
@@ -153,7 +177,8 @@ void squared_distance_contests(Contests& contests, const Shape& s, int64_t n) {
     return squared_distance::Distance{count, a.in("a", count), a.in("b", count), a.exact_out<double>("out", 1)};
   };
   contests.add("forward", forward, [](const squared_distance::Distance& d) {
-    for (int64_t i = 0; i < d.count; ++i) writable(d.a)[i] = float(i % 97 - 48) / 16, writable(d.b)[i] = float(i % 89 - 44) / 16;
+    for (int64_t i = 0; i < d.count; ++i)
+      writable(d.a)[i] = float(i % 97 - 48) / 16, writable(d.b)[i] = float(i % 89 - 44) / 16;
   });
 }
 

@@ -18,8 +18,10 @@ void make_positive(const float* variance, int64_t count) {
 
 void group_norm_contests(Contests& contests, const Shape& s, int64_t n) {
   using namespace group_norm;
-  const Problem p{s.of("pixels"), s.of("c"), s.of("groups"), 1e-5f, s.of("affine") == 1, s.of("relu") == 1, s.of("add") == 1};
-  const int64_t size = n * p.pixels * p.c, groups = n * p.groups, residual = p.add ? size : 0, parameters = p.affine ? p.c : 0;
+  const Problem p{s.of("pixels"),      s.of("c"),         s.of("groups"),  1e-5f,
+                  s.of("affine") == 1, s.of("relu") == 1, s.of("add") == 1};
+  const int64_t size = n * p.pixels * p.c, groups = n * p.groups, residual = p.add ? size : 0,
+                parameters = p.affine ? p.c : 0;
   contests.add("forward", [=](Arrays& a) {
     return Forward{p,
                    n,
@@ -47,7 +49,8 @@ void group_norm_contests(Contests& contests, const Shape& s, int64_t n) {
   };
   contests.add("backward", backward, [](const Backward& a) {
     const auto zero = zeros(a.size());
-    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zero.data(), zero.data(), writable(a.y), writable(a.mean), writable(a.rstd)});
+    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zero.data(), zero.data(), writable(a.y), writable(a.mean),
+                    writable(a.rstd)});
   });
 }
 
@@ -104,8 +107,11 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
       const auto beta = zeros(a.problem.c);
       float* const y = writable(a.y);
       make_positive(a.variance, a.problem.c);
-      if (a.frozen) run_ref(ForwardInference{a.problem, a.rows, a.x, a.mean, a.variance, a.gamma, beta.data(), nullptr, y});
-      else run_ref(ForwardTraining{a.problem, a.rows, a.x, a.gamma, beta.data(), nullptr, y, writable(a.mean), writable(a.variance)});
+      if (a.frozen)
+        run_ref(ForwardInference{a.problem, a.rows, a.x, a.mean, a.variance, a.gamma, beta.data(), nullptr, y});
+      else
+        run_ref(ForwardTraining{a.problem, a.rows, a.x, a.gamma, beta.data(), nullptr, y, writable(a.mean),
+                                writable(a.variance)});
     });
   }
 }
@@ -128,7 +134,8 @@ void renormalise_contests(Contests& contests, const Shape& s, int64_t n) {
                                    a.out("scale", c, kRoundings),
                                    a.out("shift", c, kRoundings)};
   };
-  contests.add("forward", forward, [](const auto& a) { make_positive(a.variance, a.c), make_positive(a.running_variance, a.c); });
+  contests.add("forward", forward,
+               [](const auto& a) { make_positive(a.variance, a.c), make_positive(a.running_variance, a.c); });
   contests.add("backward", [=](Arrays& a) {
     return batch_norm::RenormaliseBackward{
         c, a.in("r", c), a.in("d", c), a.in("dscale", c), a.in("dshift", c), a.out("dgamma", c, kRoundings)};
@@ -162,7 +169,8 @@ void evo_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                     a.out("dbeta", p.c, sum_tolerance(n * p.pixels))};
   };
   contests.add("backward", backward, [](const Backward& a) {
-    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zeros(a.problem.c).data(), zeros(a.size()).data(), writable(a.mean), writable(a.rstd)});
+    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zeros(a.problem.c).data(), zeros(a.size()).data(), writable(a.mean),
+                    writable(a.rstd)});
   });
 }
 
@@ -174,12 +182,19 @@ void local_response_norm_contests(Contests& contests, const Shape& s, int64_t n)
   const auto forward = [=](Arrays& a) {
     return Forward{p, n, a.in("x", size), a.out("y", size, kRoundings), a.unchecked_out("scale", size)};
   };
-  contests.add("forward", forward).add_onednn("lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta));
+  contests.add("forward", forward)
+      .add_onednn("lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta));
   const auto backward = [=](Arrays& a) {
-    return Backward{
-        p, n, a.in("x", size), a.in("y", size), a.in("scale", size), a.in("dy", size), a.out("dx", size, sum_tolerance(p.size))};
+    return Backward{p,
+                    n,
+                    a.in("x", size),
+                    a.in("y", size),
+                    a.in("scale", size),
+                    a.in("dy", size),
+                    a.out("dx", size, sum_tolerance(p.size))};
   };
-  contests.add("backward", backward, [](const Backward& a) { run_ref(Forward{a.problem, a.n, a.x, writable(a.y), writable(a.scale)}); });
+  contests.add("backward", backward,
+               [](const Backward& a) { run_ref(Forward{a.problem, a.n, a.x, writable(a.y), writable(a.scale)}); });
 }
 
 }  // namespace

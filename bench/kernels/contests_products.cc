@@ -14,7 +14,8 @@ constexpr int64_t kDistinct = 3;
 
 /// Copies sample i % 3 to sample i.
 void repeat(const float* batch, int64_t n, int64_t sample_size) {
-  for (int64_t i = kDistinct * sample_size; i < n * sample_size; ++i) writable(batch)[i] = batch[i - kDistinct * sample_size];
+  for (int64_t i = kDistinct * sample_size; i < n * sample_size; ++i)
+    writable(batch)[i] = batch[i - kDistinct * sample_size];
 }
 
 template <class Arguments>
@@ -37,7 +38,8 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
   const int64_t size = a.problem.y_size(1);
   conv2d::BackwardFilter distinct = distinct_samples(a);
   std::vector<float> weighted;
-  for (int64_t i = 0; i < distinct.n * size; ++i) weighted.push_back(a.dy[i] * static_cast<float>(ceil_div(a.n - i / size, kDistinct)));
+  for (int64_t i = 0; i < distinct.n * size; ++i)
+    weighted.push_back(a.dy[i] * static_cast<float>(ceil_div(a.n - i / size, kDistinct)));
   distinct.dy = weighted.data();
   run_ref(distinct);
   repeat(a.x, a.n, a.problem.x_size(1)), repeat(a.dy, a.n, size);
@@ -47,12 +49,14 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
   contest.contestants[0].back_end = own ? "own" : "suite";
   contest.contestants[0].idea = own ? own->name : "onednn";
-  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);  // sum_tolerance() suffices up to 64
+  if (own)
+    contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);  // sum_tolerance() suffices up to 64
   return contest;
 }
 
 void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
-  const conv2d::Problem p{s.of("h"), s.of("w"), s.of("c"), s.of("k"), s.of("r"), s.of("s"), s.of("stride"), s.of("pad")};
+  const conv2d::Problem p{s.of("h"), s.of("w"), s.of("c"),      s.of("k"),
+                          s.of("r"), s.of("s"), s.of("stride"), s.of("pad")};
   const auto plan = std::make_shared<conv2d::HostPlan>(p, false, false);
   const auto forward = [=](Arrays& a) {
     return conv2d::Forward{p,
@@ -65,9 +69,12 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
                            plan.get()};
   };
   const auto input = [=](Arrays& a) {
-    return conv2d::BackwardInput{
-        p,         n, a.in("dy", p.y_size(n)), a.in("filter", p.filter_size()), a.out("dx", p.x_size(n), sum_tolerance(p.r * p.s * p.k)),
-        plan.get()};
+    return conv2d::BackwardInput{p,
+                                 n,
+                                 a.in("dy", p.y_size(n)),
+                                 a.in("filter", p.filter_size()),
+                                 a.out("dx", p.x_size(n), sum_tolerance(p.r * p.s * p.k)),
+                                 plan.get()};
   };
   const auto filter = [=](Arrays& a) {
     return conv2d::BackwardFilter{p,
@@ -80,7 +87,8 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
   };
   const conv2d::HostKernel* const own = host_kernel_for(p);
   const bool has_own_dx = own && (own->rotates_filter || own->backward_input);
-  label_host(contests.add("forward", forward, nullptr, repeated_forward), own).add_onednn("convolution", onednn::convolution(p, n));
+  label_host(contests.add("forward", forward, nullptr, repeated_forward), own)
+      .add_onednn("convolution", onednn::convolution(p, n));
   label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
   label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
   for (Contest& contest : contests.all) {
@@ -92,11 +100,16 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
 void linear_contests(Contests& contests, const Shape& s, int64_t n) {
   const linear::Problem p{s.of("c"), s.of("k")};
   contests.add("forward", [=](Arrays& a) {
-    return linear::Forward{
-        p, n, a.in("x", n * p.c), a.in("weights", p.k * p.c), a.in("bias", p.k), a.out("y", n * p.k, sum_tolerance(p.c))};
+    return linear::Forward{p,
+                           n,
+                           a.in("x", n * p.c),
+                           a.in("weights", p.k * p.c),
+                           a.in("bias", p.k),
+                           a.out("y", n * p.k, sum_tolerance(p.c))};
   });
   contests.add("backward_input", [=](Arrays& a) {
-    return linear::BackwardInput{p, n, a.in("dy", n * p.k), a.in("weights", p.k * p.c), a.out("dx", n * p.c, sum_tolerance(p.k))};
+    return linear::BackwardInput{p, n, a.in("dy", n * p.k), a.in("weights", p.k * p.c),
+                                 a.out("dx", n * p.c, sum_tolerance(p.k))};
   });
   contests.add("backward_weights", [=](Arrays& a) {
     return linear::BackwardWeights{p,

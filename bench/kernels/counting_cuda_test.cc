@@ -51,12 +51,15 @@ void expect_work(const Arguments& a, double most_products, double most_bytes) {
   const gemm::Plan cut = conv2d::plan_of<4>(a);
   for (const char* idea : {"async_copies", "tf32", "3xtf32"}) {
     SCOPED_TRACE(fmt::format("{} {}, {} channels", versions_of(a).name(), idea, a.problem.c));
-    const auto launches = count_launches([&] { test_arrays::run_version(device::find_version(versions_of(a), idea), "product", a); });
+    const auto launches =
+        count_launches([&] { test_arrays::run_version(device::find_version(versions_of(a), idea), "product", a); });
     ASSERT_EQ(launches.size(), 1u);
     const LaunchCount& launch = launches[0];
     EXPECT_EQ(launch.threads, cut.tile.threads);
-    EXPECT_LE(double(launch.blocks * cut.tile.rows * cut.tile.columns * cut.split_depth) / (a.flops() / 2), most_products);
-    EXPECT_LE(double(launch.bytes_read + launch.bytes_written) / double(a.bytes_read() + a.bytes_written()), most_bytes);
+    EXPECT_LE(double(launch.blocks * cut.tile.rows * cut.tile.columns * cut.split_depth) / (a.flops() / 2),
+              most_products);
+    EXPECT_LE(double(launch.bytes_read + launch.bytes_written) / double(a.bytes_read() + a.bytes_written()),
+              most_bytes);
   }
 }
 
@@ -68,13 +71,15 @@ TEST(CountingCuda, ConvolutionsWasteLittle) {
     int64_t channels;
     double bytes, filter_products, filter_bytes;
   };
-  for (const Limit& most : {Limit{16, 2.55, 192.0 / 144, 3.05}, Limit{32, 2.65, 320.0 / 288, 2.65}, Limit{64, 2.35, 1, 2.35}}) {
+  for (const Limit& most :
+       {Limit{16, 2.55, 192.0 / 144, 3.05}, Limit{32, 2.65, 320.0 / 288, 2.65}, Limit{64, 2.35, 1, 2.35}}) {
     const conv2d::Problem p{8, 8, most.channels, most.channels, 3, 3, 1, 1};
     const test_arrays::DeviceArray<float> in(test_arrays::normals<float>(p.filter_size(), 1));  // larger than an image
     test_arrays::DeviceArray<float> out(p.filter_size());
     expect_work(conv2d::Forward{p, 1, in.data(), in.data(), nullptr, out.data()}, 1, most.bytes);
     expect_work(conv2d::BackwardInput{p, 1, in.data(), in.data(), out.data()}, 1, most.bytes);
-    expect_work(conv2d::BackwardFilter{p, 1, in.data(), in.data(), out.data(), nullptr}, most.filter_products, most.filter_bytes);
+    expect_work(conv2d::BackwardFilter{p, 1, in.data(), in.data(), out.data(), nullptr}, most.filter_products,
+                most.filter_bytes);
   }
 }
 

@@ -14,7 +14,9 @@ using dnnl_support::since_3;
 using Tag = memory::format_tag;
 
 memory::desc vector_of(int64_t count) { return {{count}, memory::data_type::f32, Tag::a}; }
-memory::desc image(int64_t n, int64_t c, int64_t h, int64_t w) { return {{n, c, h, w}, memory::data_type::f32, Tag::nhwc}; }
+memory::desc image(int64_t n, int64_t c, int64_t h, int64_t w) {
+  return {{n, c, h, w}, memory::data_type::f32, Tag::nhwc};
+}
 
 /// A primitive and the arrays of the contest that are bound to it.
 struct Bound {
@@ -22,7 +24,9 @@ struct Bound {
   std::vector<std::pair<int, int>> slots{};  // slot, array
 
   void bind(int argument, const memory::desc& desc, int array) { slots.emplace_back(plan.bind(argument, desc), array); }
-  void bind(int argument, const memory::desc& desc) { bind(argument, desc, static_cast<int>(slots.size())); }  // the next array
+  void bind(int argument, const memory::desc& desc) {
+    bind(argument, desc, static_cast<int>(slots.size()));
+  }  // the next array
   void run(const Addresses& at) {
     for (const auto& [slot, array] : slots) plan.set(slot, at.at<void>(array));
     plan.execute("a benchmark");
@@ -40,15 +44,17 @@ Call lazily(Make make) {
 
 template <class Description>
 std::shared_ptr<Bound> make_bound(const Description& description) {
-  return std::make_shared<Bound>(Bound{dnnl_support::Plan(dnnl::primitive(description.get()), description.scratchpad_desc())});
+  return std::make_shared<Bound>(
+      Bound{dnnl_support::Plan(dnnl::primitive(description.get()), description.scratchpad_desc())});
 }
 
 }  // namespace
 
 Call relu(int64_t count) {
   return lazily([=] {
-    auto bound = make_bound(describe<dnnl::eltwise_forward>(attributes(), dnnl::prop_kind::forward_training, dnnl::algorithm::eltwise_relu,
-                                                            vector_of(count), since_3(vector_of(count)), 0.0f));
+    auto bound = make_bound(describe<dnnl::eltwise_forward>(attributes(), dnnl::prop_kind::forward_training,
+                                                            dnnl::algorithm::eltwise_relu, vector_of(count),
+                                                            since_3(vector_of(count)), 0.0f));
     bound->bind(DNNL_ARG_SRC, vector_of(count));
     bound->bind(DNNL_ARG_DST, vector_of(count));
     return bound;
@@ -57,8 +63,8 @@ Call relu(int64_t count) {
 
 Call add(int64_t count) {
   return lazily([=] {
-    auto bound =
-        make_bound(describe<dnnl::binary>(attributes(), dnnl::algorithm::binary_add, vector_of(count), vector_of(count), vector_of(count)));
+    auto bound = make_bound(describe<dnnl::binary>(attributes(), dnnl::algorithm::binary_add, vector_of(count),
+                                                   vector_of(count), vector_of(count)));
     bound->bind(DNNL_ARG_SRC_0, vector_of(count));
     bound->bind(DNNL_ARG_SRC_1, vector_of(count));
     bound->bind(DNNL_ARG_DST, vector_of(count));
@@ -70,7 +76,8 @@ Call sum(int64_t count, std::vector<float> weights) {
   return lazily([=] {
     const std::vector<memory::desc> sources(weights.size(), vector_of(count));
     auto bound = make_bound(describe<dnnl::sum>(attributes(), vector_of(count), weights, sources));
-    for (std::size_t i = 0; i < weights.size(); ++i) bound->bind(DNNL_ARG_MULTIPLE_SRC + static_cast<int>(i), vector_of(count));
+    for (std::size_t i = 0; i < weights.size(); ++i)
+      bound->bind(DNNL_ARG_MULTIPLE_SRC + static_cast<int>(i), vector_of(count));
     bound->bind(DNNL_ARG_DST, vector_of(count));
     return bound;
   });
@@ -80,8 +87,8 @@ Call batch_norm(int64_t rows, int64_t c, float eps, bool relu) {
   return lazily([=] {
     auto flags = dnnl::normalization_flags::use_scale | dnnl::normalization_flags::use_shift;
     const auto rows_of = image(rows, c, 1, 1);
-    auto bound = make_bound(describe<dnnl::batch_normalization_forward>(attributes(relu), dnnl::prop_kind::forward_training, rows_of,
-                                                                        since_3(rows_of), eps, flags));
+    auto bound = make_bound(describe<dnnl::batch_normalization_forward>(
+        attributes(relu), dnnl::prop_kind::forward_training, rows_of, since_3(rows_of), eps, flags));
     bound->bind(DNNL_ARG_SRC, rows_of);
     bound->bind(DNNL_ARG_SCALE, vector_of(c));
     bound->bind(DNNL_ARG_SHIFT, vector_of(c));
@@ -96,7 +103,8 @@ Call local_response_norm(int64_t n, int64_t h, int64_t w, int64_t c, int64_t siz
   return lazily([=] {
     const auto all = image(n, c, h, w);
     auto bound = make_bound(describe<dnnl::lrn_forward>(attributes(), dnnl::prop_kind::forward_inference,
-                                                        dnnl::algorithm::lrn_across_channels, all, since_3(all), size, alpha, beta, 1.0f));
+                                                        dnnl::algorithm::lrn_across_channels, all, since_3(all), size,
+                                                        alpha, beta, 1.0f));
     bound->bind(DNNL_ARG_SRC, all);
     bound->bind(DNNL_ARG_DST, all);
     return bound;
@@ -116,18 +124,21 @@ Call convolution(const conv2d::Problem& p, int64_t n) {
         const memory::desc given({p.k, p.c, p.r, p.s}, memory::data_type::f32, Tag::ohwi);
         const auto source = image(n, p.c, p.h, p.w), result = image(n, p.k, p.p(), p.q());
         const memory::dims stride{p.stride, p.stride}, pad{p.pad, p.pad};
-        const auto description = describe<dnnl::convolution_forward>(
-            attributes(), dnnl::prop_kind::forward_training, dnnl::algorithm::convolution_auto, source, any, result, stride, pad, pad);
+        const auto description = describe<dnnl::convolution_forward>(attributes(), dnnl::prop_kind::forward_training,
+                                                                     dnnl::algorithm::convolution_auto, source, any,
+                                                                     result, stride, pad, pad);
         auto made = std::make_shared<Both>();
         made->laid_out.resize(description.weights_desc().get_size());
-        made->reorder = make_bound(
-            dnnl::reorder::primitive_desc(dnnl_support::engine(), given, dnnl_support::engine(), description.weights_desc(), attributes()));
+        made->reorder = make_bound(dnnl::reorder::primitive_desc(dnnl_support::engine(), given, dnnl_support::engine(),
+                                                                 description.weights_desc(), attributes()));
         made->reorder->bind(DNNL_ARG_FROM, given, filter);
-        made->reorder->plan.set(made->reorder->plan.bind(DNNL_ARG_TO, description.weights_desc()), made->laid_out.data());
+        made->reorder->plan.set(made->reorder->plan.bind(DNNL_ARG_TO, description.weights_desc()),
+                                made->laid_out.data());
         made->product = make_bound(description);
         made->product->bind(DNNL_ARG_SRC, source, x);
         made->product->bind(DNNL_ARG_DST, result, y);
-        made->product->plan.set(made->product->plan.bind(DNNL_ARG_WEIGHTS, description.weights_desc()), made->laid_out.data());
+        made->product->plan.set(made->product->plan.bind(DNNL_ARG_WEIGHTS, description.weights_desc()),
+                                made->laid_out.data());
         return made;
       });
     }

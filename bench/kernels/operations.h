@@ -74,7 +74,8 @@ struct Contests {
   ///   prepare(arguments)    optional: adjusts the generated inputs.
   ///   reference(arguments)  optional: replaces run_ref().
   template <class Describe, class Arguments = std::invoke_result_t<Describe, Arrays&>>
-  Contest& add(const char* direction, Describe describe, void (*prepare)(const std::type_identity_t<Arguments>&) = nullptr,
+  Contest& add(const char* direction, Describe describe,
+               void (*prepare)(const std::type_identity_t<Arguments>&) = nullptr,
                void (*reference)(const std::type_identity_t<Arguments>&) = nullptr) {
     const Addresses placeholders;
     Arrays arrays(placeholders);

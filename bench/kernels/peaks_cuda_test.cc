@@ -15,7 +15,8 @@ using test_arrays::DeviceArray;
 TEST(PeaksCuda, TheTriadReadsAndWritesEveryElement) {
   NEEDS_DEVICE();
   for (const int64_t count : {4, 1024, 4100}) {
-    const auto x = test_arrays::small_integers<float>(count, 100, 0), y = test_arrays::small_integers<float>(count, 100, 1);
+    const auto x = test_arrays::small_integers<float>(count, 100, 0),
+               y = test_arrays::small_integers<float>(count, 100, 1);
     const DeviceArray<float> a(x), b(y);
     DeviceArray<float> out(count);
     train::launch_triad(a.data(), b.data(), out.data(), count, nullptr);

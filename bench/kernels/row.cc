@@ -25,8 +25,9 @@ int64_t sum(const std::vector<LaunchCount>& launches, int64_t LaunchCount::* par
 constexpr const char* kColumnsOfTimes = "   min    p50    p95   cv GFLOP/s  GB/s roof   ratio";
 std::string text_of_times(const Row& row) {
   const std::string cv = row.seconds.cv < 9.995 ? fmt::format("{:.0f}%", 100 * row.seconds.cv) : ">10x";
-  return fmt::format("{:>6} {:>6} {:>6} {:>4} {:>7} {:>5} {:>6}{}", text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50),
-                     text_of_seconds(row.seconds.p95), cv, row.flops > 0 ? three_digits(row.gflops) : "", three_digits(row.gbps),
+  return fmt::format("{:>6} {:>6} {:>6} {:>4} {:>7} {:>5} {:>6}{}", text_of_seconds(row.seconds.minimum),
+                     text_of_seconds(row.seconds.p50), text_of_seconds(row.seconds.p95), cv,
+                     row.flops > 0 ? three_digits(row.gflops) : "", three_digits(row.gbps),
                      row.bound.empty() ? "" : fmt::format("{:.0f}% {}", 100 * row.roofline, row.bound.front()),
                      row.ratio > 0 ? fmt::format(" {:>5}", three_digits(row.ratio)) : "");
 }
@@ -104,7 +105,8 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
   const double flops_peak = uses_tensor_cores ? peaks.tensor_flops_per_second : peaks.flops_per_second;
   const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays come from the cache
   const double by_compute = row.flops / flops_peak;
-  const bool may_beat_probe = uses_tensor_cores && row.back_end == "vendor";  // from Hopper on, cuDNN has faster instructions than mma.sync
+  const bool may_beat_probe =
+      uses_tensor_cores && row.back_end == "vendor";  // from Hopper on, cuDNN has faster instructions than mma.sync
   const double by_least_compute = may_beat_probe ? 0 : (row.flops - row.skippable_flops) / flops_peak;
   row.gflops = 1e-9 * row.flops / row.seconds.p50;
   row.gbps = 1e-9 * bytes / row.seconds.p50;
@@ -126,7 +128,10 @@ void Table::print(const Row& row, const std::string& contest) {
   }
   std::string label = row.name.substr(contest.size() + 1);
   if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
-  fmt::print("{:<6} {:<19} {}\n", row.verdict, label, !has_numbers ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
+  fmt::print("{:<6} {:<19} {}\n", row.verdict, label,
+             !has_numbers   ? row.reason
+             : row.is_timed ? text_of_times(row)
+                            : text_of_counts(row));
   std::fflush(stdout);
 }
 

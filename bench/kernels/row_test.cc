@@ -134,7 +134,9 @@ TEST(Check, ColdCopiesExceedTheCacheTwiceAndAreEqual) {
     for (std::size_t i = 0; i < 10; ++i) EXPECT_EQ(arena.addresses(copy).at(x)[i], input[i]) << copy;
     for (int i = 0; i < 75; ++i) EXPECT_TRUE(std::isnan(arena.addresses(copy).at(y)[i])) << copy;
   }
-  EXPECT_EQ(reinterpret_cast<std::byte*>(arena.addresses(1).at(x)) - reinterpret_cast<std::byte*>(arena.addresses(0).at(x)), 256 + 512);
+  EXPECT_EQ(
+      reinterpret_cast<std::byte*>(arena.addresses(1).at(x)) - reinterpret_cast<std::byte*>(arena.addresses(0).at(x)),
+      256 + 512);
 }
 
 }  // namespace

@@ -38,14 +38,18 @@ void prepare(const std::shared_ptr<Contest>& contest) {
   contest->fill(*contest);
 }
 
-double work_of(const Contest& contest) { return contest.flops / 2 + static_cast<double>(contest.bytes_read + contest.bytes_written) / 4; }
+double work_of(const Contest& contest) {
+  return contest.flops / 2 + static_cast<double>(contest.bytes_read + contest.bytes_written) / 4;
+}
 
 Peaks larger(const Peaks& a, const Peaks& b) {
   return {std::max(a.bytes_per_second, b.bytes_per_second), std::max(a.flops_per_second, b.flops_per_second),
           std::max(a.tensor_flops_per_second, b.tensor_flops_per_second), a.measure};
 }
 
-bool uses_tensor_cores(const Contestant& contestant) { return contestant.on_device && contestant.idea.find("tf32") != std::string::npos; }
+bool uses_tensor_cores(const Contestant& contestant) {
+  return contestant.on_device && contestant.idea.find("tf32") != std::string::npos;
+}
 
 }  // namespace
 
@@ -56,7 +60,8 @@ struct Runner::Entry {
   Row row;
   bool is_counted;  // a translated kernel
   double limit;
-  std::unique_ptr<Timer> timer{};  // kept between the calls that Google Benchmark makes to find its number of iterations
+  std::unique_ptr<Timer>
+      timer{};  // kept between the calls that Google Benchmark makes to find its number of iterations
 
   void stop(benchmark::State& state, const char* verdict, const std::string& reason) {
     row.verdict = verdict, row.reason = reason;
@@ -68,7 +73,8 @@ struct Runner::Entry {
     if (!contestant.why_not.empty()) return stop(state, "SKIPPED", contestant.why_not);
     if (is_counted && work > limit)
       return stop(state, "SKIPPED",
-                  fmt::format("{:.1e} multiply-adds and words are too many for a translated kernel (--limit {:.0e})", work, limit));
+                  fmt::format("{:.1e} multiply-adds and words are too many for a translated kernel (--limit {:.0e})",
+                              work, limit));
     try {
       measure(state);
     } catch (const std::exception& error) {
@@ -86,12 +92,15 @@ struct Runner::Entry {
     std::vector<double> samples;
     for (auto _ : state) {
       const double start = train::now();
-      if (is_counted) row.launches = timer->count();
-      else samples.push_back(timer->sample());
+      if (is_counted)
+        row.launches = timer->count();
+      else
+        samples.push_back(timer->sample());
       state.SetIterationTime(train::now() - start);  // --min-time counts all calls of a sample, and their launches
     }
     while (!is_counted && samples.size() < kLeastSamples) samples.push_back(timer->sample());
-    if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", "after timing: " + wrong);
+    if (const std::string wrong = timer->check(); !wrong.empty())
+      return stop(state, "INCORRECT", "after timing: " + wrong);
     row.verdict = "PASSED";
     row.is_timed = !is_counted;
     if (row.is_timed) row.seconds = harness::summarise(samples);
@@ -111,10 +120,12 @@ void Runner::add(Contest given) {
     if (!(!contestant.on_device ? options_.on_host : options_.on_device)) continue;
     const bool is_counted = contestant.on_device && is_translated_;
     for (const bool is_cold : {true, false}) {
-      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold)) continue;  // counts do not depend on the cache
+      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold))
+        continue;  // counts do not depend on the cache
       Row row = describe(*contest, contestant, is_cold);
       if (std::regex_search(row.name, only_))
-        entries_.push_back(std::make_unique<Entry>(Entry{contest, contestant, std::move(row), is_counted, options_.limit}));
+        entries_.push_back(
+            std::make_unique<Entry>(Entry{contest, contestant, std::move(row), is_counted, options_.limit}));
     }
   }
 }
@@ -137,7 +148,8 @@ void Runner::finish(Entry& entry) {
       why = derive();
     }
     if (!why.empty()) row.verdict = "MISTRUSTED", row.reason = why;
-    const auto [first, is_first] = firsts_.try_emplace(entry.contest->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
+    const auto [first, is_first] =
+        firsts_.try_emplace(entry.contest->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
     if (!is_first) row.ratio = first->second.seconds.p50 / row.seconds.p50, row.ratio_to = first->second.back_end;
   }
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") is_right_ = false;
@@ -163,10 +175,13 @@ bool Runner::run() {
   std::map<std::string, Entry*> by_name;
   for (const auto& entry : entries_) {
     by_name[entry->row.name] = entry.get();
-    auto* const registered = benchmark::RegisterBenchmark(entry->row.name.c_str(), [&](benchmark::State& state) { entry->call(state); });
+    auto* const registered =
+        benchmark::RegisterBenchmark(entry->row.name.c_str(), [&](benchmark::State& state) { entry->call(state); });
     registered->UseManualTime()->Unit(benchmark::kMicrosecond);
-    if (entry->is_counted) registered->Iterations(1);
-    else registered->MinTime(options_.min_time_s);
+    if (entry->is_counted)
+      registered->Iterations(1);
+    else
+      registered->MinTime(options_.min_time_s);
   }
   Reporter reporter([&](const std::string& name) { finish(*by_name.at(name)); });
   benchmark::RunSpecifiedBenchmarks(&reporter);

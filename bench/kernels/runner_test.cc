@@ -142,7 +142,8 @@ TEST(Runner, FreesThePreviousContest) {
     Contest contest = twice(shape, idle);
     contest.fill = [&, fill = contest.fill](Contest& current) {
       if (before)
-        for (const Array& array : before->arrays) kept += static_cast<int64_t>(array.before.capacity() + array.want.capacity());
+        for (const Array& array : before->arrays)
+          kept += static_cast<int64_t>(array.before.capacity() + array.want.capacity());
       before = &current, ++contests;
       fill(current);
     };

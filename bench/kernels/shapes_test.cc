@@ -14,7 +14,8 @@ std::string refusal(const std::string& text) {
 }
 
 TEST(Shapes, Lines) {
-  const auto shapes = parse_shapes("# network net\n\nconv2d conv1 h28w28c1k32r5s5stride1pad2  # first\nrelu r count7\n", "shapes/net.txt");
+  const auto shapes = parse_shapes("# network net\n\nconv2d conv1 h28w28c1k32r5s5stride1pad2  # first\nrelu r count7\n",
+                                   "shapes/net.txt");
   ASSERT_EQ(shapes.size(), 2u);
   EXPECT_EQ(shapes[0].name(), "net.conv1");
   EXPECT_EQ(shapes[0].of("h"), 28);
@@ -46,7 +47,8 @@ TEST(Shapes, CommittedFilesParse) {
   const auto shapes = read_shapes("bench/kernels/shapes");
   std::map<std::string, int> layers;
   for (const Shape& shape : shapes) ++layers[shape.network];
-  for (const char* network : {"lenet", "resnet18_imagenet", "resnet20", "vgg11"}) EXPECT_GT(layers[network], 5) << network;
+  for (const char* network : {"lenet", "resnet18_imagenet", "resnet20", "vgg11"})
+    EXPECT_GT(layers[network], 5) << network;
 }
 
 }  // namespace

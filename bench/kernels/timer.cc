@@ -9,7 +9,8 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr double kHostSample_s = 20e-6, kDeviceSample_s = 200e-6;  // minimum sample length, well above the clock's resolution
+constexpr double kHostSample_s = 20e-6,
+                 kDeviceSample_s = 200e-6;  // minimum sample length, well above the clock's resolution
 
 int copies_for(const Contest& contest, const Contestant& contestant, bool is_cold) {
   if (!is_cold) return 1;

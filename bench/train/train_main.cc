@@ -10,12 +10,12 @@
 #include <cstdlib>
 #include <optional>
 
-#include "bench/train/run/case_runner.h"
 #include "bench/train/results/trace.h"
+#include "bench/train/run/case_runner.h"
+#include "bench/train/run/timing_run.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
-#include "bench/train/run/timing_run.h"
 
 namespace skewbench::train {
 namespace {
@@ -34,7 +34,8 @@ int train_with_log(const Settings& settings, const CommandLine& line, const std:
                    const exchange::Communicator& communicator) {
   Progress progress(stdout, communicator.rank() == 0);
   const ProgressTicker ticker(progress);
-  const std::string out = line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;
+  const std::string out =
+      line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;
   return train(*start_case(settings, out, typed, communicator, progress, line.checkpoints));
 }
 
@@ -55,8 +56,8 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   first.resize(static_cast<std::size_t>(length));
   MPI_CALL(MPI_Bcast(first.data(), length, MPI_CHAR, 0, communicator.handle()));
   exchange::agree(communicator, [&] {
-    REQUIRE(settings->case_string == first, "rank {} has different files from rank 0: its case is {}, not {}", communicator.rank(),
-            settings->case_string, first);
+    REQUIRE(settings->case_string == first, "rank {} has different files from rank 0: its case is {}, not {}",
+            communicator.rank(), settings->case_string, first);
   });
   return *settings;
 }
@@ -79,8 +80,10 @@ int run(int argc, char** argv) {
     REQUIRE(!line.out.empty() || !line.time_on.empty(), "--out FILE.h5 is missing: it names the result file");
     REQUIRE(line.out.empty() || line.time_on.empty(), "--time-on writes no result, so omit --out {}", line.out);
   } catch (const Error& error) {
-    if (is_rank_zero()) fmt::print(stderr, "train: {}\n", error.what());
-    else sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
+    if (is_rank_zero())
+      fmt::print(stderr, "train: {}\n", error.what());
+    else
+      sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
     return 1;
   }
 
@@ -104,7 +107,8 @@ int run(int argc, char** argv) {
     if (!line.trace.empty()) agreed([&] { trace.emplace(line.trace, communicator); });
     const int code = train_with_log(settings, line, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator);
     if (trace) agreed([&] { trace->write(settings.case_string); });
-    if (trace && code == kStoppedOnRequest && communicator.rank() == 0) fmt::print("to resume, give --trace another name\n");
+    if (trace && code == kStoppedOnRequest && communicator.rank() == 0)
+      fmt::print("to resume, give --trace another name\n");
     return code;
   } catch (const AgreedError& error) {
     // The launcher terminates the other ranks when the first one fails. They need not report their position.
@@ -122,7 +126,7 @@ int run(int argc, char** argv) {
 }  // namespace skewbench::train
 
 int main(int argc, char** argv) {
-  H5dont_atexit();         // HDF5's exit handler crashes on a file that a full disk kept open. We close all files ourselves.
+  H5dont_atexit();  // HDF5's exit handler crashes on a file that a full disk kept open. We close all files ourselves.
   omp_set_num_threads(1);  // --threads sets the thread count, regardless of OMP_NUM_THREADS.
   try {
     return skewbench::train::run(argc, argv);

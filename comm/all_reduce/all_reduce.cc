@@ -11,10 +11,10 @@
 namespace skewbench::all_reduce {
 
 template <class T>
-AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count,
-                        std::optional<Method> method)
-    : transport_(transport), placement_(placement), meter_(meter), count_(count), method_(method), buffer_(transport.memory()),
-      result_(transport.memory()) {
+AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter,
+                        int64_t count, std::optional<Method> method)
+    : transport_(transport), placement_(placement), meter_(meter), count_(count), method_(method),
+      buffer_(transport.memory()), result_(transport.memory()) {
   REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
   result_.at_least(count);
   everyone_.resize(static_cast<std::size_t>(placement.workers()));
@@ -114,7 +114,8 @@ void AllReduce<T>::sum_slices(const std::vector<int>& members, const std::vector
 }
 
 template <class T>
-auto AllReduce<T>::local_inputs(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) const -> Inputs {
+auto AllReduce<T>::local_inputs(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) const
+    -> Inputs {
   Inputs inputs;
   for (int i = placement_.first(); i < placement_.last(); ++i)
     inputs.push_back({source(i), 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
@@ -125,7 +126,8 @@ auto AllReduce<T>::local_inputs(const std::vector<double>& weight, const exchang
 template <class T>
 void AllReduce<T>::add_to_running_sum(const Inputs& local, int64_t begin, int64_t length) {
   Inputs inputs;
-  if (placement_.rank() > 0) inputs.push_back({result_.data() + begin, 1, T(1)});  // exact, so the chain of roundings just goes on
+  if (placement_.rank() > 0)
+    inputs.push_back({result_.data() + begin, 1, T(1)});  // exact, so the chain of roundings just goes on
   for (const mix::Input<T>& input : local) inputs.push_back({input.data + begin, 1, input.weight});
   sum_into_result(inputs, begin, length);
 }
@@ -145,7 +147,8 @@ void AllReduce<T>::pass_running_sum(const Inputs& local) {
     std::vector<exchange::Message> list;
     for (int hop = sender; hop < hops; hop += ranks) {
       const int64_t k = round - hop;
-      if (exists(k)) list.push_back({peer, result_.data() + k * piece, length(k) * static_cast<int64_t>(sizeof(T)), edge});
+      if (exists(k))
+        list.push_back({peer, result_.data() + k * piece, length(k) * static_cast<int64_t>(sizeof(T)), edge});
     }
     return list;
   };
@@ -169,17 +172,26 @@ void AllReduce<T>::sum_by_library(const Inputs& local) {
 }
 
 template <class T>
-const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source, exchange::Waiting waiting) {
+const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
+                               exchange::Waiting waiting) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   if (!method_)  // not in the constructor, whose callers may fail on some ranks only
-    method_ = choose_method(placement_, hosts_of_ranks(transport_.communicator()), count_, sizeof(T), transport_.memory().on_device());
+    method_ = choose_method(placement_, hosts_of_ranks(transport_.communicator()), count_, sizeof(T),
+                            transport_.memory().on_device());
   switch (method_->kind) {
-    case Method::slices: sum_slices(everyone_, weight, source); break;
-    case Method::running_sum: pass_running_sum(local_inputs(weight, source)); break;
-    case Method::library: sum_by_library(local_inputs(weight, source)); break;
+    case Method::slices:
+      sum_slices(everyone_, weight, source);
+      break;
+    case Method::running_sum:
+      pass_running_sum(local_inputs(weight, source));
+      break;
+    case Method::library:
+      sum_by_library(local_inputs(weight, source));
+      break;
   }
   count_payload();
-  meter_.clock.run_collective(transport_.communicator(), topology::Collective::mean, static_cast<double>(count_) * sizeof(T), waiting);
+  meter_.clock.run_collective(transport_.communicator(), topology::Collective::mean,
+                              static_cast<double>(count_) * sizeof(T), waiting);
   return result_.data();
 }
 

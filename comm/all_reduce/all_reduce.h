@@ -33,12 +33,14 @@ class AllReduce {
 
   /// Collective. The same over some workers, ascending and at least one; weight[k] is that of members[k]. All ranks get the result, by
   /// the method of slices. Payload and virtual time are those of a server: each member sends one vector and receives one.
-  const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
+  const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight,
+                         const exchange::VectorOf<const T>& source);
 
  private:
   using Inputs = std::vector<mix::Input<T>>;
 
-  void sum_slices(const std::vector<int>& members, const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
+  void sum_slices(const std::vector<int>& members, const std::vector<double>& weight,
+                  const exchange::VectorOf<const T>& source);
   void scatter(const std::vector<int>& members, const exchange::VectorOf<const T>& source);
   void gather();
   void pass_running_sum(const Inputs& local);

@@ -29,7 +29,8 @@ void expect_same_bits(Method method, const std::string& transport_name) {
       const auto want = all_reduce_ref(weight, x);
       for (int repeat = 0; repeat < 2; ++repeat) {
         const T* got = all_reduce.combine(weight, [&](int i) { return x[static_cast<std::size_t>(i)].data(); });
-        const Comparison same = compare_bits(std::span<const T>(got, static_cast<std::size_t>(count)), std::span<const T>(want));
+        const Comparison same =
+            compare_bits(std::span<const T>(got, static_cast<std::size_t>(count)), std::span<const T>(want));
         ASSERT_TRUE(same.ok) << workers << " workers, " << count << " elements: " << same.summary;
       }
     }
@@ -76,7 +77,9 @@ exchange::EdgeBytes bytes_sent(Method method, int workers, int64_t count) {
   exchange::Meter meter;
   const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
   const std::vector<float> x(static_cast<std::size_t>(count), 1.0f);
-  AllReduce<float>(*transport, placement, meter, count, method).combine(std::vector<double>(workers, 1.0), [&](int) { return x.data(); });
+  AllReduce<float>(*transport, placement, meter, count, method).combine(std::vector<double>(workers, 1.0), [&](int) {
+    return x.data();
+  });
   exchange::EdgeBytes sum;
   for (const auto& [edge, bytes] : meter.ledger.edges()) {
     sum.payload += bytes.payload;
@@ -97,7 +100,8 @@ TEST(AllReduce, WithTheRunningSumARankSendsAtMostTwoVectors) {
 }
 
 Method method_for(int workers, const std::vector<int>& hosts, int64_t count) {
-  return choose_method(exchange::Placement(workers, static_cast<int>(hosts.size()), 0), hosts, count, 4, /*on_device=*/false);
+  return choose_method(exchange::Placement(workers, static_cast<int>(hosts.size()), 0), hosts, count, 4,
+                       /*on_device=*/false);
 }
 
 TEST(ChooseMethod, TakesTheRunningSumOnlyWhereItWins) {
@@ -108,7 +112,8 @@ TEST(ChooseMethod, TakesTheRunningSumOnlyWhereItWins) {
   EXPECT_EQ(method_for(4, four_hosts, 10'000'000).kind, Method::slices) << "1.5 vectors a link instead of 2";
   EXPECT_EQ(method_for(12, four_hosts, 250'000).kind, Method::slices) << "too close to call";
   EXPECT_EQ(method_for(32, four_hosts, 650).kind, Method::slices) << "two rounds instead of six";
-  EXPECT_EQ(method_for(8, {0, 0, 0, 0, 4, 4, 4, 4}, 10'000'000).kind, Method::running_sum) << "one vector a link instead of 4";
+  EXPECT_EQ(method_for(8, {0, 0, 0, 0, 4, 4, 4, 4}, 10'000'000).kind, Method::running_sum)
+      << "one vector a link instead of 4";
   EXPECT_EQ(method_for(8, {0, 1, 0, 1, 0, 1, 0, 1}, 10'000'000).kind, Method::slices) << "every hop leaves its host";
 }
 
@@ -152,8 +157,11 @@ TEST(AllReduce, TheLedgerHasOneEntryPerWorker) {
   exchange::Meter meter;
   const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
   const std::vector<float> x(20, 1.0f);  // slices of 16, 4 and no elements
-  AllReduce<float>(*transport, placement, meter, 20).combine(std::vector<double>(n, 1.0), [&](int) { return x.data(); });
-  exchange::all_gather(communicator, placement, meter, std::vector<int64_t>(static_cast<std::size_t>(placement.local())));
+  AllReduce<float>(*transport, placement, meter, 20).combine(std::vector<double>(n, 1.0), [&](int) {
+    return x.data();
+  });
+  exchange::all_gather(communicator, placement, meter,
+                       std::vector<int64_t>(static_cast<std::size_t>(placement.local())));
   EXPECT_EQ(std::ssize(meter.ledger.edges()), placement.local());
   const int elements[] = {4 + 99 * 16, 16 + 99 * 4, 20};  // of workers 0, 1 and all others
   for (int i = placement.first(); i < placement.last(); ++i)

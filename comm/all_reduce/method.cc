@@ -14,7 +14,8 @@ constexpr int64_t kLine = 16;  // elements
 // The fixed cost of a round of messages. The host's is 130 us at 1 Gbit/s and 1.3 us at 100 Gbit/s. The device's allows for launches and
 // copies, and is not measured.
 constexpr double kRoundOnHost = 16 << 10, kRoundOnDevice = 256 << 10;
-constexpr double kLongestPiece = 3;       // in rounds. On the host that is below 64 KiB, above which Open MPI's TCP waits for the receiver
+constexpr double kLongestPiece =
+    3;  // in rounds. On the host that is below 64 KiB, above which Open MPI's TCP waits for the receiver
 constexpr double kShortestPiece = 0.25;   // in rounds
 constexpr double kSumsPerLinkByte = 4.0;  // bytes that a rank adds up while a link carries one
 constexpr double kMargin = 1.25;          // a smaller predicted gain was a loss on some links
@@ -26,8 +27,8 @@ struct LinkLoads {
   std::vector<double> sent, received;
 };
 
-double time_of_slices(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count, int64_t element_bytes,
-                      double round) {
+double time_of_slices(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                      int64_t element_bytes, double round) {
   struct Host {
     double ranks = 0, workers = 0, owned = 0;  // `owned` are the bytes of its slices
   };
@@ -66,7 +67,9 @@ double passes_of_running_sum(const std::vector<int>& hosts) {
 
 }  // namespace
 
-int64_t slice_begin(int worker, int workers, int64_t count) { return std::min(worker * round_up(ceil_div(count, workers), kLine), count); }
+int64_t slice_begin(int worker, int workers, int64_t count) {
+  return std::min(worker * round_up(ceil_div(count, workers), kLine), count);
+}
 
 std::vector<int> hosts_of_ranks(const exchange::Communicator& communicator) {
   const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
@@ -77,8 +80,8 @@ std::vector<int> hosts_of_ranks(const exchange::Communicator& communicator) {
   return hosts;
 }
 
-Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count, int64_t element_bytes,
-                     bool on_device) {
+Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                     int64_t element_bytes, bool on_device) {
   const double passes = passes_of_running_sum(hosts);
   if (passes == 0) return {Method::slices};  // one host
 
@@ -88,12 +91,15 @@ Method choose_method(const exchange::Placement& placement, const std::vector<int
   // but each costs a round. The square root minimises the sum of both.
   const double later_hops = 2 * placement.ranks() - 3;
   const double idle_per_byte = later_hops + placement.workers() / kSumsPerLinkByte;
-  const double best = std::clamp(std::sqrt(bytes * round / idle_per_byte), kShortestPiece * round, kLongestPiece * round);
+  const double best =
+      std::clamp(std::sqrt(bytes * round / idle_per_byte), kShortestPiece * round, kLongestPiece * round);
   const int64_t piece = std::min(count, round_up(static_cast<int64_t>(best) / element_bytes, kLine));
 
   const double rounds = static_cast<double>(ceil_div(count, piece)) + later_hops;
-  const double time_of_running_sum = passes * bytes + rounds * round + idle_per_byte * static_cast<double>(piece * element_bytes);
-  if (kMargin * time_of_running_sum < time_of_slices(placement, hosts, count, element_bytes, round)) return {Method::running_sum, piece};
+  const double time_of_running_sum =
+      passes * bytes + rounds * round + idle_per_byte * static_cast<double>(piece * element_bytes);
+  if (kMargin * time_of_running_sum < time_of_slices(placement, hosts, count, element_bytes, round))
+    return {Method::running_sum, piece};
   return {Method::slices};
 }
 

@@ -23,8 +23,8 @@ uint32_t hash(std::string_view text) {
 
 template <class T>
 Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed)
-    : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory), rounded_(memory),
-      scales_(memory) {
+    : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory),
+      rounded_(memory), scales_(memory) {
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
   for (const skewbench::Tensor& tensor : layout.tensors()) {
     if (tensor.offset >= exchanged) break;
@@ -67,15 +67,18 @@ const float* Codec<T>::rounded(const Part& part, const T* x) {
     return x + part.offset;
   } else {
     float* const out = rounded_.at_least(part.count);
-    std::transform(x + part.offset, x + part.offset + part.count, out, [](T value) { return static_cast<float>(value); });
+    std::transform(x + part.offset, x + part.offset + part.count, out,
+                   [](T value) { return static_cast<float>(value); });
     return out;
   }
 }
 
 template <class T>
 void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) {
-  REQUIRE(scales() == 0 || agreed_ == round, "worker {} encodes round {} before the workers agreed on its scales", worker, round);
-  REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales", worker, round);
+  REQUIRE(scales() == 0 || agreed_ == round, "worker {} encodes round {} before the workers agreed on its scales",
+          worker, round);
+  REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales",
+          worker, round);
   Header header = header_;
   header.round = static_cast<uint32_t>(round);
   memory_.upload(message, &header, sizeof header);
@@ -97,12 +100,16 @@ void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) 
 
 template <class T>
 void Codec<T>::check_header(int64_t round, std::span<const uint32_t> message) const {
-  REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(), words_);
+  REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(),
+          words_);
   Header header;
   memory_.download(&header, message.data(), sizeof header);
-  REQUIRE(header.codec == header_.codec, "a message of another codec: it begins with {:08x}, not {:08x}", header.codec, header_.codec);
-  REQUIRE(header.layout == header_.layout, "a message for another layout: {:08x}, not {:08x}", header.layout, header_.layout);
-  REQUIRE(header.words == header_.words, "a damaged message: it has {} words but its header says {}", words_, header.words);
+  REQUIRE(header.codec == header_.codec, "a message of another codec: it begins with {:08x}, not {:08x}", header.codec,
+          header_.codec);
+  REQUIRE(header.layout == header_.layout, "a message for another layout: {:08x}, not {:08x}", header.layout,
+          header_.layout);
+  REQUIRE(header.words == header_.words, "a damaged message: it has {} words but its header says {}", words_,
+          header.words);
   REQUIRE(header.round == static_cast<uint32_t>(round), "a message of round {} in round {}", header.round, round);
 }
 
@@ -132,7 +139,8 @@ const T* Codec<T>::decode_block(int64_t round, std::span<const uint32_t> message
   check_header(round, message);
   T* const out = decoded_.at_least(block.size());
   const auto ends_before = [&](const Part& part) { return part.offset + part.count <= block.begin; };
-  for (auto part = std::ranges::partition_point(parts_, ends_before); part != parts_.end() && part->offset < block.end; ++part) {
+  for (auto part = std::ranges::partition_point(parts_, ends_before); part != parts_.end() && part->offset < block.end;
+       ++part) {
     const int64_t begin = std::max(block.begin, part->offset), end = std::min(block.end, part->offset + part->count);
     decode_part(round, message.data(), *part, {begin - part->offset, end - part->offset}, out + (begin - block.begin));
     if (blocks_.size() == 1) continue;  // nothing else ever writes to its gaps
@@ -161,7 +169,8 @@ int64_t Codec<T>::subtract_sparse(int64_t round, const uint32_t* message, T* x) 
 
 template <class T>
 void Codec<T>::propose(int64_t round, int worker, const T* x, std::span<float> scales) {
-  REQUIRE(std::ssize(scales) == this->scales(), "the buffer holds {} scales instead of {}", scales.size(), this->scales());
+  REQUIRE(std::ssize(scales) == this->scales(), "the buffer holds {} scales instead of {}", scales.size(),
+          this->scales());
   float* const own = proposed_.try_emplace(worker, memory_, coded_).first->second.data();
   for (int64_t p = 0; p < coded_; ++p) {
     const Part& part = parts_[static_cast<std::size_t>(p)];
@@ -175,7 +184,8 @@ void Codec<T>::agree(int64_t round, std::span<const float> proposals) {
   std::vector<float> largest(static_cast<std::size_t>(coded_));
   for (std::size_t i = 0; i < proposals.size(); ++i) {
     float& so_far = largest[i % largest.size()];
-    if (!(proposals[i] <= so_far) && !std::isnan(so_far)) so_far = proposals[i];  // propagate the NaN of a diverged worker
+    if (!(proposals[i] <= so_far) && !std::isnan(so_far))
+      so_far = proposals[i];  // propagate the NaN of a diverged worker
   }
   memory_.upload(scales_.at_least(coded_), largest.data(), 4 * coded_);
   agreed_ = round;

@@ -19,7 +19,8 @@ TEST(CodecCuda, MatchesTheHost) {
   Buffer<float> on_device(memory, layout.size()), decoded(memory, layout.size());
   memory.upload(on_device.data(), x.data(), 4 * layout.size());
 
-  std::vector<std::string> choices = {"qsgd:estimate=contractive,norm=two", "random_k:estimate=unbiased,share=0.3", "ternary:clip=0"};
+  std::vector<std::string> choices = {"qsgd:estimate=contractive,norm=two", "random_k:estimate=unbiased,share=0.3",
+                                      "ternary:clip=0"};
   for (const Description& codec : list_codecs()) choices.push_back(codec.name);
   for (const std::string& choice : choices) {
     SCOPED_TRACE(choice);
@@ -47,7 +48,8 @@ TEST(CodecCuda, MatchesTheHost) {
       memory.download(got_numbers.data(), decoded.data(), 4 * std::ssize(got_numbers));
       ASSERT_TRUE(test_arrays::same_bits(got_numbers, want_numbers));
     }
-    EXPECT_EQ(refusal([&] { device_codec.decode(9, {message.data(), got.size()}, decoded.data()); }), "a message of round 3 in round 9");
+    EXPECT_EQ(refusal([&] { device_codec.decode(9, {message.data(), got.size()}, decoded.data()); }),
+              "a message of round 3 in round 9");
   }
 }
 

@@ -36,7 +36,8 @@ constexpr int kWorkers = 3;
 /// A codec with test vectors. encode() first agrees on shared scales, if there are any.
 template <class T>
 struct Coded {
-  Coded(const char* choice, const Layout& layout, int64_t exchanged) : codec(Choice(choice), layout, exchanged, Memory(), kSeed) {
+  Coded(const char* choice, const Layout& layout, int64_t exchanged)
+      : codec(Choice(choice), layout, exchanged, Memory(), kSeed) {
     for (uint32_t i = 0; i < kWorkers; ++i) x.push_back(values<T>(layout, i));
   }
   std::vector<uint32_t> encode(int64_t round, int worker) {
@@ -76,10 +77,12 @@ TEST(Codec, MessagesAreAsLongAsCountedByHand) {
   std::vector<std::string> counted;
   for (const auto& [choice, words] : kLengths) {
     counted.push_back(std::string(split_argument(choice).name));
-    EXPECT_EQ(Codec<float>(Choice(choice), layout, layout.statistics_begin(), Memory(), kSeed).words(), 4 + words) << choice;
+    EXPECT_EQ(Codec<float>(Choice(choice), layout, layout.statistics_begin(), Memory(), kSeed).words(), 4 + words)
+        << choice;
     EXPECT_EQ(Codec<float>(Choice(choice), layout, layout.size(), Memory(), kSeed).words(), 4 + words + 5) << choice;
     const int64_t doubles = std::string_view(choice) == "none" ? words : 0;
-    EXPECT_EQ(Codec<double>(Choice(choice), layout, layout.size(), Memory(), kSeed).words(), 4 + words + doubles + 10) << choice;
+    EXPECT_EQ(Codec<double>(Choice(choice), layout, layout.size(), Memory(), kSeed).words(), 4 + words + doubles + 10)
+        << choice;
   }
   for (const Description& codec : list_codecs())
     EXPECT_NE(std::find(counted.begin(), counted.end(), codec.name), counted.end()) << codec.name;
@@ -148,7 +151,8 @@ void expect_references() {
           x.emplace_back(whole.begin() + tensor.offset, whole.begin() + tensor.offset + tensor.length);
           largest = std::max(largest, scale_of(x.back()));
         }
-        const auto part = reference(codec.name, {kSeed, 1, static_cast<uint32_t>(round), Purpose::codec, tensor.offset}, x[1], largest);
+        const auto part = reference(codec.name, {kSeed, 1, static_cast<uint32_t>(round), Purpose::codec, tensor.offset},
+                                    x[1], largest);
         want.insert(want.end(), part.begin(), part.end());
       }
       if (std::is_same_v<T, float> || codec.name != "none") {
@@ -239,7 +243,8 @@ TEST(Codec, ADamagedOrForeignMessageIsRejected) {
     };
     EXPECT_EQ(error_of(6, message), "");
     EXPECT_EQ(error_of(7, message), "a message of round 6 in round 7");
-    EXPECT_NE(error_of(6, std::span(message).first(message.size() - 1)).find("this codec and layout need"), std::string::npos);
+    EXPECT_NE(error_of(6, std::span(message).first(message.size() - 1)).find("this codec and layout need"),
+              std::string::npos);
     for (std::size_t word = 0; word < 4; ++word) {
       auto damaged = message;
       damaged[word] ^= 1u << 9;
@@ -256,7 +261,8 @@ TEST(Codec, ADamagedOrForeignMessageIsRejected) {
   Coded<float> coded("sign", layout, layout.size());
   std::vector<float> out(static_cast<std::size_t>(layout.size()));
   EXPECT_NE(refusal([&] {
-              coded.codec.decode(6, std::span(foreign).first(static_cast<std::size_t>(coded.codec.words())), out.data());
+              coded.codec.decode(6, std::span(foreign).first(static_cast<std::size_t>(coded.codec.words())),
+                                 out.data());
             }).find("for another layout"),
             std::string::npos);
 }
@@ -295,7 +301,9 @@ TEST(CodecChoice, FeedbackWhereItConverges) {
 TEST(CodecChoice, RejectsInvalidSpecifications) {
   EXPECT_NE(refusal([] { Choice("topk"); }).find("did you mean 'top_k'"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("none:levels=7"); }).find("none has no parameters"), std::string::npos);
-  EXPECT_NE(refusal([] { Choice("qsgd:bucket=100"); }).find("buckets of 100 coordinates: the size must be a positive multiple of 32"),
+  EXPECT_NE(refusal([] {
+              Choice("qsgd:bucket=100");
+            }).find("buckets of 100 coordinates: the size must be a positive multiple of 32"),
             std::string::npos);
   EXPECT_NE(refusal([] { Choice("qsgd:levels=65536"); }).find("expected 1 to 65535"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("top_k:share=0"); }).find("(0, 1]"), std::string::npos);

@@ -20,19 +20,24 @@ using namespace quantize;
 const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
                              "Scaling of the estimate; error feedback and choco need contractive"};
 
-void require(const std::string& objection, const char* codec) { REQUIRE(objection.empty(), "codec {}: {}", codec, objection); }
+void require(const std::string& objection, const char* codec) {
+  REQUIRE(objection.empty(), "codec {}: {}", codec, objection);
+}
 
 template <class Arguments>
 void run_decoder(Memory memory, const Arguments& arguments, Range range) {
-  if (memory.on_device()) device::run(memory, arguments);
-  else decode_range(arguments, range.begin, range.end);
+  if (memory.on_device())
+    device::run(memory, arguments);
+  else
+    decode_range(arguments, range.begin, range.end);
 }
 
 class QsgdCodec : public TensorCodec {
  public:
   explicit QsgdCodec(const Parameters& p)
       : bucket_(p.count("bucket")), levels_(static_cast<int32_t>(std::min<int64_t>(p.count("levels"), 1 << 20))),
-        norm_(p.word("norm") == "two" ? Norm::two : Norm::maximum), is_contractive_(p.word("estimate") == "contractive") {
+        norm_(p.word("norm") == "two" ? Norm::two : Norm::maximum),
+        is_contractive_(p.word("estimate") == "contractive") {
     require(why_not(problem(1)), "qsgd");
   }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
@@ -61,7 +66,9 @@ class QsgdCodec : public TensorCodec {
 
 class TernaryCodec : public TensorCodec {
  public:
-  explicit TernaryCodec(const Parameters& p) : clip_(static_cast<float>(p.number("clip"))) { require(why_not(problem(1)), "ternary"); }
+  explicit TernaryCodec(const Parameters& p) : clip_(static_cast<float>(p.number("clip"))) {
+    require(why_not(problem(1)), "ternary");
+  }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, t.proposed, t.scale, message});
@@ -71,7 +78,9 @@ class TernaryCodec : public TensorCodec {
   }
   bool is_contractive() const override { return false; }
   bool has_shared_scale() const override { return true; }
-  void scale(const Tensor& t, const float* x, float* scale) override { device::run(t.memory, TernaryScale{problem(t.count), x, scale}); }
+  void scale(const Tensor& t, const float* x, float* scale) override {
+    device::run(t.memory, TernaryScale{problem(t.count), x, scale});
+  }
 
  private:
   Ternary problem(int64_t count) const { return {count, clip_}; }
@@ -91,7 +100,9 @@ class SignCodec : public TensorCodec {
 };
 
 /// Rounds k down, to a minimum of 1, as the original implementations do.
-Sparse part(double share, int64_t count) { return {count, std::max<int64_t>(1, static_cast<int64_t>(share * double(count)))}; }
+Sparse part(double share, int64_t count) {
+  return {count, std::max<int64_t>(1, static_cast<int64_t>(share * double(count)))};
+}
 float* values(uint32_t* message) { return reinterpret_cast<float*>(message); }
 const float* values(const uint32_t* message) { return reinterpret_cast<const float*>(message); }
 
@@ -107,8 +118,10 @@ class TopKCodec : public TensorCodec {
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
     const Sparse problem = part(share_, t.count);
-    run_decoder(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false},
-                range);
+    run_decoder(
+        t.memory,
+        Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false},
+        range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
     const int64_t k = part(share_, t.count).k;
@@ -122,7 +135,8 @@ class TopKCodec : public TensorCodec {
 /// All workers select the same coordinates in a round, so the indices are not sent.
 class RandomKCodec : public TensorCodec {
  public:
-  explicit RandomKCodec(const Parameters& p) : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
+  explicit RandomKCodec(const Parameters& p)
+      : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
   int64_t words(int64_t count) const override { return part(share_, count).k; }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
@@ -166,7 +180,8 @@ struct CodecEntry {
 
 const std::vector<CodecEntry>& table() {
   static const std::vector<CodecEntry> lines = [] {
-    const Parameter share = {"share", "0.01", "(0, 1]", "Fraction of each tensor to send, rounded down to at least one coordinate"};
+    const Parameter share = {"share", "0.01", "(0, 1]",
+                             "Fraction of each tensor to send, rounded down to at least one coordinate"};
     Parameter contractive = kUnbiased;
     contractive.standard = "contractive";
     std::vector<CodecEntry> all = {
@@ -183,8 +198,10 @@ const std::vector<CodecEntry>& table() {
           {{"clip", "2.5", "[0, inf)", "Clipping threshold in standard deviations; 0 disables clipping"}}},
          make<TernaryCodec>},
         {{"sign", "One bit per coordinate, plus the mean magnitude (Karimireddy et al., 2019)", {}}, make<SignCodec>},
-        {{"top_k", "The coordinates of largest magnitude, with their indices (Stich et al., 2018)", {share}}, make<TopKCodec>},
-        {{"random_k", "Random coordinates, the same on all workers (Stich et al., 2018)", {share, contractive}}, make<RandomKCodec>}};
+        {{"top_k", "The coordinates of largest magnitude, with their indices (Stich et al., 2018)", {share}},
+         make<TopKCodec>},
+        {{"random_k", "Random coordinates, the same on all workers (Stich et al., 2018)", {share, contractive}},
+         make<RandomKCodec>}};
     for (CodecEntry& line : all)
       if (line.make)
         line.description.parameters.push_back(
@@ -222,7 +239,8 @@ Choice::Choice(std::string_view text) {
 std::string Choice::objection() const {
   if (is_contractive_) return "";
   return fmt::format(
-      "codec {} is not contractive, so its accumulated error can grow and training can diverge; use sign, top_k, random_k or "
+      "codec {} is not contractive, so its accumulated error can grow and training can diverge; use sign, top_k, "
+      "random_k or "
       "qsgd:estimate=contractive",
       spelling());
 }

@@ -9,13 +9,17 @@
 namespace skewbench::compressed {
 
 template <class T>
-Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout,
-                          int64_t exchanged, uint64_t seed, int listener)
-    : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged), listener_(listener) {
-  REQUIRE(exchange.topology().lanes == 1, "codec {} sends whole vectors, but {} splits them over {} graphs", choice.spelling(),
-          exchange.topology().name, exchange.topology().lanes);
-  channel_ = exchange.open(
-      {.name = "compressed", .element_bytes = 4, .bound = codec_.words(), .fixed_length = listener < 0, .is_read_in_place = true});
+Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback,
+                          const Layout& layout, int64_t exchanged, uint64_t seed, int listener)
+    : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged),
+      listener_(listener) {
+  REQUIRE(exchange.topology().lanes == 1, "codec {} sends whole vectors, but {} splits them over {} graphs",
+          choice.spelling(), exchange.topology().name, exchange.topology().lanes);
+  channel_ = exchange.open({.name = "compressed",
+                            .element_bytes = 4,
+                            .bound = codec_.words(),
+                            .fixed_length = listener < 0,
+                            .is_read_in_place = true});
   for (int i = 0; i < exchange.placement().local(); ++i) messages_.emplace_back(exchange.memory(), codec_.words());
   if (has_feedback) kept_ = exchange.state().declare_worker("compressed.kept", scalar_type<T>(), layout.size());
 }
@@ -52,10 +56,11 @@ void Compressed<T>::agree(const exchange::VectorOf<const T>& given) {
   const auto each = static_cast<std::size_t>(codec_.scales());
   std::vector<float> own(each * static_cast<std::size_t>(placement.local()));
   for (int i = placement.first(); i < placement.last(); ++i)
-    codec_.propose(round_, i, given(i), std::span(own).subspan(each * static_cast<std::size_t>(i - placement.first()), each));
+    codec_.propose(round_, i, given(i),
+                   std::span(own).subspan(each * static_cast<std::size_t>(i - placement.first()), each));
   const auto bytes = std::as_bytes(std::span(own));
-  const std::vector<std::byte> all =
-      exchange::all_gather_bytes(exchange_.communicator(), placement, exchange_.meter(), {bytes.begin(), bytes.end()}, 4 * codec_.scales());
+  const std::vector<std::byte> all = exchange::all_gather_bytes(exchange_.communicator(), placement, exchange_.meter(),
+                                                                {bytes.begin(), bytes.end()}, 4 * codec_.scales());
   codec_.agree(round_, {reinterpret_cast<const float*>(all.data()), all.size() / 4});
 }
 
@@ -69,7 +74,8 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
   const auto given = [&](int i) -> const T* { return kept_ < 0 ? source(i) : kept(i); };
   {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
-    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i) add_scaled(1, source(i), exchanged_, kept(i));
+    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i)
+      add_scaled(1, source(i), exchanged_, kept(i));
     agree(given);
     for (int i = placement.first(); i < placement.last(); ++i) {
       codec_.encode(round_, i, given(i), message(i).data());
@@ -88,10 +94,13 @@ void Compressed<T>::list_addends(int from, int to, const std::vector<Sum>& sums)
     const topology::MixingRow& row = weights.rows[static_cast<std::size_t>(to)];
     const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), from);
     if (at == row.worker.end() || *at != from) continue;
-    const exchange::Slice slice = from == to ? exchange::Slice{message(to).data(), codec_.words()} : exchange_.received(channel_, from, to);
-    REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}", to, from);
+    const exchange::Slice slice =
+        from == to ? exchange::Slice{message(to).data(), codec_.words()} : exchange_.received(channel_, from, to);
+    REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}",
+            to, from);
     const double weight = row.weight[static_cast<std::size_t>(at - row.worker.begin())] * codec_.weight();
-    addends_.push_back({from, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, static_cast<T>(weight), out(to)});
+    addends_.push_back(
+        {from, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, static_cast<T>(weight), out(to)});
   }
 }
 

@@ -22,8 +22,8 @@ class Compressed {
  public:
   /// Compresses the first `exchanged` elements of vectors with this layout. With error feedback, declares kept_i in the exchange's state.
   /// Rejects topologies with several lanes. The `listener`, if any, is a worker that receives but does not send.
-  Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout, int64_t exchanged,
-             uint64_t seed, int listener = -1);
+  Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout,
+             int64_t exchanged, uint64_t seed, int listener = -1);
 
   /// Collective. Encodes and sends every local worker's vector on the graph of `phase` mod period. Shared scales are first gathered from
   /// all workers, regardless of the graph.
@@ -61,7 +61,8 @@ class Compressed {
 
 /// run() and add() for all workers in one process. kept: empty without error feedback.
 template <class T>
-void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::MixingMatrix& weights, const std::vector<std::vector<T>>& x,
-                    std::vector<std::vector<T>>& kept, std::vector<std::vector<T>>& out);
+void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::MixingMatrix& weights,
+                    const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& kept,
+                    std::vector<std::vector<T>>& out);
 
 }  // namespace skewbench::compressed

@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include "comm/exchange/testing/test_world.h"
 #include "comm/exchange/testing/scheme_vectors.h"
+#include "comm/exchange/testing/test_world.h"
 
 namespace skewbench::compressed {
 namespace {
@@ -38,7 +38,8 @@ void expect_same_bits(const char* topology, int workers, const codec::Choice& ch
   const auto& weights = world.topology.mixing(0);
   const int64_t count = world.layout.size();
   std::vector<std::vector<T>> got = random_vectors<T>(workers, 99, count), want = got, kept;
-  if (choice.has_feedback()) kept.assign(static_cast<std::size_t>(workers), std::vector<T>(static_cast<std::size_t>(count)));
+  if (choice.has_feedback())
+    kept.assign(static_cast<std::size_t>(workers), std::vector<T>(static_cast<std::size_t>(count)));
   for (int64_t step = 0; step < 4; ++step) {
     std::vector<std::vector<T>> x = random_vectors<T>(workers, step, count);
     compressed_ref(codec, step, weights, x, kept, want);
@@ -76,8 +77,10 @@ TEST(Compressed, ResidualHoldsTheCompressionError) {
         for (std::size_t e = 0; e < now.size(); ++e) {
           const float given = kept[static_cast<std::size_t>(i)][e] + x[static_cast<std::size_t>(i)][e],
                       decoded = sent[static_cast<std::size_t>(i)][e];
-          if (choice.spelling().find("_k") != std::string::npos) ASSERT_EQ(decoded + now[e], given) << e;
-          else ASSERT_LE(std::fabs(decoded + now[e] - given), 1e-6f * (std::fabs(decoded) + std::fabs(given))) << e;
+          if (choice.spelling().find("_k") != std::string::npos)
+            ASSERT_EQ(decoded + now[e], given) << e;
+          else
+            ASSERT_LE(std::fabs(decoded + now[e] - given), 1e-6f * (std::fabs(decoded) + std::fabs(given))) << e;
           kept[static_cast<std::size_t>(i)][e] = now[e];
         }
       }

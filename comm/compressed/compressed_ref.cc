@@ -5,8 +5,9 @@
 namespace skewbench::compressed {
 
 template <class T>
-void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::MixingMatrix& weights, const std::vector<std::vector<T>>& x,
-                    std::vector<std::vector<T>>& kept, std::vector<std::vector<T>>& out) {
+void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::MixingMatrix& weights,
+                    const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& kept,
+                    std::vector<std::vector<T>>& out) {
   const std::size_t workers = x.size(), count = x[0].size();
   std::vector<std::vector<T>> given = x, sent(workers, std::vector<T>(count));
   for (std::size_t i = 0; i < workers && !kept.empty(); ++i)
@@ -29,14 +30,17 @@ void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::Mixin
     const topology::MixingRow& row = weights.rows[i];
     for (std::size_t k = 0; k < row.worker.size(); ++k) {
       const T weight = static_cast<T>(row.weight[k] * codec.weight());
-      for (std::size_t e = 0; e < count; ++e) out[i][e] = std::fma(weight, sent[static_cast<std::size_t>(row.worker[k])][e], out[i][e]);
+      for (std::size_t e = 0; e < count; ++e)
+        out[i][e] = std::fma(weight, sent[static_cast<std::size_t>(row.worker[k])][e], out[i][e]);
     }
   }
 }
 
-template void compressed_ref(codec::Codec<float>&, int64_t, const topology::MixingMatrix&, const std::vector<std::vector<float>>&,
-                             std::vector<std::vector<float>>&, std::vector<std::vector<float>>&);
-template void compressed_ref(codec::Codec<double>&, int64_t, const topology::MixingMatrix&, const std::vector<std::vector<double>>&,
-                             std::vector<std::vector<double>>&, std::vector<std::vector<double>>&);
+template void compressed_ref(codec::Codec<float>&, int64_t, const topology::MixingMatrix&,
+                             const std::vector<std::vector<float>>&, std::vector<std::vector<float>>&,
+                             std::vector<std::vector<float>>&);
+template void compressed_ref(codec::Codec<double>&, int64_t, const topology::MixingMatrix&,
+                             const std::vector<std::vector<double>>&, std::vector<std::vector<double>>&,
+                             std::vector<std::vector<double>>&);
 
 }  // namespace skewbench::compressed

@@ -22,7 +22,8 @@ std::vector<Record> all_gather(const Communicator& communicator, const Placement
                                const std::vector<Record>& local) {
   static_assert(std::is_trivially_copyable_v<Record>);
   const auto* first = reinterpret_cast<const std::byte*>(local.data());
-  const auto bytes = all_gather_bytes(communicator, placement, meter, {first, first + local.size() * sizeof(Record)}, sizeof(Record));
+  const auto bytes =
+      all_gather_bytes(communicator, placement, meter, {first, first + local.size() * sizeof(Record)}, sizeof(Record));
   const auto* records = reinterpret_cast<const Record*>(bytes.data());
   return {records, records + placement.workers()};
 }

@@ -34,26 +34,29 @@ topology::Edge edge_with(const PhasePlan& phase, int lanes, int rank, bool is_se
 
 }  // namespace
 
-Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology, Meter& meter,
-                   StateTable& state)
+Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology,
+                   Meter& meter, StateTable& state)
     : transport_(std::move(transport)),
-      host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), transport_->transport_for_host()) : nullptr),
-      placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter), state_(state),
-      rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
+      host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), transport_->transport_for_host())
+                                           : nullptr),
+      placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter),
+      state_(state), rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
   uint64_t hash = 0;
   for (const topology::Graph& graph : topology.graphs) {
     hash = hash * 31 + static_cast<uint64_t>(graph.edge_count());
     if (!graph.is_complete()) hash += fingerprint(std::as_bytes(std::span(graph.edges())));
   }
-  REQUIRE(is_same_on_all_ranks(communicator(), hash), "the ranks disagree about the edges of topology {}", topology.name);
+  REQUIRE(is_same_on_all_ranks(communicator(), hash), "the ranks disagree about the edges of topology {}",
+          topology.name);
 }
 
 int Exchange::open(Channel channel) {
-  REQUIRE(channel.lane >= 0 && channel.lane < topology_.lanes, "channel {} is on lane {} of {}", channel.name, channel.lane,
-          topology_.lanes);
-  REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} cannot carry {} elements of {} bytes", channel.name, channel.bound,
-          channel.element_bytes);
-  topology_.graph(0, channel.lane).edges();  // lists a complete graph, so that one that is too large fails during set-up
+  REQUIRE(channel.lane >= 0 && channel.lane < topology_.lanes, "channel {} is on lane {} of {}", channel.name,
+          channel.lane, topology_.lanes);
+  REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} cannot carry {} elements of {} bytes",
+          channel.name, channel.bound, channel.element_bytes);
+  topology_.graph(0, channel.lane)
+      .edges();  // lists a complete graph, so that one that is too large fails during set-up
   ChannelState opened;
   opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
   opened.spec = std::move(channel);
@@ -77,8 +80,8 @@ void Exchange::post(int handle, int from, int to, Slice slice) {
   REQUIRE(channel.spec.fixed_length ? slice.count == channel.spec.bound : slice.count <= channel.spec.bound,
           "worker {} posts {} elements on channel {}, whose messages have {}{}", from, slice.count, channel.spec.name,
           channel.spec.fixed_length ? "" : "at most ", channel.spec.bound);
-  REQUIRE(slice.count >= 0 && (slice.count == 0 || !slice.lost()), "worker {} posts {} elements from {} on channel {}", from, slice.count,
-          slice.data, channel.spec.name);
+  REQUIRE(slice.count >= 0 && (slice.count == 0 || !slice.lost()), "worker {} posts {} elements from {} on channel {}",
+          from, slice.count, slice.data, channel.spec.name);
   if (slice.count == 0) slice.data = &kEmptyMessage;
   channel.posts.push_back({from, to, slice});
 }
@@ -90,15 +93,15 @@ void Exchange::take_posts(ChannelState& channel) {
   channel.sent.assign(per_worker ? static_cast<std::size_t>(placement_.local()) : graph.edges().size(), Slice{});
   for (const Post& post : channel.posts) {
     const int at = per_worker ? post.from - placement_.first() : graph.edge_index(post.from, post.to);
-    REQUIRE(at >= 0, "worker {} posts a message to {} on channel {}; the graph of round {} has no such edge", post.from, post.to,
-            channel.spec.name, channel.round);
+    REQUIRE(at >= 0, "worker {} posts a message to {} on channel {}; the graph of round {} has no such edge", post.from,
+            post.to, channel.spec.name, channel.round);
     channel.sent[static_cast<std::size_t>(at)] = post.slice;
   }
   channel.posts.clear();
   for (int from = placement_.first(); from < placement_.last(); ++from)
     for (const int to : graph.out(from)) {
-      REQUIRE(!sent(channel, from, to).lost(), "worker {} has no message for {} on channel {} in round {}", from, to, channel.spec.name,
-              channel.round);
+      REQUIRE(!sent(channel, from, to).lost(), "worker {} has no message for {} on channel {} in round {}", from, to,
+              channel.spec.name, channel.round);
       if (per_worker) break;  // one message serves all receivers
     }
 }
@@ -130,17 +133,20 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
   const auto at = [&](int rank) { return position_of(phase.neighbours(), rank); };
   std::vector<ChannelState*> variable;
   for (const int handle : channels)
-    if (ChannelState& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length) variable.push_back(&channel);
+    if (ChannelState& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length)
+      variable.push_back(&channel);
   if (variable.empty()) return;
   for (const ChannelState* channel : variable) {
-    for (const auto& [rank, from, to] : channel->plan->outgoing) to_send[at(rank)].push_back(sent(*channel, from, to).count);
+    for (const auto& [rank, from, to] : channel->plan->outgoing)
+      to_send[at(rank)].push_back(sent(*channel, from, to).count);
     for (const Crossing& crossing : channel->plan->incoming) to_receive[at(crossing.remote_rank)].push_back(0);
   }
   std::vector<Message> sends, receives;
   const auto add = [&](std::vector<Message>& messages, std::size_t i, std::vector<int64_t>& lengths) {
     const int rank = phase.neighbours()[i];
     const topology::Edge edge = edge_with(phase, topology_.lanes, rank, /*is_sent=*/&messages == &sends);
-    if (!lengths.empty()) messages.push_back({rank, lengths.data(), std::ssize(lengths) * static_cast<int64_t>(sizeof(int64_t)), edge});
+    if (!lengths.empty())
+      messages.push_back({rank, lengths.data(), std::ssize(lengths) * static_cast<int64_t>(sizeof(int64_t)), edge});
   };
   for (std::size_t i = 0; i < to_send.size(); ++i) add(sends, i, to_send[i]), add(receives, i, to_receive[i]);
   host().begin(sends, receives);
@@ -151,8 +157,9 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
     for (std::size_t i = 0; i < channel->arrived.size(); ++i) {
       const std::size_t neighbour = at(channel->plan->incoming[i].remote_rank);
       int64_t& count = channel->arrived[i].count = to_receive[neighbour][next[neighbour]++];
-      REQUIRE(count >= 0 && count <= channel->spec.bound, "worker {} announces {} elements on channel {}, whose bound is {}",
-              channel->plan->incoming[i].from, count, channel->spec.name, channel->spec.bound);
+      REQUIRE(count >= 0 && count <= channel->spec.bound,
+              "worker {} announces {} elements on channel {}, whose bound is {}", channel->plan->incoming[i].from,
+              count, channel->spec.name, channel->spec.bound);
     }
   }
 }
@@ -214,8 +221,10 @@ void Exchange::assign_buffers(ChannelState& channel) {
   const std::byte* at = channel.buffer.at_least(bytes);
   for (std::size_t i = 0; i < channel.arrived.size(); ++i) {
     Slice& slot = channel.arrived[i];
-    if (slot.count == 0) slot.data = &kEmptyMessage;
-    else if (!is_in_place(i)) slot.data = std::exchange(at, at + round_up(slot.count * size, kAlignment));
+    if (slot.count == 0)
+      slot.data = &kEmptyMessage;
+    else if (!is_in_place(i))
+      slot.data = std::exchange(at, at + round_up(slot.count * size, kAlignment));
   }
 }
 
@@ -245,10 +254,10 @@ void Exchange::add_arrival_times(const PhasePlan& phase) {
   const auto bytes = [](int workers) { return workers * static_cast<int64_t>(sizeof(topology::Incoming)); };
   for (std::size_t i = 0; i < phase.neighbours().size(); ++i) {
     const int rank = phase.neighbours()[i], first = placement_.first_of(rank), last = placement_.first_of(rank + 1);
-    on_host_.sends.push_back(
-        {rank, &arrivals_[static_cast<std::size_t>(first)], bytes(last - first), edge_with(phase, topology_.lanes, rank, true)});
-    on_host_.receives.push_back({rank, &remote_arrivals_[i * static_cast<std::size_t>(placement_.local())], bytes(placement_.local()),
-                                 edge_with(phase, topology_.lanes, rank, false)});
+    on_host_.sends.push_back({rank, &arrivals_[static_cast<std::size_t>(first)], bytes(last - first),
+                              edge_with(phase, topology_.lanes, rank, true)});
+    on_host_.receives.push_back({rank, &remote_arrivals_[i * static_cast<std::size_t>(placement_.local())],
+                                 bytes(placement_.local()), edge_with(phase, topology_.lanes, rank, false)});
   }
   on_host_.is_used = true;
 }
@@ -299,7 +308,9 @@ void Exchange::end() {
   const PhaseTimer timer(meter_, Phase::wait);
   await_transports(kWhole - 1);
   if (is_timed_) advance_clocks();
-  const auto is_in_place = [this](int handle) { return channels_[static_cast<std::size_t>(handle)].spec.is_read_in_place; };
+  const auto is_in_place = [this](int handle) {
+    return channels_[static_cast<std::size_t>(handle)].spec.is_read_in_place;
+  };
   if (std::ranges::none_of(active_channels_, is_in_place)) await_release();
   active_channels_.clear();
 }
@@ -338,7 +349,8 @@ Slice Exchange::received(int handle, int from, int to) const {
   REQUIRE(is_readable_ || std::ranges::find(active_channels_, handle) == active_channels_.end(),
           "channel {} is read before its round {} has ended", channel.spec.name, channel.round);
   const int edge = channel.plan->graph->edge_index(from, to);
-  REQUIRE(edge >= 0 && placement_.hosts(to), "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it",
+  REQUIRE(edge >= 0 && placement_.hosts(to),
+          "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it",
           communicator().rank(), from, to, channel.spec.name, channel.round);
   if (loses(from, to, channel.spec.lane, channel.round)) return {};
   if (placement_.hosts(from)) return sent(channel, from, to);

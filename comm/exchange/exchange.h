@@ -57,8 +57,8 @@ class Exchange {
  public:
   /// Collective. Throws if the ranks disagree about the topology. The references must outlive the exchange. Vectors must be in the
   /// transport's memory. Declares the round counter in `state`.
-  Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology, Meter& meter,
-           StateTable& state);
+  Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology,
+           Meter& meter, StateTable& state);
 
   /// Opens a channel and returns its handle. All ranks must open the same channels in the same order.
   int open(Channel channel);
@@ -167,7 +167,9 @@ class Exchange {
   void await_release();
   const Slice& sent(const ChannelState& channel, int from, int to) const;
 
-  bool is_on_device(const ChannelState& channel) const { return channel.spec.location == Location::compute && memory().on_device(); }
+  bool is_on_device(const ChannelState& channel) const {
+    return channel.spec.location == Location::compute && memory().on_device();
+  }
   Transport& host() { return host_transport_ ? *host_transport_ : *transport_; }
   const Transport& transport_of(const ChannelState& channel) const {
     return host_transport_ && !is_on_device(channel) ? *host_transport_ : *transport_;
@@ -181,11 +183,12 @@ class Exchange {
   std::vector<ChannelState> channels_;
   Meter& meter_;
   StateTable& state_;
-  int rounds_;                                       // state handle
-  std::vector<int> active_channels_;                 // non-empty between begin() and end()
-  int64_t phase_ = 0;                                // of the last round
-  bool is_timed_ = false;                            // whether the round advances the virtual clock
-  std::vector<topology::Incoming> arrivals_;         // [worker]: what the clock has of its messages from this rank, while in flight
+  int rounds_;                        // state handle
+  std::vector<int> active_channels_;  // non-empty between begin() and end()
+  int64_t phase_ = 0;                 // of the last round
+  bool is_timed_ = false;             // whether the round advances the virtual clock
+  std::vector<topology::Incoming>
+      arrivals_;  // [worker]: what the clock has of its messages from this rank, while in flight
   std::vector<topology::Incoming> remote_arrivals_;  // [neighbouring rank][local worker]: the same, from other ranks
   Traffic on_host_, on_device_;                      // of the last round
   bool is_readable_ = true, is_released_ = true;

@@ -10,8 +10,13 @@
 namespace skewbench::exchange {
 namespace {
 
-const TestTopology kCases[] = {
-    {"ring", 8}, {"star", 5}, {"complete", 4}, {"binary_tree", 7}, {"double_binary_trees", 6}, {"exponential_one_peer", 8}, {"torus", 12}};
+const TestTopology kCases[] = {{"ring", 8},
+                               {"star", 5},
+                               {"complete", 4},
+                               {"binary_tree", 7},
+                               {"double_binary_trees", 6},
+                               {"exponential_one_peer", 8},
+                               {"torus", 12}};
 
 class ExchangeCuda : public testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(Device, ExchangeCuda, testing::ValuesIn(transport_names(/*on_device=*/true)));
@@ -20,7 +25,8 @@ TEST_P(ExchangeCuda, EveryMessageArrivesOnItsEdgeAndCountsAsOnTheHost) {
   NEEDS_DEVICE();
   device::Queue queue;
   const Memory memory(queue);
-  if (const std::string reason = why_unavailable(*test_communicator(), memory, GetParam()); !reason.empty()) GTEST_SKIP() << reason;
+  if (const std::string reason = why_unavailable(*test_communicator(), memory, GetParam()); !reason.empty())
+    GTEST_SKIP() << reason;
   for (const TestTopology& example : kCases) {
     TestWorld on_device(example, GetParam(), memory), on_host(example);
     expect_delivery_on_every_edge(on_device);

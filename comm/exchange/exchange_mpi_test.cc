@@ -42,7 +42,8 @@ TEST(Exchange, EveryMessageArrivesOnItsEdge) {
 TEST(Exchange, AnEmptyMessageIsNotALostOne) {
   for (const TestTopology& example : kCases) {
     World world(example);
-    const int channel = world.exchange.open({.name = "variable", .element_bytes = 8, .bound = 4, .fixed_length = false});
+    const int channel =
+        world.exchange.open({.name = "variable", .element_bytes = 8, .bound = 4, .fixed_length = false});
     for (int64_t step = 0; step < 2; ++step) {
       for (int i = world.placement.first(); i < world.placement.last(); ++i)
         world.exchange.post(channel, i, {nullptr, 0});  // as from an empty std::vector
@@ -58,7 +59,8 @@ TEST(Exchange, AnEmptyMessageIsNotALostOne) {
 }
 
 class OverMpi : public testing::TestWithParam<std::string> {};
-INSTANTIATE_TEST_SUITE_P(Exchange, OverMpi, testing::Values("mpi", "neighbours"), [](const auto& each) { return each.param; });
+INSTANTIATE_TEST_SUITE_P(Exchange, OverMpi, testing::Values("mpi", "neighbours"),
+                         [](const auto& each) { return each.param; });
 
 // The bytes that await() reports must be there while later pieces are in flight, on a short channel and on a long one.
 TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
@@ -70,7 +72,8 @@ TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
   for (const int64_t count : counts) {
     channels.push_back(world.exchange.open({.name = "model", .element_bytes = 8, .bound = count}));
     for (int i = world.placement.first(); i < world.placement.last(); ++i)
-      world.exchange.post(channels.back(), i, {vectors.emplace_back(static_cast<std::size_t>(count), i + 1.0).data(), count});
+      world.exchange.post(channels.back(), i,
+                          {vectors.emplace_back(static_cast<std::size_t>(count), i + 1.0).data(), count});
   }
   world.exchange.begin(0, channels);
   const int own = world.placement.first(), before = (own + 7) % 8;
@@ -90,7 +93,8 @@ TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
 TEST_P(OverMpi, PendingMessagesNameTheLateNeighbour) {
   if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank waits for nobody";
   TestWorld world(topology::make_topology("chain", test_communicator()->size()), GetParam());
-  const int me = test_communicator()->rank(), channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
+  const int me = test_communicator()->rank(),
+            channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
   const double value = me;
   world.exchange.post(channel, me, {&value, 1});
   world.exchange.run(0, {channel});  // the first round connects all ranks
@@ -99,7 +103,8 @@ TEST_P(OverMpi, PendingMessagesNameTheLateNeighbour) {
   if (me == 1) {
     const std::vector<PendingMessage> missing = world.exchange.transport().missing();
     const auto late = std::ranges::find(missing, 0, &PendingMessage::from);
-    EXPECT_TRUE(late != missing.end() && late->to == 1 && late->bytes == 8 && late->is_certain == (GetParam() == "mpi"));
+    EXPECT_TRUE(late != missing.end() && late->to == 1 && late->bytes == 8 &&
+                late->is_certain == (GetParam() == "mpi"));
   }
   MPI_CALL(MPI_Barrier(test_communicator()->handle()));
   if (me == 0) world.exchange.begin(0, {channel});
@@ -138,12 +143,14 @@ TEST_P(OverMpi, RanksWithoutNeighbours) {
 TEST(Exchange, OneOrTwoWorkers) {
   for (const int workers : {1, 2}) {
     if (test_communicator()->size() > workers) continue;
-    for (const char* name : {"ring", "chain", "star", "complete", "binary_tree", "exponential", "exponential_one_peer"}) {
+    for (const char* name :
+         {"ring", "chain", "star", "complete", "binary_tree", "exponential", "exponential_one_peer"}) {
       World world({name, workers});
       const int channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
       const double values[] = {10, 11};
       for (int64_t step = 0; step < 3; ++step) {
-        for (int i = world.placement.first(); i < world.placement.last(); ++i) world.exchange.post(channel, i, {&values[i], 1});
+        for (int i = world.placement.first(); i < world.placement.last(); ++i)
+          world.exchange.post(channel, i, {&values[i], 1});
         world.exchange.run(step, {channel});
         for (int i = world.placement.first(); i < world.placement.last(); ++i) {
           ASSERT_EQ(std::ssize(world.topology.graph(step).in(i)), workers - 1) << name;
@@ -184,7 +191,8 @@ TEST(Exchange, AnUnfinishedRoundDoesNotBlockUnwinding) {
         World world({"ring", 8});
         const int channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
         const auto post = [&] {
-          for (int i = world.placement.first(); i < world.placement.last(); ++i) world.exchange.post(channel, i, {&one, 1});
+          for (int i = world.placement.first(); i < world.placement.last(); ++i)
+            world.exchange.post(channel, i, {&one, 1});
         };
         post();
         world.exchange.run(0, {channel});
@@ -204,7 +212,8 @@ TEST(Exchange, BytesArePayloadPerEdgeAndWirePerVectorAndRemoteRank) {
     const int channel = world.exchange.open({.name = "model", .element_bytes = 4, .bound = 25});
     const std::vector<float> values(25, 1.0f);
     for (int64_t step = 0; step < 3; ++step) {
-      for (int i = world.placement.first(); i < world.placement.last(); ++i) world.exchange.post(channel, i, {values.data(), 25});
+      for (int i = world.placement.first(); i < world.placement.last(); ++i)
+        world.exchange.post(channel, i, {values.data(), 25});
       world.exchange.run(step, {channel});
     }
     int64_t wire = 0, payload = 0, expected_wire = 0, expected_payload = 0;

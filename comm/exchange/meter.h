@@ -45,7 +45,8 @@ class ByteLedger {
       return numbers;
     };
     const auto read = [this](int worker, std::span<const int64_t> numbers) {
-      for (std::size_t k = 0; k < numbers.size(); k += 3) on(worker, static_cast<int>(numbers[k])) = {numbers[k + 1], numbers[k + 2]};
+      for (std::size_t k = 0; k < numbers.size(); k += 3)
+        on(worker, static_cast<int>(numbers[k])) = {numbers[k + 1], numbers[k + 2]};
     };
     state.declare_growing({"bytes", write, read});
   }

@@ -26,7 +26,8 @@ namespace {
 bool wants_heartbeats(const Communicator& communicator) {
   const char* const given = std::getenv("SKEWBENCH_HEARTBEATS");
   const std::string_view value = given && *given ? given : "on";
-  agree(communicator, [&] { REQUIRE(value == "on" || value == "off", "SKEWBENCH_HEARTBEATS must be on or off, not {}", value); });
+  agree(communicator,
+        [&] { REQUIRE(value == "on" || value == "off", "SKEWBENCH_HEARTBEATS must be on or off, not {}", value); });
   int is_on = value == "on";
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &is_on, 1, MPI_INT, MPI_MIN, communicator.handle()));
   return is_on != 0;
@@ -44,11 +45,14 @@ void check_mpi(int code, const char* call, const char* file, int line) {
 
 MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(patience) {
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
-  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);  // a process without a launcher would insist on ssh, and never use it
+  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh",
+         /*overwrite=*/0);  // a process without a launcher would insist on ssh, and never use it
 #endif
   int thread_level = MPI_THREAD_SINGLE;
-  MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED, &thread_level));  // there are other threads, but they never call MPI
-  REQUIRE(thread_level >= MPI_THREAD_FUNNELED, "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
+  MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED,
+                           &thread_level));  // there are other threads, but they never call MPI
+  REQUIRE(thread_level >= MPI_THREAD_FUNNELED,
+          "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));
   int rank = 0, size = 0;
   MPI_CALL(MPI_Comm_rank(MPI_COMM_WORLD, &rank));
@@ -61,11 +65,14 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
     const char* value = *name ? std::getenv(name) : nullptr;
     const int launched = value ? std::atoi(value) : size;
     if (size > 1 || launched <= 1) continue;
-    const char* launched_as = std::getenv(*name == 'O' ? "OMPI_COMM_WORLD_RANK" : *name == 'P' ? "PMI_RANK" : "SLURM_PROCID");
+    const char* launched_as = std::getenv(*name == 'O'   ? "OMPI_COMM_WORLD_RANK"
+                                          : *name == 'P' ? "PMI_RANK"
+                                                         : "SLURM_PROCID");
     MPI_Finalize();
     if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // only the first process prints the error
     fail(
-        "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI, not the one this program was "
+        "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI, not the one this program "
+        "was "
         "built with; use that MPI's own mpirun",
         launched, name);
   }
@@ -74,7 +81,8 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   try {
     if (!wants_heartbeats(Communicator()) || size == 1) return;
   } catch (const Error&) {
-    std::signal(SIGTERM, SIG_IGN);  // the launcher sends it when the first rank exits, and rank 0 has yet to print the error
+    std::signal(SIGTERM,
+                SIG_IGN);  // the launcher sends it when the first rank exits, and rank 0 has yet to print the error
     MPI_Finalize();
     if (rank != 0) throw Error("");
     throw;
@@ -96,7 +104,8 @@ MpiSession::~MpiSession() {
 
 void abort_all_ranks() {
   std::fflush(stderr);
-  std::this_thread::sleep_for(std::chrono::milliseconds(100));  // MPICH's launcher drops the output that it has not read by the abort
+  std::this_thread::sleep_for(
+      std::chrono::milliseconds(100));  // MPICH's launcher drops the output that it has not read by the abort
   MPI_Abort(MPI_COMM_WORLD, 1);
   _exit(1);
 }
@@ -116,8 +125,10 @@ bool mpi_reads_device_memory() {
 }
 
 Communicator::Communicator(MPI_Comm parent, Ranks ranks) {
-  if (ranks == Ranks::all) MPI_CALL(MPI_Comm_dup(parent, &handle_));
-  else MPI_CALL(MPI_Comm_split_type(parent, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &handle_));
+  if (ranks == Ranks::all)
+    MPI_CALL(MPI_Comm_dup(parent, &handle_));
+  else
+    MPI_CALL(MPI_Comm_split_type(parent, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &handle_));
   MPI_CALL(MPI_Comm_set_errhandler(handle_, MPI_ERRORS_RETURN));
   MPI_CALL(MPI_Comm_rank(handle_, &rank_));
   MPI_CALL(MPI_Comm_size(handle_, &size_));

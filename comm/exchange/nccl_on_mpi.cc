@@ -47,22 +47,26 @@ ncclResult_t run_group() {
     host[i].resize(operation.bytes);
     const int bytes = static_cast<int>(operation.bytes);
     if (operation.kind == Kind::receive) {
-      if (MPI_Irecv(host[i].data(), bytes, MPI_BYTE, operation.peer, 0, operation.comm->mpi, &requests[i]) != MPI_SUCCESS)
+      if (MPI_Irecv(host[i].data(), bytes, MPI_BYTE, operation.peer, 0, operation.comm->mpi, &requests[i]) !=
+          MPI_SUCCESS)
         return ncclRemoteError;
       continue;
     }
-    if (cudaMemcpy(host[i].data(), operation.from, operation.bytes, cudaMemcpyDeviceToHost) != cudaSuccess) return ncclUnhandledCudaError;
+    if (cudaMemcpy(host[i].data(), operation.from, operation.bytes, cudaMemcpyDeviceToHost) != cudaSuccess)
+      return ncclUnhandledCudaError;
     if (MPI_Isend(host[i].data(), bytes, MPI_BYTE, operation.peer, 0, operation.comm->mpi, &requests[i]) != MPI_SUCCESS)
       return ncclRemoteError;
   }
   std::vector<MPI_Status> statuses(requests.size());
-  if (MPI_Waitall(static_cast<int>(requests.size()), requests.data(), statuses.data()) != MPI_SUCCESS) return ncclRemoteError;
+  if (MPI_Waitall(static_cast<int>(requests.size()), requests.data(), statuses.data()) != MPI_SUCCESS)
+    return ncclRemoteError;
   for (std::size_t i = 0; i < operations.size(); ++i) {
     if (operations[i].kind != Kind::receive) continue;
     int received = 0;
     MPI_Get_count(&statuses[i], MPI_BYTE, &received);
     if (static_cast<std::size_t>(received) != operations[i].bytes) return ncclInvalidUsage;  // length mismatch
-    if (cudaMemcpyAsync(operations[i].to, host[i].data(), operations[i].bytes, cudaMemcpyHostToDevice, operations[i].stream) != cudaSuccess)
+    if (cudaMemcpyAsync(operations[i].to, host[i].data(), operations[i].bytes, cudaMemcpyHostToDevice,
+                        operations[i].stream) != cudaSuccess)
       return ncclUnhandledCudaError;
   }
   return ncclSuccess;
@@ -114,12 +118,18 @@ ncclResult_t ncclCommAbort(ncclComm_t comm) {  // MPI_Comm_free would wait for t
 
 const char* ncclGetErrorString(ncclResult_t result) {
   switch (result) {
-    case ncclSuccess: return "no error";
-    case ncclUnhandledCudaError: return "unhandled cuda error";
-    case ncclInvalidArgument: return "invalid argument";
-    case ncclInvalidUsage: return "invalid usage";
-    case ncclRemoteError: return "remote process exited or there was a network error";
-    default: return "error";
+    case ncclSuccess:
+      return "no error";
+    case ncclUnhandledCudaError:
+      return "unhandled cuda error";
+    case ncclInvalidArgument:
+      return "invalid argument";
+    case ncclInvalidUsage:
+      return "invalid usage";
+    case ncclRemoteError:
+      return "remote process exited or there was a network error";
+    default:
+      return "error";
   }
 }
 
@@ -140,25 +150,29 @@ ncclResult_t ncclGroupEnd() {
   return --depth > 0 ? ncclSuccess : run_group();
 }
 
-ncclResult_t ncclSend(const void* buffer, std::size_t count, ncclDataType_t type, int peer, ncclComm_t comm, cudaStream_t stream) {
+ncclResult_t ncclSend(const void* buffer, std::size_t count, ncclDataType_t type, int peer, ncclComm_t comm,
+                      cudaStream_t stream) {
   return add(type, {Kind::send, buffer, nullptr, count, peer, comm, stream});
 }
 
-ncclResult_t ncclRecv(void* buffer, std::size_t count, ncclDataType_t type, int peer, ncclComm_t comm, cudaStream_t stream) {
+ncclResult_t ncclRecv(void* buffer, std::size_t count, ncclDataType_t type, int peer, ncclComm_t comm,
+                      cudaStream_t stream) {
   return add(type, {Kind::receive, nullptr, buffer, count, peer, comm, stream});
 }
 
-ncclResult_t ncclAllReduce(const void* from, void* to, std::size_t count, ncclDataType_t type, ncclRedOp_t operation, ncclComm_t comm,
-                           cudaStream_t stream) {
+ncclResult_t ncclAllReduce(const void* from, void* to, std::size_t count, ncclDataType_t type, ncclRedOp_t operation,
+                           ncclComm_t comm, cudaStream_t stream) {
   const bool is_float = type == ncclFloat32;
-  if (!comm || depth > 0 || operation != ncclSum || count > INT32_MAX || (!is_float && type != ncclFloat64)) return ncclInvalidArgument;
+  if (!comm || depth > 0 || operation != ncclSum || count > INT32_MAX || (!is_float && type != ncclFloat64))
+    return ncclInvalidArgument;
   std::vector<std::byte> host(count * (is_float ? sizeof(float) : sizeof(double)));
   if (cudaStreamSynchronize(stream) != cudaSuccess) return ncclUnhandledCudaError;
   if (cudaMemcpy(host.data(), from, host.size(), cudaMemcpyDeviceToHost) != cudaSuccess) return ncclUnhandledCudaError;
   const MPI_Datatype datatype = is_float ? MPI_FLOAT : MPI_DOUBLE;
   if (MPI_Allreduce(MPI_IN_PLACE, host.data(), static_cast<int>(count), datatype, MPI_SUM, comm->mpi) != MPI_SUCCESS)
     return ncclRemoteError;
-  if (cudaMemcpyAsync(to, host.data(), host.size(), cudaMemcpyHostToDevice, stream) != cudaSuccess) return ncclUnhandledCudaError;
+  if (cudaMemcpyAsync(to, host.data(), host.size(), cudaMemcpyHostToDevice, stream) != cudaSuccess)
+    return ncclUnhandledCudaError;
   return ncclSuccess;
 }
 

@@ -34,7 +34,9 @@ Timeline* recording_timeline = nullptr;
 
 const char* name_of(Phase phase) { return entry_of(phase).name; }
 
-double timer_seconds() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
+double timer_seconds() {
+  return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count();
+}
 
 Timeline::Timeline(int64_t capacity) : capacity_(capacity) {
   REQUIRE(recording_timeline == nullptr, "a process can record only one timeline at a time");
@@ -45,8 +47,10 @@ Timeline::Timeline(int64_t capacity) : capacity_(capacity) {
 Timeline::~Timeline() { recording_timeline = nullptr; }
 
 void Timeline::add(const PhaseSpan& span) {
-  if (std::ssize(spans_) < capacity_) spans_.push_back(span);
-  else has_dropped_spans_ = true;
+  if (std::ssize(spans_) < capacity_)
+    spans_.push_back(span);
+  else
+    has_dropped_spans_ = true;
 }
 
 PhaseTimer::PhaseTimer(Meter& meter, Phase phase)

@@ -10,7 +10,8 @@ class Placement {
   /// Rejects more ranks than workers, because an idle rank would only slow the others down.
   Placement(int workers, int ranks, int rank) : workers_(workers), ranks_(ranks), rank_(rank) {
     REQUIRE(workers > 0, "the number of workers must be at least 1, not {}", workers);
-    REQUIRE(ranks <= workers, "{} ranks for {} workers: a rank hosts at least one worker; start at most {} ranks", ranks, workers, workers);
+    REQUIRE(ranks <= workers, "{} ranks for {} workers: a rank hosts at least one worker; start at most {} ranks",
+            ranks, workers, workers);
   }
 
   int workers() const { return workers_; }

@@ -8,7 +8,8 @@
 
 namespace skewbench::exchange {
 
-ProgressBeacon::ProgressBeacon(bool is_single_host) : socket_(socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)) {
+ProgressBeacon::ProgressBeacon(bool is_single_host)
+    : socket_(socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)) {
   sockaddr_in own{AF_INET, 0, {htonl(is_single_host ? INADDR_LOOPBACK : INADDR_ANY)}, {}};
   socklen_t length = sizeof own;
   auto* const name = reinterpret_cast<sockaddr*>(&own);

@@ -20,7 +20,8 @@ std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<
   for (const Crossing& crossing : plan.incoming) ++messages[crossing.remote_rank].received;
   for (const int rank : left_out) messages.erase(rank);
   std::vector<int> neighbours;
-  for (const auto& [rank, counts] : messages) neighbours.insert(neighbours.end(), std::max(counts.sent, counts.received), rank);
+  for (const auto& [rank, counts] : messages)
+    neighbours.insert(neighbours.end(), std::max(counts.sent, counts.received), rank);
   return neighbours;
 }
 
@@ -29,9 +30,10 @@ std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<
 RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out)
     : neighbours_(mirrored_neighbours(plan, left_out)), types_(neighbours_.size() + 1, MPI_BYTE) {
   const auto degree = static_cast<int>(neighbours_.size());
-  neighbours_.reserve(types_.size());  // here and below: some libraries reject null arrays, even of a rank without neighbours
-  MPI_CALL(MPI_Dist_graph_create_adjacent(communicator.handle(), degree, neighbours_.data(), MPI_UNWEIGHTED, degree, neighbours_.data(),
-                                          MPI_UNWEIGHTED, MPI_INFO_NULL, /*reorder=*/0, &handle_));
+  neighbours_.reserve(
+      types_.size());  // here and below: some libraries reject null arrays, even of a rank without neighbours
+  MPI_CALL(MPI_Dist_graph_create_adjacent(communicator.handle(), degree, neighbours_.data(), MPI_UNWEIGHTED, degree,
+                                          neighbours_.data(), MPI_UNWEIGHTED, MPI_INFO_NULL, /*reorder=*/0, &handle_));
   for (std::size_t edge = 0; edge < neighbours_.size(); ++edge) sending_order_.push_back(edge);
   receiving_order_ = sending_order_;  // until the probe has answered
   receiving_order_ = probe_receiving_order();
@@ -72,20 +74,22 @@ void RankGraph::assign_edges(const std::vector<Message>& messages, const std::ve
   std::size_t k = 0;
   for (const Message& message : messages) {
     while (k < neighbours_.size() && neighbours_[k] != message.rank) ++k;
-    REQUIRE(k < neighbours_.size(), "the graph of ranks has no edge for the message {} -> {}", message.edge.from, message.edge.to);
+    REQUIRE(k < neighbours_.size(), "the graph of ranks has no edge for the message {} -> {}", message.edge.from,
+            message.edge.to);
     const std::size_t edge = order[k++];
     direction.bytes[edge] = static_cast<int>(message.bytes);
     MPI_CALL(MPI_Get_address(message.data, &direction.addresses[edge]));
   }
 }
 
-MPI_Request RankGraph::start(const std::vector<Message>& sends, const std::vector<Message>& receives, Arguments& arguments) const {
+MPI_Request RankGraph::start(const std::vector<Message>& sends, const std::vector<Message>& receives,
+                             Arguments& arguments) const {
   auto& [sent, received] = arguments;
   assign_edges(sends, sending_order_, sent);
   assign_edges(receives, receiving_order_, received);
   MPI_Request request = MPI_REQUEST_NULL;
-  MPI_CALL(MPI_Ineighbor_alltoallw(MPI_BOTTOM, sent.bytes.data(), sent.addresses.data(), types_.data(), MPI_BOTTOM, received.bytes.data(),
-                                   received.addresses.data(), types_.data(), handle_, &request));
+  MPI_CALL(MPI_Ineighbor_alltoallw(MPI_BOTTOM, sent.bytes.data(), sent.addresses.data(), types_.data(), MPI_BOTTOM,
+                                   received.bytes.data(), received.addresses.data(), types_.data(), handle_, &request));
   return request;
 }
 

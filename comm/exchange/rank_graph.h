@@ -34,10 +34,12 @@ class RankGraph {
 
   /// Starts a neighbour collective; all ranks must do so in the same order. The lists hold some of the plan's messages, in the plan's
   /// order and each below 2 GiB. Fills `arguments`, which must outlive the returned request.
-  MPI_Request start(const std::vector<Message>& sends, const std::vector<Message>& receives, Arguments& arguments) const;
+  MPI_Request start(const std::vector<Message>& sends, const std::vector<Message>& receives,
+                    Arguments& arguments) const;
 
  private:
-  void assign_edges(const std::vector<Message>& messages, const std::vector<std::size_t>& order, Arguments::Direction& direction) const;
+  void assign_edges(const std::vector<Message>& messages, const std::vector<std::size_t>& order,
+                    Arguments::Direction& direction) const;
   std::vector<std::size_t> probe_receiving_order() const;
 
   std::vector<int> neighbours_;      // [edge]: ascending, with a rank repeated for its parallel edges

@@ -16,7 +16,9 @@ bool by_rank_then_edge(const Crossing& a, const Crossing& b) {
 void order_and_merge(std::vector<Crossing>& crossings, Addressing addressing) {
   std::sort(crossings.begin(), crossings.end(), by_rank_then_edge);
   if (addressing == Addressing::per_edge) return;
-  const auto same_vector = [](const Crossing& a, const Crossing& b) { return a.remote_rank == b.remote_rank && a.from == b.from; };
+  const auto same_vector = [](const Crossing& a, const Crossing& b) {
+    return a.remote_rank == b.remote_rank && a.from == b.from;
+  };
   crossings.erase(std::unique(crossings.begin(), crossings.end(), same_vector), crossings.end());
 }
 
@@ -37,7 +39,8 @@ ChannelPlan::ChannelPlan(const topology::Graph& the_graph, const Placement& plac
   for (const Crossing& crossing : all_incoming) {
     const Crossing key{crossing.remote_rank, crossing.from, addressing == Addressing::per_worker ? -1 : crossing.to};
     const auto at = std::lower_bound(incoming.begin(), incoming.end(), key, by_rank_then_edge);
-    arrival[static_cast<std::size_t>(graph->edge_index(crossing.from, crossing.to))] = static_cast<int>(at - incoming.begin());
+    arrival[static_cast<std::size_t>(graph->edge_index(crossing.from, crossing.to))] =
+        static_cast<int>(at - incoming.begin());
   }
 }
 

@@ -29,7 +29,9 @@ void Transport::await_release() {
 namespace {
 
 /// CUDA-aware MPI cannot read the memory of an emulated device.
-bool needs_staging(Memory memory) { return memory.on_device() && (!mpi_reads_device_memory() || device::properties().is_on_cpu); }
+bool needs_staging(Memory memory) {
+  return memory.on_device() && (!mpi_reads_device_memory() || device::properties().is_on_cpu);
+}
 
 std::unique_ptr<Transport> make_mpi(const Communicator& communicator, Memory memory) {
   return make_mpi_transport(communicator, memory, needs_staging(memory));
@@ -76,11 +78,14 @@ struct TransportEntry {
 // To add a transport, implement Transport in a file of its own and add a line here.
 constexpr TransportEntry kTransports[] = {
     {"auto", "The available transport with the fewest copies", Supports::both, ArenaUse::optional, make_auto},
-    {"shared", "Shared memory within a host, neighbours between hosts (host only)", Supports::host, ArenaUse::required, make_shared_memory},
-    {"neighbours", "MPI neighbour collectives, CUDA-aware if available (or neighbors)", Supports::both, ArenaUse::none, make_neighbours},
+    {"shared", "Shared memory within a host, neighbours between hosts (host only)", Supports::host, ArenaUse::required,
+     make_shared_memory},
+    {"neighbours", "MPI neighbour collectives, CUDA-aware if available (or neighbors)", Supports::both, ArenaUse::none,
+     make_neighbours},
     {"mpi", "MPI point-to-point messages, CUDA-aware if available", Supports::both, ArenaUse::none, make_mpi},
     {"staged", "MPI through page-locked host copies (device only)", Supports::device, ArenaUse::none, make_staged},
-    {"nccl", "NCCL, with one GPU per rank (device only)", Supports::device, ArenaUse::none, make_nccl_transport, why_no_nccl},
+    {"nccl", "NCCL, with one GPU per rank (device only)", Supports::device, ArenaUse::none, make_nccl_transport,
+     why_no_nccl},
 };
 
 const TransportEntry& find_transport(const std::string& name) {
@@ -121,7 +126,8 @@ std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::s
   const int ranks = Communicator(communicator.handle(), Ranks::of_this_host).size();  // each rank maps all their arenas
   std::unique_ptr<Arena> arena;
   try {
-    agree(communicator, [&] { arena = std::make_unique<Arena>(2 * sysconf(_SC_PHYS_PAGES) / ranks * sysconf(_SC_PAGESIZE)); });
+    agree(communicator,
+          [&] { arena = std::make_unique<Arena>(2 * sysconf(_SC_PHYS_PAGES) / ranks * sysconf(_SC_PAGESIZE)); });
   } catch (const Error&) {
     if (use == ArenaUse::required) throw;
     arena = nullptr;
@@ -154,7 +160,8 @@ std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus) {
     const auto [other, is_first] = rank_of.emplace(gpus[rank], rank);
     if (!is_first)
       return fmt::format(
-          "NCCL needs one GPU per rank, but ranks {} and {} share {}: start at most as many ranks as GPUs, or use transport mpi",
+          "NCCL needs one GPU per rank, but ranks {} and {} share {}: start at most as many ranks as GPUs, or use "
+          "transport mpi",
           other->second, rank, gpus[rank]);
   }
   return "";

@@ -58,7 +58,8 @@ class Transport {
 
   /// Like begin(), for a round along a graph. Every rank passes the same channels in `routes`, and lists a route's messages in the order
   /// of its plan. The first round of a plan may wait for all ranks.
-  virtual void begin_along(const std::vector<Route>&, const std::vector<Message>& sends, std::vector<Message>& receives) {
+  virtual void begin_along(const std::vector<Route>&, const std::vector<Message>& sends,
+                           std::vector<Message>& receives) {
     begin(sends, receives);
   }
   /// The name of the transport for the messages in host memory, if this one is on a device.
@@ -128,7 +129,8 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory);
 std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus);
 
 // The implementations. `host` contains the ranks that can open each other's memory.
-std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory, const Communicator& host);
+std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory,
+                                                 const Communicator& host);
 std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged);
 /// `left_out` lists the ranks that another transport reaches.
 std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,

@@ -1,7 +1,7 @@
 // Tests that every device transport delivers its messages in stream order, and lets other work overlap with them.
 // ranks: 1 2 3
-#include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "comm/exchange/rank_plan.h"
+#include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "comm/exchange/testing/transport_cases.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
@@ -15,7 +15,8 @@ INSTANTIATE_TEST_SUITE_P(Device, TransportCuda, testing::ValuesIn(transport_name
 TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   NEEDS_DEVICE();
   device::Queue queue;
-  if (const std::string reason = why_unavailable(*test_communicator(), Memory(queue), GetParam()); !reason.empty()) GTEST_SKIP() << reason;
+  if (const std::string reason = why_unavailable(*test_communicator(), Memory(queue), GetParam()); !reason.empty())
+    GTEST_SKIP() << reason;
   const auto transport = make_transport(*test_communicator(), Memory(queue), GetParam());
   transport_cases::expect_messages_arrive(*transport);
   transport_cases::expect_vectors_may_change_after_the_release(*transport);
@@ -62,15 +63,16 @@ class Overlap : public testing::Test {
 };
 
 TEST_F(Overlap, MpiStartsAfterQueuedWorkWithoutBlockingTheHost) {
-  for (const auto& [is_staged, uses_collectives] : {std::pair{true, false}, {false, false}, {true, true}, {false, true}}) {
+  for (const auto& [is_staged, uses_collectives] :
+       {std::pair{true, false}, {false, false}, {true, true}, {false, true}}) {
     device::Queue queue;
     const Memory memory(queue);
     Buffer<std::byte> vectors(memory, 2 * kMessages);
     device::PinnedBuffer pinned;  // replaces device memory for CUDA-aware MPI: both the stream and MPI can access it
     std::byte* const host = pinned.at_least(2 * kMessages);
     std::byte* const from = is_staged ? vectors.data() : host;
-    const auto transport =
-        uses_collectives ? make_neighbours_transport(world, memory, is_staged) : make_mpi_transport(world, memory, is_staged);
+    const auto transport = uses_collectives ? make_neighbours_transport(world, memory, is_staged)
+                                            : make_mpi_transport(world, memory, is_staged);
     for (int round = 1; round <= 2; ++round) {
       host[0] = std::byte{0};
       device::fill_bytes(vectors.data(), round, kMessages, queue.stream());

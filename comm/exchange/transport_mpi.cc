@@ -40,7 +40,8 @@ class Staging {
     std::byte* const memory = memory_.at_least(bytes);
     ready_.record(queue_.stream());
     ready_.hold(stream_.get());
-    for (const auto& [vector, offset] : offsets) device::copy_to_host(memory + offset, vector.first, vector.second, stream_.get());
+    for (const auto& [vector, offset] : offsets)
+      device::copy_to_host(memory + offset, vector.first, vector.second, stream_.get());
     for (Message& message : sends) message.data = memory + offsets[{message.data, message.bytes}];
     for (std::size_t i = 0; i < receives.size(); ++i) receives[i].data = memory + arrivals[i];
     arrived_ = receives;
@@ -115,9 +116,12 @@ class MpiTransport : public Transport {
   }
   std::string transport_for_host() const override { return options_.uses_collectives ? "neighbours" : "mpi"; }
 
-  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override { begin_along({}, sends, receives); }
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
+    begin_along({}, sends, receives);
+  }
 
-  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends, std::vector<Message>& receives) override {
+  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends,
+                   std::vector<Message>& receives) override {
     REQUIRE(is_complete_, "messages are sent before the last ones have arrived ({} requests)", requests_.size());
     if (options_.uses_collectives) take_routes(routes);
     is_complete_ = false;
@@ -235,7 +239,8 @@ class MpiTransport : public Transport {
         const int64_t length = route.fixed_length ? piece_length() : kLongestPiece, begin = number * length;
         if (route.most_bytes <= begin) continue;
         has_more = has_more || route.most_bytes > begin + length;
-        const std::vector<Message> sent = pieces_of(sends, at, begin, length), received = pieces_of(receives, at, begin, length);
+        const std::vector<Message> sent = pieces_of(sends, at, begin, length),
+                                   received = pieces_of(receives, at, begin, length);
         if (started == arguments_.size()) arguments_.emplace_back();
         add_request(number * piece_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
         for (const Message& piece : received) add_piece(piece, /*is_sent=*/false, /*is_certain=*/false);

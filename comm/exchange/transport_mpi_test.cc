@@ -14,13 +14,16 @@ class HostTransport : public testing::TestWithParam<std::string> {
   HostTransport() { piece_bytes() = 4096; }
   ~HostTransport() override { piece_bytes() = 1 << 20; }
   std::unique_ptr<Arena> arena = make_arena(*test_communicator(), GetParam());
-  std::unique_ptr<Transport> transport = make_transport(*test_communicator(), arena ? Memory(*arena) : Memory(), GetParam());
+  std::unique_ptr<Transport> transport =
+      make_transport(*test_communicator(), arena ? Memory(*arena) : Memory(), GetParam());
 };
 INSTANTIATE_TEST_SUITE_P(Host, HostTransport, testing::ValuesIn(transport_names(/*on_device=*/false)),
                          [](const auto& each) { return each.param; });
 
 TEST_P(HostTransport, MessagesArrive) { transport_cases::expect_messages_arrive(*transport); }
-TEST_P(HostTransport, VectorsMayChangeAfterTheRelease) { transport_cases::expect_vectors_may_change_after_the_release(*transport); }
+TEST_P(HostTransport, VectorsMayChangeAfterTheRelease) {
+  transport_cases::expect_vectors_may_change_after_the_release(*transport);
+}
 
 TEST_P(HostTransport, AnActiveRoundCannotBeRestarted) {
   const int ranks = test_communicator()->size(), me = test_communicator()->rank();
@@ -43,8 +46,9 @@ TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
   MPI_CALL(MPI_Comm_free(&pair));
   Arena arena(1 << 26);
   const auto transport = make_shared_transport(*test_communicator(), Memory(arena), host);
-  EXPECT_EQ(transport->name(),
-            test_communicator()->size() > 2 ? "shared memory within a host, MPI neighbour collectives between hosts" : "shared memory");
+  EXPECT_EQ(transport->name(), test_communicator()->size() > 2
+                                   ? "shared memory within a host, MPI neighbour collectives between hosts"
+                                   : "shared memory");
   transport_cases::expect_messages_arrive(*transport);
   transport_cases::expect_vectors_may_change_after_the_release(*transport);
 }
@@ -82,9 +86,9 @@ TEST(Transport, RejectsUnsupportedMemory) {
 
 TEST(Transport, NcclNeedsOneGpuPerRank) {
   EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
-  EXPECT_EQ(
-      why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
-      "NCCL needs one GPU per rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, or use transport mpi");
+  EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
+            "NCCL needs one GPU per rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, "
+            "or use transport mpi");
 }
 
 }  // namespace

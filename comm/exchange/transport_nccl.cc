@@ -20,8 +20,8 @@ namespace {
 [[noreturn]] void nccl_failed(const char* call, ncclResult_t result, ncclComm_t comm, const char* file, int line) {
   const char* detail = ncclGetLastError(comm);
   const std::string& context = error_context();
-  fail("{} failed: {}{}{} at {}:{}{}{}", call, ncclGetErrorString(result), detail && *detail ? ": " : "", detail ? detail : "", file, line,
-       context.empty() ? "" : ", ", context);
+  fail("{} failed: {}{}{} at {}:{}{}{}", call, ncclGetErrorString(result), detail && *detail ? ": " : "",
+       detail ? detail : "", file, line, context.empty() ? "" : ", ", context);
 }
 
 /// Evaluates an NCCL call once and throws if it fails: NCCL_CALL(comm, ncclSend(...)).
@@ -64,9 +64,11 @@ class NcclTransport : public Transport {
     };
     NCCL_CALL(comm_, ncclGroupStart());
     for (const Message& message : sends)
-      keep(ncclSend(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_, stream_.get()));
+      keep(ncclSend(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_,
+                    stream_.get()));
     for (const Message& message : receives)
-      keep(ncclRecv(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_, stream_.get()));
+      keep(ncclRecv(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_,
+                    stream_.get()));
     keep(ncclGroupEnd());
     if (first != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", first, comm_, __FILE__, __LINE__);
     done_.record(stream_.get());
@@ -86,7 +88,8 @@ class NcclTransport : public Transport {
 
   void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
     const ncclDataType_t datatype = type == ScalarType::f32 ? ncclFloat32 : ncclFloat64;
-    NCCL_CALL(comm_, ncclAllReduce(values, values, static_cast<std::size_t>(count), datatype, ncclSum, comm_, memory().queue().stream()));
+    NCCL_CALL(comm_, ncclAllReduce(values, values, static_cast<std::size_t>(count), datatype, ncclSum, comm_,
+                                   memory().queue().stream()));
   }
 
  private:

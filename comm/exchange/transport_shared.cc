@@ -74,7 +74,8 @@ class SharedTransport : public Transport {
       : Transport(communicator, memory), host_(host.handle()),
         mailboxes_(static_cast<Mailbox*>(arena().allocate(host_.size() * static_cast<int64_t>(sizeof(Mailbox))))),
         peer_of_(static_cast<std::size_t>(communicator.size()), -1), exceptions_(std::uncaught_exceptions()) {
-    const ArenaInfo own{communicator.rank(), getpid(), arena().file(), inode_of(arena().file()), arena().bytes(), offset_of(mailboxes_)};
+    const ArenaInfo own{communicator.rank(),      getpid(),        arena().file(),
+                        inode_of(arena().file()), arena().bytes(), offset_of(mailboxes_)};
     std::vector<ArenaInfo> infos(static_cast<std::size_t>(host_.size()));
     MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, infos.data(), sizeof own, MPI_BYTE, host_.handle()));
     agree(communicator, [&] {
@@ -83,13 +84,14 @@ class SharedTransport : public Transport {
         const ArenaInfo& info = infos[static_cast<std::size_t>(i)];
         const std::byte* const begin = map(info);
         peer_of_[static_cast<std::size_t>(info.rank)] = static_cast<int>(peers_.size());
-        peers_.push_back({begin, reinterpret_cast<const Mailbox*>(begin + info.mailboxes) + host_.rank(), mailboxes_ + i,
-                          Buffer<Extent>(memory), Buffer<std::byte>(memory)});
+        peers_.push_back({begin, reinterpret_cast<const Mailbox*>(begin + info.mailboxes) + host_.rank(),
+                          mailboxes_ + i, Buffer<Extent>(memory), Buffer<std::byte>(memory)});
       }
     });
     std::vector<int> ranks_here;
     for (const ArenaInfo& info : infos) ranks_here.push_back(info.rank);
-    if (host_.size() < communicator.size()) remote_ = make_neighbours_transport(communicator, memory, /*is_staged=*/false, ranks_here);
+    if (host_.size() < communicator.size())
+      remote_ = make_neighbours_transport(communicator, memory, /*is_staged=*/false, ranks_here);
   }
   // Do not wait during stack unwinding: the other ranks may never read, which would hide the error.
   ~SharedTransport() override {
@@ -101,21 +103,30 @@ class SharedTransport : public Transport {
   std::string name() const override {
     return remote_ ? "shared memory within a host, " + remote_->name() + " between hosts" : "shared memory";
   }
-  bool reads_in_place(int rank, int64_t bytes) const override { return bytes > kShort && peer_of_[static_cast<std::size_t>(rank)] >= 0; }
+  bool reads_in_place(int rank, int64_t bytes) const override {
+    return bytes > kShort && peer_of_[static_cast<std::size_t>(rank)] >= 0;
+  }
 
-  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override { begin_along({}, sends, receives); }
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
+    begin_along({}, sends, receives);
+  }
 
-  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends, std::vector<Message>& receives) override {
+  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends,
+                   std::vector<Message>& receives) override {
     REQUIRE(is_released_, "messages are sent before the last ones were read");
     is_released_ = false;
     remote_sends_.clear(), remote_receives_.clear();
     for (const Message& message : sends) {
-      if (Peer* const peer = find(message.rank)) peer->sends.push_back(&message);
-      else remote_sends_.push_back(message);
+      if (Peer* const peer = find(message.rank))
+        peer->sends.push_back(&message);
+      else
+        remote_sends_.push_back(message);
     }
     for (Message& message : receives) {
-      if (Peer* const peer = find(message.rank)) peer->receives.push_back(&message);
-      else remote_receives_.push_back(message);
+      if (Peer* const peer = find(message.rank))
+        peer->receives.push_back(&message);
+      else
+        remote_receives_.push_back(message);
     }
     for (Peer& peer : peers_) {
       if (!peer.sends.empty()) publish(peer);
@@ -144,8 +155,10 @@ class SharedTransport : public Transport {
     std::vector<PendingMessage> all;
     for (const Peer& peer : peers_) {
       if (!peer.has_arrived)
-        for (const Message* message : peer.receives) all.push_back({message->edge.from, message->edge.to, message->bytes});
-      else if (peer.receives.empty() && !peer.has_read) all.push_back({peer.edge.from, peer.edge.to, peer.bytes, /*is_sent=*/true});
+        for (const Message* message : peer.receives)
+          all.push_back({message->edge.from, message->edge.to, message->bytes});
+      else if (peer.receives.empty() && !peer.has_read)
+        all.push_back({peer.edge.from, peer.edge.to, peer.bytes, /*is_sent=*/true});
     }
     if (remote_) std::ranges::copy(remote_->missing(), std::back_inserter(all));
     return all;
@@ -166,12 +179,14 @@ class SharedTransport : public Transport {
     const int opened = open(fmt::format("/proc/{}/fd/{}", info.process, info.file).c_str(), O_RDONLY | O_CLOEXEC);
     REQUIRE(opened >= 0, "cannot open the shared memory of rank {}: {}", info.rank, std::strerror(errno));
     const bool is_same_file = inode_of(opened) == info.inode;  // ranks in separate containers see different process ids
-    void* const begin = mmap(nullptr, static_cast<std::size_t>(info.bytes), PROT_READ, MAP_SHARED | MAP_NORESERVE, opened, 0);
+    void* const begin =
+        mmap(nullptr, static_cast<std::size_t>(info.bytes), PROT_READ, MAP_SHARED | MAP_NORESERVE, opened, 0);
     const int why = errno;
     close(opened);
     REQUIRE(begin != MAP_FAILED, "{} bytes of rank {} cannot be mapped: {}", info.bytes, info.rank, std::strerror(why));
     mapped_.emplace_back(begin, info.bytes);
-    REQUIRE(is_same_file, "cannot open the shared memory of rank {}: id {} refers to a different process here", info.rank, info.process);
+    REQUIRE(is_same_file, "cannot open the shared memory of rank {}: id {} refers to a different process here",
+            info.rank, info.process);
     return static_cast<const std::byte*>(begin);
   }
 
@@ -185,14 +200,17 @@ class SharedTransport : public Transport {
   /// Publishes this round's list of extents, replacing the previous one.
   void publish(Peer& peer) {
     await_read(peer);
-    const auto is_copied = [this](const Message* message) { return message->bytes <= kShort || !arena().holds(message->data); };
+    const auto is_copied = [this](const Message* message) {
+      return message->bytes <= kShort || !arena().holds(message->data);
+    };
     int64_t to_copy = 0;
     for (const Message* message : peer.sends)
       if (is_copied(message)) to_copy += round_up(message->bytes, kAlignment);
     peer.is_lent = false;
     std::byte* copy = peer.copies.at_least(to_copy);
     Mailbox& mailbox = *peer.ours;
-    Extent* const extents = peer.sends.size() <= std::size(mailbox.first) ? mailbox.first : peer.list.at_least(std::ssize(peer.sends));
+    Extent* const extents =
+        peer.sends.size() <= std::size(mailbox.first) ? mailbox.first : peer.list.at_least(std::ssize(peer.sends));
     for (std::size_t i = 0; i < peer.sends.size(); ++i) {
       const Message& message = *peer.sends[i];
       const void* data = message.data;
@@ -222,11 +240,13 @@ class SharedTransport : public Transport {
     const Extent* extent = reinterpret_cast<const Extent*>(peer.arena + peer.theirs->list);
     bool is_read = true;
     for (Message* message : peer.receives) {
-      REQUIRE(extent->bytes == message->bytes, "worker {} sends worker {} {} bytes instead of the expected {}", message->edge.from,
-              message->edge.to, extent->bytes, message->bytes);
+      REQUIRE(extent->bytes == message->bytes, "worker {} sends worker {} {} bytes instead of the expected {}",
+              message->edge.from, message->edge.to, extent->bytes, message->bytes);
       const std::byte* const data = peer.arena + extent++->offset;
-      if (message->data) std::memcpy(message->data, data, static_cast<std::size_t>(message->bytes));
-      else message->data = const_cast<std::byte*>(data), is_read = false;
+      if (message->data)
+        std::memcpy(message->data, data, static_cast<std::size_t>(message->bytes));
+      else
+        message->data = const_cast<std::byte*>(data), is_read = false;
     }
     if (is_read) acknowledge(peer);
     return peer.has_arrived = true;
@@ -245,7 +265,8 @@ class SharedTransport : public Transport {
 
 }  // namespace
 
-std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory, const Communicator& host) {
+std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory,
+                                                 const Communicator& host) {
   return std::make_unique<SharedTransport>(communicator, memory, host);
 }
 

@@ -37,7 +37,9 @@ double VirtualClock::seconds_for(int worker, double samples) const {
 }
 
 void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
-  if (events_) events_->push_back([from, messages](VirtualClock& clock, const Communicator&) mutable { clock.send(from, messages); });
+  if (events_)
+    events_->push_back(
+        [from, messages](VirtualClock& clock, const Communicator&) mutable { clock.send(from, messages); });
   double& left = busy_until(from);
   left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
 }
@@ -47,7 +49,8 @@ void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
   const auto local = static_cast<std::size_t>(state_->last() - state_->first());
   for (int to = state_->first(); to < state_->last(); ++to) {
     topology::Incoming incoming = sent_[static_cast<std::size_t>(to)];
-    for (auto at = static_cast<std::size_t>(to - state_->first()); at < remote.size(); at += local) incoming.merge(remote[at]);
+    for (auto at = static_cast<std::size_t>(to - state_->first()); at < remote.size(); at += local)
+      incoming.merge(remote[at]);
     wait_until(to, incoming.due(speeds_->network.downlink(to)));
   }
   std::ranges::fill(sent_, topology::Incoming{});
@@ -56,18 +59,23 @@ void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
 const topology::TimedRoute& VirtualClock::route_of(topology::Collective collective, double bytes) {
   const std::pair key{collective, bytes};
   const auto workers = static_cast<int>(sent_.size());
-  if (!routes_.contains(key)) routes_[key] = topology::time_collective(speeds_->network, workers, collective, bytes, speeds_->route);
+  if (!routes_.contains(key))
+    routes_[key] = topology::time_collective(speeds_->network, workers, collective, bytes, speeds_->route);
   return routes_[key];
 }
 
-void VirtualClock::run_collective(const Communicator& communicator, topology::Collective collective, double bytes, Waiting waiting) {
+void VirtualClock::run_collective(const Communicator& communicator, topology::Collective collective, double bytes,
+                                  Waiting waiting) {
   if (!runs()) return;
   if (events_)
-    events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_collective(all, collective, bytes, waiting); });
+    events_->push_back(
+        [=](VirtualClock& clock, const Communicator& all) { clock.run_collective(all, collective, bytes, waiting); });
   const double end = latest(communicator) + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
-    if (waiting == Waiting::now) wait_until(i, end);
-    else busy_until(i) = end;
+    if (waiting == Waiting::now)
+      wait_until(i, end);
+    else
+      busy_until(i) = end;
   }
 }
 
@@ -79,7 +87,9 @@ void VirtualClock::await_collective() {
 
 void VirtualClock::run_mean_among(const Communicator& communicator, const std::vector<int>& members, double bytes) {
   if (!runs()) return;
-  if (events_) events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_mean_among(all, members, bytes); });
+  if (events_)
+    events_->push_back(
+        [=](VirtualClock& clock, const Communicator& all) { clock.run_mean_among(all, members, bytes); });
   const int hub = route_of(topology::Collective::mean, bytes).route.hub.value_or(0);  // a single worker has no route
   const double end = latest(communicator) + topology::hub_seconds(network(), hub, members, bytes);
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);

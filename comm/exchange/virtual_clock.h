@@ -53,7 +53,8 @@ class VirtualClock {
   void end_round(std::span<const topology::Incoming> remote = {});
 
   /// Collective. Waits for the last worker, then adds the time of the collective.
-  void run_collective(const Communicator& communicator, topology::Collective collective, double bytes, Waiting waiting = Waiting::now);
+  void run_collective(const Communicator& communicator, topology::Collective collective, double bytes,
+                      Waiting waiting = Waiting::now);
   void await_collective();
   /// Collective. The same for a mean of some workers, through the hub of the speeds' route. The other workers wait too.
   void run_mean_among(const Communicator& communicator, const std::vector<int>& members, double bytes);

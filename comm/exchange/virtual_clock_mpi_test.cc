@@ -21,11 +21,14 @@ Speeds example_speeds() {
     return SpreadValues("a speed", text, limits, kWorkers, kSeed, purpose);
   };
   return {.sample_time = values("1,1,1,10,1", {0, 100}, Purpose::sample_time),
-          .network = {values("uniform:0.5:3", {0, 100}, Purpose::latency), values("normal:10:4", {2, 1e9}, Purpose::bandwidth)}};
+          .network = {values("uniform:0.5:3", {0, 100}, Purpose::latency),
+                      values("normal:10:4", {2, 1e9}, Purpose::bandwidth)}};
 }
 
 struct World : TestWorld {
-  explicit World(const char* name) : TestWorld(topology::make_topology(name, kWorkers)) { meter.clock.start(state, placement, speeds); }
+  explicit World(const char* name) : TestWorld(topology::make_topology(name, kWorkers)) {
+    meter.clock.start(state, placement, speeds);
+  }
   std::vector<double> times() {
     std::vector<double> local;
     for (int i = placement.first(); i < placement.last(); ++i) local.push_back(meter.clock.now(i));
@@ -42,7 +45,8 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
   for (const char* name : {"ring", "star", "complete", "exponential_one_peer"}) {
     World world(name);
     const int fixed = world.exchange.open({.name = "fixed", .element_bytes = 8, .bound = 3});
-    const int growing = world.exchange.open({.name = "growing", .element_bytes = 1, .bound = 20, .fixed_length = false});
+    const int growing =
+        world.exchange.open({.name = "growing", .element_bytes = 1, .bound = 20, .fixed_length = false});
     const std::vector<double> content(3);
     std::vector<double> now(kWorkers), left(kWorkers);
     for (int64_t step = 0; step < 6; ++step) {
@@ -53,9 +57,11 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
         world.exchange.post(growing, i, {content.data(), length_of(i, step)});
       }
       const auto channels = has_fixed ? std::vector{growing, fixed} : std::vector{growing};
-      world.exchange.overlap(step, prepare, [&] { world.exchange.begin(step, channels); }, [&] { world.exchange.end(); });
+      world.exchange.overlap(
+          step, prepare, [&] { world.exchange.begin(step, channels); }, [&] { world.exchange.end(); });
 
-      for (int i = 0; i < kWorkers; ++i) now[static_cast<std::size_t>(i)] += static_cast<double>(samples_of(i, step)) * (i == 3 ? 10 : 1);
+      for (int i = 0; i < kWorkers; ++i)
+        now[static_cast<std::size_t>(i)] += static_cast<double>(samples_of(i, step)) * (i == 3 ? 10 : 1);
       const topology::Graph& graph = world.topology.graph(step);
       const topology::Network& network = world.speeds.network;
       const auto bytes = [&](int from) { return static_cast<double>(length_of(from, step) + (has_fixed ? 24 : 0)); };
@@ -69,7 +75,8 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
           for (const int sender : graph.in(to)) received += bytes(sender);
           const double sent = bytes(from) * static_cast<double>(graph.out(from).size());
           const double sending = std::max(bytes(from) / network.link(from, to).bandwidth, sent / network.uplink(from));
-          const double arrival = start + network.link(from, to).latency + std::max(sending, received / network.downlink(to));
+          const double arrival =
+              start + network.link(from, to).latency + std::max(sending, received / network.downlink(to));
           next[static_cast<std::size_t>(to)] = std::max(next[static_cast<std::size_t>(to)], arrival);
           end = std::max(end, start + sending);
         }
@@ -84,7 +91,8 @@ TEST(VirtualClock, ACollectiveStartsWithTheLastWorker) {
   World world("complete");
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.compute(i, 2);
   world.meter.clock.run_collective(*test_communicator(), topology::Collective::mean, 40);
-  const double seconds = topology::time_collective(world.speeds.network, kWorkers, topology::Collective::mean, 40).seconds;
+  const double seconds =
+      topology::time_collective(world.speeds.network, kWorkers, topology::Collective::mean, 40).seconds;
   EXPECT_EQ(world.times(), std::vector(kWorkers, 20 + seconds));
 }
 

@@ -46,7 +46,8 @@ bool wait_for_sigterm(double seconds) {
   const auto whole = static_cast<time_t>(seconds);
   const timespec wait{whole, static_cast<long>((seconds - static_cast<double>(whole)) * 1e9)};
   struct sigaction action{};
-  return sigtimedwait(&sigterm, nullptr, &wait) == SIGTERM && sigaction(SIGTERM, nullptr, &action) == 0 && action.sa_handler != SIG_IGN;
+  return sigtimedwait(&sigterm, nullptr, &wait) == SIGTERM && sigaction(SIGTERM, nullptr, &action) == 0 &&
+         action.sa_handler != SIG_IGN;
 }
 
 int64_t nanoseconds_on(clockid_t clock) {
@@ -86,9 +87,9 @@ std::string describe(const std::vector<PendingMessage>& missing) {
   for (const auto& [edge, on_edge] : edges) {
     if (++named > kMaxListedEdges) return text + fmt::format(" and {} more edges", edges.size() - kMaxListedEdges);
     const auto [is_sent, from, to] = edge;
-    text += fmt::format("{}worker {} {} for worker {}{} (edge {} -> {}, {} bytes missing)", named > 1 ? ", " : "", is_sent ? from : to,
-                        on_edge.is_certain ? "waits" : "may wait", is_sent ? to : from, is_sent ? " to take its message" : "", from, to,
-                        on_edge.bytes);
+    text += fmt::format("{}worker {} {} for worker {}{} (edge {} -> {}, {} bytes missing)", named > 1 ? ", " : "",
+                        is_sent ? from : to, on_edge.is_certain ? "waits" : "may wait", is_sent ? to : from,
+                        is_sent ? " to take its message" : "", from, to, on_edge.bytes);
   }
   return text;
 }
@@ -109,7 +110,9 @@ struct Watchdog::Snapshot {
   std::optional<int64_t> tcp_bytes{};  ///< only sampled in a long wait or call
 
   bool is_waiting() const { return waits % 2 == 1; }
-  bool is_in_call() const { return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test"); }  // MPI_Test never blocks
+  bool is_in_call() const {
+    return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test");
+  }  // MPI_Test never blocks
   int64_t bytes() const {
     int64_t sum = 0;
     for (const PendingMessage& message : missing) sum += message.bytes;
@@ -138,8 +141,8 @@ Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) con
 }
 
 void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
-  std::string text =
-      fmt::format("{}: {}", program_invocation_short_name, rank < 0 ? "a rank during start-up" : fmt::format("rank {}", rank.load()));
+  std::string text = fmt::format("{}: {}", program_invocation_short_name,
+                                 rank < 0 ? "a rank during start-up" : fmt::format("rank {}", rank.load()));
   if (activity.step >= 0) text += fmt::format(", step {}", activity.step.load());
   text += ": ";
   if (snapshot.is_waiting()) {
@@ -153,7 +156,8 @@ void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
   text += code == kTimeoutExitCode ? ": timed out\n" : "\n";
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
   }  // nowhere to report a failure
-  std::this_thread::sleep_for(std::chrono::milliseconds(100));  // Open MPI's launcher drops unread output when the last rank exits
+  std::this_thread::sleep_for(
+      std::chrono::milliseconds(100));  // Open MPI's launcher drops unread output when the last rank exits
   _exit(code);
 }
 
@@ -168,15 +172,18 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
     const bool got_sigterm = wait_for_sigterm(interval);
     if (is_over_) return;
     Snapshot snapshot = sample(/*always_query=*/got_sigterm, last);  // new waits are queried only on SIGTERM
-    if (!snapshot.is_stuck_since(last)) seconds = 0;
-    else if (!got_sigterm) seconds += interval;
+    if (!snapshot.is_stuck_since(last))
+      seconds = 0;
+    else if (!got_sigterm)
+      seconds += interval;
     since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
     if (got_sigterm && is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
     if (got_sigterm) end(snapshot, seconds, 128 + SIGTERM);
     since_sent += interval;
     const bool is_stuck_on_device = device_waits % 2 == 1 && device_waits == device::HostWait::count;
     // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
-    const bool makes_progress = seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
+    const bool makes_progress =
+        seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
     if (patience_ > 0 && is_connected_ && makes_progress && since_sent >= patience_ / 4) {
       beacon_->send();
       since_sent = 0;

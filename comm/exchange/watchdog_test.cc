@@ -47,7 +47,8 @@ TEST(Watchdog, TimeoutReportsThePendingEdge) {
     wait_for({{3, 4, 1048576}});
   };
   EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode),
-              "watchdog_test: rank 1, step 412: worker 4 waits for worker 3 \\(edge 3 -> 4, 1048576 bytes missing\\), for 0.* s: "
+              "watchdog_test: rank 1, step 412: worker 4 waits for worker 3 \\(edge 3 -> 4, 1048576 bytes missing\\), "
+              "for 0.* s: "
               "timed out\n$");
 }
 
@@ -57,7 +58,8 @@ TEST(Watchdog, TimesOutInAnMpiCall) {
     const InMpi call("MPI_Barrier(everybody)");
     compute();
   };
-  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode), "rank 1, step 412: waits in MPI_Barrier, for 0.* s: timed out");
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode),
+              "rank 1, step 412: waits in MPI_Barrier, for 0.* s: timed out");
 }
 
 TEST(Watchdog, ProgressAndComputationPreventATimeout) {
@@ -83,7 +85,8 @@ void wait_beside_tcp(Direction direction, std::size_t bytes, bool is_in_call) {
   sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
   socklen_t length = sizeof address;
   auto* const name = reinterpret_cast<sockaddr*>(&address);
-  if (bind(listener, name, length) != 0 || listen(listener, 1) != 0 || getsockname(listener, name, &length) != 0) std::abort();
+  if (bind(listener, name, length) != 0 || listen(listener, 1) != 0 || getsockname(listener, name, &length) != 0)
+    std::abort();
   const bool is_other = fork() == 0;
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   const int connection = is_other ? socket(AF_INET, SOCK_STREAM, 0) : accept(listener, nullptr, nullptr);
@@ -93,8 +96,10 @@ void wait_beside_tcp(Direction direction, std::size_t bytes, bool is_in_call) {
   const bool sends = is_other == (direction == Direction::in);
   int rounds = 0;
   const auto is_over = [&] {
-    if (sends) send(connection, data.data(), bytes, MSG_NOSIGNAL);
-    else recv(connection, data.data(), bytes, MSG_WAITALL);
+    if (sends)
+      send(connection, data.data(), bytes, MSG_NOSIGNAL);
+    else
+      recv(connection, data.data(), bytes, MSG_WAITALL);
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
     return ++rounds == 40;
   };
@@ -111,7 +116,8 @@ void wait_beside_tcp(Direction direction, std::size_t bytes, bool is_in_call) {
 TEST(Watchdog, BytesOnTcpAreProgressButChatterIsNot) {
   EXPECT_EXIT(wait_beside_tcp(Direction::in, 1500, /*is_in_call=*/false), testing::ExitedWithCode(0), "");
   EXPECT_EXIT(wait_beside_tcp(Direction::out, 1500, /*is_in_call=*/true), testing::ExitedWithCode(0), "");
-  EXPECT_EXIT(wait_beside_tcp(Direction::in, 16, /*is_in_call=*/false), testing::ExitedWithCode(kTimeoutExitCode), "waits for worker 3");
+  EXPECT_EXIT(wait_beside_tcp(Direction::in, 16, /*is_in_call=*/false), testing::ExitedWithCode(kTimeoutExitCode),
+              "waits for worker 3");
 }
 
 /// Stays in an MPI call for `seconds`, while a second rank runs `other`.
@@ -129,10 +135,13 @@ void wait_beside(void (*other)(), double patience, unsigned seconds) {
   _exit(0);
 }
 
-TEST(Watchdog, WaitsWhileAnotherRankComputes) { EXPECT_EXIT(wait_beside(compute, 2, 4), testing::ExitedWithCode(0), ""); }
+TEST(Watchdog, WaitsWhileAnotherRankComputes) {
+  EXPECT_EXIT(wait_beside(compute, 2, 4), testing::ExitedWithCode(0), "");
+}
 
 TEST(Watchdog, EndsWhenTheOtherRankWaitsOrIsBlocked) {
-  EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode), "waits in MPI_Barrier");
+  EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode),
+              "waits in MPI_Barrier");
   const auto spin_on_device = [] {
     const device::HostWait waiting;
     compute();
@@ -144,7 +153,8 @@ TEST(Watchdog, EndsWhenTheOtherRankWaitsOrIsBlocked) {
 TEST(Sigterm, ReportsPendingMessages) {
   const auto end = [](const std::vector<PendingMessage>& missing) {
     Rank rank(0);
-    const auto signal_once = [is_sent = false]() mutable {  // signal inside the wait, or the watchdog may sample too early
+    const auto signal_once = [is_sent =
+                                  false]() mutable {  // signal inside the wait, or the watchdog may sample too early
       if (!is_sent && activity.waits % 2 == 1) is_sent = kill(getpid(), SIGTERM) == 0;
       return false;
     };
@@ -157,7 +167,8 @@ TEST(Sigterm, ReportsPendingMessages) {
               "412: worker 4 may wait for worker 3 \\(edge 3 -> 4, 8 bytes missing\\)\n$");
   std::vector<PendingMessage> many;
   for (int i = 0; i < 12; ++i) many.push_back({i, 20, 1});
-  EXPECT_EXIT(end(many), testing::ExitedWithCode(kSigtermExitCode), "edge 7 -> 20, 1 bytes missing\\) and 4 more edges\n$");
+  EXPECT_EXIT(end(many), testing::ExitedWithCode(kSigtermExitCode),
+              "edge 7 -> 20, 1 bytes missing\\) and 4 more edges\n$");
 }
 
 TEST(Sigterm, ReportsComputationOrMpiCall) {

@@ -10,7 +10,8 @@
 namespace skewbench::gossip {
 
 template <class T>
-Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights, int64_t length)
+Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights,
+                  int64_t length)
     : exchange_(exchange), count_(count), length_(std::max(count, length)), weights_(std::move(weights)) {
   const topology::Topology& topology = exchange.topology();
   for (int k = 0; std::ssize(weights_) < std::ssize(topology.graphs); ++k)
@@ -18,8 +19,8 @@ Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topol
 }
 
 template <class T>
-void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Averaged<T>> vectors, std::optional<int64_t> phase,
-                        exchange::VectorOf<double> number) {
+void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Averaged<T>> vectors,
+                        std::optional<int64_t> phase, exchange::VectorOf<double> number) {
   const int64_t of = phase.value_or(exchange_.rounds());
   exchange_.overlap(of, prepare, [&] { begin(of, std::move(vectors), std::move(number)); }, [&] { end(); });
 }
@@ -31,14 +32,16 @@ void Gossip<T>::open_channels() {
   while (channels_.size() < at(static_cast<int>(vectors_.size()), 0)) {
     const int lane = static_cast<int>(channels_.size()) % lanes;
     const int64_t length = exchange::lane_length(count_, lane, lanes);
-    exchange::Channel channel{.name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true};
+    exchange::Channel channel{
+        .name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true};
     if (is_absent_) channel.addressing = exchange::Addressing::per_edge, channel.fixed_length = false;
     channels_.push_back(exchange_.open(channel));
     for (int i = 0; i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory());
   }
   if (!number_ || number_channel_ >= 0) return;
   REQUIRE(lanes == 1, "push-sum needs a topology with one lane, but {} has {}", exchange_.topology().name, lanes);
-  number_channel_ = exchange_.open({.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
+  number_channel_ = exchange_.open(
+      {.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
 }
 
 /// Lanes are strided, but messages to other ranks must be contiguous, so those are packed. Local receivers read the source itself, and the
@@ -79,8 +82,10 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   open_channels();
   post_vectors();
   const exchange::Placement& placement = exchange_.placement();
-  std::vector<int> channels(channels_.begin(), channels_.begin() + static_cast<std::ptrdiff_t>(at(static_cast<int>(vectors_.size()), 0)));
-  for (int i = placement.first(); number_ && i < placement.last(); ++i) exchange_.post(number_channel_, i, {number_(i), 1});
+  std::vector<int> channels(channels_.begin(),
+                            channels_.begin() + static_cast<std::ptrdiff_t>(at(static_cast<int>(vectors_.size()), 0)));
+  for (int i = placement.first(); number_ && i < placement.last(); ++i)
+    exchange_.post(number_channel_, i, {number_(i), 1});
   if (number_) channels.push_back(number_channel_);
   exchange_.begin(phase, channels);
 }
@@ -89,8 +94,8 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
 template <class T>
 const topology::MixingRow& Gossip<T>::row_without_absent(int lane, int i) {
   const topology::Topology& topology = exchange_.topology();
-  const topology::MixingRow& all =
-      weights_[static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane)].rows[static_cast<std::size_t>(i)];
+  const topology::MixingRow& all = weights_[static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane)]
+                                       .rows[static_cast<std::size_t>(i)];
   if (!is_absent_) return all;
   if (is_absent_(i)) return present_ = {{i}, {1.0}};
   double moved = 0;
@@ -120,7 +125,8 @@ const topology::MixingRow& Gossip<T>::row(int lane, int i) {
     arrived_.weight.push_back(all.weight[k]);
   }
   if (arrived_.worker.size() == all.worker.size()) return all;
-  for (double& weight : arrived_.weight) weight = kept > 0 ? weight * (sum / kept) : sum;  // kept == 0: only a zero self-weight is left
+  for (double& weight : arrived_.weight)
+    weight = kept > 0 ? weight * (sum / kept) : sum;  // kept == 0: only a zero self-weight is left
   return arrived_;
 }
 
@@ -162,10 +168,12 @@ void Gossip<T>::mix_numbers() {
     next.push_back(0);
     for (std::size_t k = 0; k < weights.worker.size(); ++k) {
       const int j = weights.worker[k];
-      next.back() += weights.weight[k] * *(j == i ? number_(i) : exchange_.received(number_channel_, j, i).template as<double>());
+      next.back() +=
+          weights.weight[k] * *(j == i ? number_(i) : exchange_.received(number_channel_, j, i).template as<double>());
     }
   }
-  for (int i = placement.first(); i < placement.last(); ++i) *number_(i) = next[static_cast<std::size_t>(i - placement.first())];
+  for (int i = placement.first(); i < placement.last(); ++i)
+    *number_(i) = next[static_cast<std::size_t>(i - placement.first())];
 }
 
 template <class T>
@@ -185,7 +193,8 @@ void Gossip<T>::end() {
   const exchange::Placement& placement = exchange_.placement();
   for (const auto& [source, destination] : vectors_)
     for (int i = placement.first(); length_ > count_ && i < placement.last(); ++i)
-      exchange_.memory().copy(destination(i) + count_, source(i) + count_, (length_ - count_) * static_cast<int64_t>(sizeof(T)));
+      exchange_.memory().copy(destination(i) + count_, source(i) + count_,
+                              (length_ - count_) * static_cast<int64_t>(sizeof(T)));
 }
 
 template <class T>

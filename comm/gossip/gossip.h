@@ -37,15 +37,16 @@ class Gossip {
  public:
   /// Averages the first `count` elements over the exchange's topology. Further elements, up to `length`, are copied from the source.
   /// `weights` replaces the topology's mixing weights and is indexed [phase * lanes + lane].
-  Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {}, int64_t length = 0);
+  Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {},
+         int64_t length = 0);
 
   /// Before the first round: each round asks which workers are absent. Messages then go by edge, and are empty if either end is.
   void leave_out(std::function<bool(int worker)> is_absent) { is_absent_ = std::move(is_absent); }
 
   /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are in flight. The phase
   /// defaults to the exchange's round count.
-  void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors, std::optional<int64_t> phase = {},
-               exchange::VectorOf<double> number = nullptr);
+  void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors,
+               std::optional<int64_t> phase = {}, exchange::VectorOf<double> number = nullptr);
 
   /// Collective. Runs a round on the graphs of `phase` mod period, with any number of vectors per worker. number(i) is an optional host
   /// scalar that is mixed in place with the same weights. It requires a single lane.
@@ -55,7 +56,9 @@ class Gossip {
   void begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number);
   void end();
   void open_channels();
-  std::size_t at(int vector, int lane) const { return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane); }
+  std::size_t at(int vector, int lane) const {
+    return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane);
+  }
   void post_vectors();
   void post(int channel, int lane, int from, exchange::Slice message);
   const topology::MixingRow& row_without_absent(int lane, int worker);
@@ -81,7 +84,8 @@ class Gossip {
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.
 template <class T>
-void gossip_ref(const topology::Topology& topology, int64_t phase, const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& mixed,
+void gossip_ref(const topology::Topology& topology, int64_t phase, const std::vector<std::vector<T>>& x,
+                std::vector<std::vector<T>>& mixed,
                 const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
 
 }  // namespace skewbench::gossip

@@ -1,16 +1,17 @@
 // Gossip with vectors on a device against all workers in one process, bit for bit, lanes and changing graphs included.
 // ranks: 1 2 3
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "comm/exchange/testing/test_world.h"
 #include "comm/gossip/gossip.h"
-#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::gossip {
 namespace {
 
-const exchange::TestTopology kCases[] = {{"ring", 7}, {"star", 5}, {"double_binary_trees", 6}, {"exponential_one_peer", 8}};
+const exchange::TestTopology kCases[] = {
+    {"ring", 7}, {"star", 5}, {"double_binary_trees", 6}, {"exponential_one_peer", 8}};
 
 TEST(GossipCuda, MatchesTheReferenceBitwise) {
   NEEDS_DEVICE();
@@ -24,8 +25,10 @@ TEST(GossipCuda, MatchesTheReferenceBitwise) {
     auto want = random_vectors<float>(example.workers, 0, kCount), mixed = want;
     const Averaged<float> vectors{[&](int i) { return x.of(i); }, [&](int i) { return next.of(i); }};
     for (int64_t step = 0; step < 4; ++step) {
-      if (step == 0) gossip.average([&](int i) { x.set(i, want[static_cast<std::size_t>(i)]); }, {vectors});
-      else gossip.run(step, {vectors});
+      if (step == 0)
+        gossip.average([&](int i) { x.set(i, want[static_cast<std::size_t>(i)]); }, {vectors});
+      else
+        gossip.run(step, {vectors});
       gossip_ref(world.topology, step, want, mixed);
       next.expect(mixed, example.name);
       std::swap(want, mixed);

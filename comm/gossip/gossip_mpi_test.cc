@@ -9,8 +9,8 @@
 #include <limits>
 #include <utility>
 
-#include "comm/exchange/testing/test_world.h"
 #include "comm/exchange/testing/scheme_vectors.h"
+#include "comm/exchange/testing/test_world.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::gossip {
@@ -45,7 +45,8 @@ void expect_same_bits(double loss) {
     for (int i = world.placement.first(); i < world.placement.last(); ++i) {
       const auto at = static_cast<std::size_t>(i);
       const std::vector<T> one(kCount, 1);
-      EXPECT_TRUE(compare(std::span<const T>(ones[at]), std::span<const T>(one), 20 * std::numeric_limits<T>::epsilon(), 0).ok);
+      EXPECT_TRUE(
+          compare(std::span<const T>(ones[at]), std::span<const T>(one), 20 * std::numeric_limits<T>::epsilon(), 0).ok);
     }
   }
 }
@@ -84,7 +85,8 @@ TEST(Gossip, PushSumConvergesOnADirectedGraph) {
   topology::Topology topology;
   topology.name = "short_cuts";
   topology.workers = n;
-  topology.graphs = {topology::Graph(n, {{0, 1}, {1, 2}, {2, 3}, {3, 4}, {4, 5}, {5, 6}, {6, 7}, {7, 0}, {2, 6}, {5, 1}})};
+  topology.graphs = {
+      topology::Graph(n, {{0, 1}, {1, 2}, {2, 3}, {3, 4}, {4, 5}, {5, 6}, {6, 7}, {7, 0}, {2, 6}, {5, 1}})};
   for (const double loss : {0.0, 0.2}) {
     exchange::TestWorld world(topology);
     world.exchange.lose_messages(loss, 3);
@@ -118,7 +120,8 @@ TEST(GossipReference, KeepsTheMeanAndContractsByTheSpectralRate) {
     const int n = 16;
     const auto topology = topology::make_topology(name, n);
     const auto spectrum = topology::spectrum(topology);
-    const double modulus = std::max(spectrum.second, std::fabs(spectrum.smallest));  // the largest |lambda| other than 1
+    const double modulus =
+        std::max(spectrum.second, std::fabs(spectrum.smallest));  // the largest |lambda| other than 1
     auto x = random_vectors<double>(n, 0, 50), mixed = x;
     const auto mean_and_distance = [&](std::vector<double>& mean) {
       mean.assign(50, 0);

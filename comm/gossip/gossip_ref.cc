@@ -5,8 +5,8 @@
 namespace skewbench::gossip {
 
 template <class T>
-void gossip_ref(const topology::Topology& topology, int64_t step, const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& mixed,
-                const std::function<bool(int, int, int)>& is_lost) {
+void gossip_ref(const topology::Topology& topology, int64_t step, const std::vector<std::vector<T>>& x,
+                std::vector<std::vector<T>>& mixed, const std::function<bool(int, int, int)>& is_lost) {
   mixed = x;
   for (int lane = 0; lane < topology.lanes; ++lane) {
     const topology::MixingMatrix& weights = topology.mixing(step, lane);
@@ -23,7 +23,8 @@ void gossip_ref(const topology::Topology& topology, int64_t step, const std::vec
       }
       if (row.worker.size() < weights.rows[i].worker.size())
         for (double& weight : row.weight) weight *= sum_of_row / kept;
-      for (std::size_t e = static_cast<std::size_t>(lane); e < x[i].size(); e += static_cast<std::size_t>(topology.lanes)) {
+      for (std::size_t e = static_cast<std::size_t>(lane); e < x[i].size();
+           e += static_cast<std::size_t>(topology.lanes)) {
         T sum = static_cast<T>(row.weight[0]) * x[static_cast<std::size_t>(row.worker[0])][e];
         for (std::size_t k = 1; k < row.worker.size(); ++k)
           sum = std::fma(static_cast<T>(row.weight[k]), x[static_cast<std::size_t>(row.worker[k])][e], sum);
@@ -33,9 +34,9 @@ void gossip_ref(const topology::Topology& topology, int64_t step, const std::vec
   }
 }
 
-template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<float>>&, std::vector<std::vector<float>>&,
-                         const std::function<bool(int, int, int)>&);
-template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<double>>&, std::vector<std::vector<double>>&,
-                         const std::function<bool(int, int, int)>&);
+template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<float>>&,
+                         std::vector<std::vector<float>>&, const std::function<bool(int, int, int)>&);
+template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<double>>&,
+                         std::vector<std::vector<double>>&, const std::function<bool(int, int, int)>&);
 
 }  // namespace skewbench::gossip

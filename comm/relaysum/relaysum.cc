@@ -11,10 +11,11 @@
 namespace skewbench::relaysum {
 
 void require_trees(const topology::Topology& topology) {
-  REQUIRE(topology.period == 1, "relaysum needs a fixed tree, but {} changes over {} steps", topology.name, topology.period);
+  REQUIRE(topology.period == 1, "relaysum needs a fixed tree, but {} changes over {} steps", topology.name,
+          topology.period);
   for (const topology::Graph& graph : topology.graphs)
-    REQUIRE(graph.is_tree(), "relaysum needs a tree, but {} of {} workers has {} directed edges where a tree has {}", topology.name,
-            topology.workers, graph.edges().size(), 2 * (topology.workers - 1));
+    REQUIRE(graph.is_tree(), "relaysum needs a tree, but {} of {} workers has {} directed edges where a tree has {}",
+            topology.name, topology.workers, graph.edges().size(), 2 * (topology.workers - 1));
 }
 
 template <class T>
@@ -32,20 +33,21 @@ RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count) : exchange_(e
     for (const topology::Edge& edge : lane.tree->edges()) edges.emplace_back(edge.from, edge.to);
     for (const int g : {0, 1}) {
       const std::string suffix = fmt::format(".lane{}.generation{}", id, g);
-      lane.generations[g] = {.message_channel = exchange.open({.name = "relaysum message",
-                                                               .addressing = per_edge,
-                                                               .lane = id,
-                                                               .element_bytes = sizeof(T),
-                                                               .bound = lane.length,
-                                                               .is_read_in_place = true}),
-                             .count_channel = exchange.open({.name = "relaysum count",
-                                                             .addressing = per_edge,
-                                                             .lane = id,
-                                                             .element_bytes = sizeof(int64_t),
-                                                             .bound = 1,
-                                                             .location = Location::host}),
-                             .messages = state.declare_edges("relaysum.message" + suffix, scalar_type<T>(), lane.length, edges),
-                             .counts = state.declare_edges("relaysum.count" + suffix, ScalarType::i64, 1, edges, Location::host)};
+      lane.generations[g] = {
+          .message_channel = exchange.open({.name = "relaysum message",
+                                            .addressing = per_edge,
+                                            .lane = id,
+                                            .element_bytes = sizeof(T),
+                                            .bound = lane.length,
+                                            .is_read_in_place = true}),
+          .count_channel = exchange.open({.name = "relaysum count",
+                                          .addressing = per_edge,
+                                          .lane = id,
+                                          .element_bytes = sizeof(int64_t),
+                                          .bound = 1,
+                                          .location = Location::host}),
+          .messages = state.declare_edges("relaysum.message" + suffix, scalar_type<T>(), lane.length, edges),
+          .counts = state.declare_edges("relaysum.count" + suffix, ScalarType::i64, 1, edges, Location::host)};
     }
     lanes_.push_back(lane);
   }

@@ -56,11 +56,14 @@ class RelaySum {
   };
 
   int64_t rounds() const { return exchange_.state().template global<int64_t>(rounds_)[0]; }
-  const Generation& generation(int lane, int64_t round) const { return lanes_[static_cast<std::size_t>(lane)].generations[round % 2]; }
+  const Generation& generation(int lane, int64_t round) const {
+    return lanes_[static_cast<std::size_t>(lane)].generations[round % 2];
+  }
   void post(int64_t round);
   void form_counts();
   void add_messages(bool to_other_ranks, int64_t begin, int64_t end);
-  void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
+  void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
+                    const exchange::VectorOf<const T>& reference);
   int64_t count_of(int worker, int lane, int64_t round) const;
   std::vector<int> channels(int64_t round) const;
 
@@ -77,7 +80,8 @@ class RelaySumReference {
  public:
   explicit RelaySumReference(const topology::Topology& topology);
   /// Computes average[i] from value[i] and reference[i], all of the same length. Divides by C_i if `reference` is empty.
-  void step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference, std::vector<std::vector<T>>& average,
+  void step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference,
+            std::vector<std::vector<T>>& average,
             const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
 
  private:

@@ -1,9 +1,9 @@
 // RelaySum with vectors on a device against all workers in one process, bit for bit.
 // ranks: 1 2 3
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "comm/exchange/testing/test_world.h"
 #include "comm/relaysum/relaysum.h"
-#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
@@ -28,8 +28,10 @@ TEST(RelaySumCuda, MatchesTheReferenceBitwise) {
     std::vector<std::vector<float>> want;
     for (int64_t step = 0; step < 6; ++step) {  // more than the diameters: counts become complete
       const auto values = random_vectors<float>(example.workers, step, kCount);
-      for (int i = world.placement.first(); i < world.placement.last(); ++i) value.set(i, values[static_cast<std::size_t>(i)]);
-      relaysum.run([&](int i) { return value.of(i); }, [&](int i) { return average.of(i); }, [&](int) { return on_device.data(); });
+      for (int i = world.placement.first(); i < world.placement.last(); ++i)
+        value.set(i, values[static_cast<std::size_t>(i)]);
+      relaysum.run([&](int i) { return value.of(i); }, [&](int i) { return average.of(i); },
+                   [&](int) { return on_device.data(); });
       reference.step(values, {static_cast<std::size_t>(example.workers), initial}, want);
       average.expect(want, example.name);
     }

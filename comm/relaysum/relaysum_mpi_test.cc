@@ -9,8 +9,8 @@
 #include <limits>
 #include <utility>
 
-#include "comm/exchange/testing/test_world.h"
 #include "comm/exchange/testing/scheme_vectors.h"
+#include "comm/exchange/testing/test_world.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::relaysum {
@@ -38,12 +38,15 @@ void expect_same_bits(double loss, bool has_reference) {
       // Inputs differ in every round, and sources are NaN until they are prepared. This exposes stale and premature reads.
       const auto value = random_vectors<T>(example.workers, round, kCount);
       const auto reference = random_vectors<T>(has_reference ? example.workers : 0, 900 + round, kCount);
-      auto source = std::vector(value.size(), std::vector<T>(kCount, std::numeric_limits<T>::quiet_NaN())), got = source, want = source;
+      auto source = std::vector(value.size(), std::vector<T>(kCount, std::numeric_limits<T>::quiet_NaN())),
+           got = source, want = source;
       exchange::VectorOf<const T> missing;
       if (has_reference) missing = by_worker(reference);
       const auto prepare = [&](int i) { source[static_cast<std::size_t>(i)] = value[static_cast<std::size_t>(i)]; };
-      world.exchange.overlap(0, prepare, [&] { relaysum.begin(by_worker(source)); }, [&] { relaysum.end(by_worker(got), missing); });
-      one_process.step(value, reference, want, [&](int from, int to, int lane) { return world.exchange.loses(from, to, lane, round); });
+      world.exchange.overlap(
+          0, prepare, [&] { relaysum.begin(by_worker(source)); }, [&] { relaysum.end(by_worker(got), missing); });
+      one_process.step(value, reference, want,
+                       [&](int from, int to, int lane) { return world.exchange.loses(from, to, lane, round); });
       expect_local_bits(world.placement, got, want, fmt::format("{} round {}", example.name, round));
       for (int i = world.placement.first(); i < world.placement.last() && loss == 0 && round == 15; ++i)
         for (int lane = 0; lane < world.topology.lanes; ++lane) EXPECT_EQ(relaysum.count_of(i, lane), example.workers);
@@ -113,7 +116,8 @@ TEST(RelaySumReference, AValueArrivesOnceAndAsLateAsItsDistance) {
       relaysum.step(value, {value.size(), {0.0}}, average);
       for (int i = 0; i < n; ++i) {
         const int hops = std::abs(i - source), arrival = hops == 0 ? 2 : 2 + hops - 1;
-        EXPECT_EQ(average[static_cast<std::size_t>(i)][0], step == arrival ? 1.0 : 0.0) << source << "->" << i << " step " << step;
+        EXPECT_EQ(average[static_cast<std::size_t>(i)][0], step == arrival ? 1.0 : 0.0)
+            << source << "->" << i << " step " << step;
       }
     }
   }

@@ -11,7 +11,8 @@ RelaySumReference<T>::RelaySumReference(const topology::Topology& topology) : to
 
 template <class T>
 void RelaySumReference<T>::step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference,
-                                std::vector<std::vector<T>>& average, const std::function<bool(int, int, int)>& is_lost) {
+                                std::vector<std::vector<T>>& average,
+                                const std::function<bool(int, int, int)>& is_lost) {
   const auto n = static_cast<int64_t>(value.size());
   const auto lanes = static_cast<std::size_t>(topology_.lanes);
   average = value;
@@ -48,8 +49,10 @@ void RelaySumReference<T>::step(const std::vector<std::vector<T>>& value, const 
         const T share = T(1) / static_cast<T>(reference.empty() ? count : n);
         T sum = share * value[i][e];
         for (const int j : tree.in(static_cast<int>(i)))
-          if (const auto& message = old_messages[edge(j, static_cast<int>(i))]; !message.empty()) sum = std::fma(share, message[e], sum);
-        if (count < n && !reference.empty()) sum = std::fma(static_cast<T>(n - count) / static_cast<T>(n), reference[i][e], sum);
+          if (const auto& message = old_messages[edge(j, static_cast<int>(i))]; !message.empty())
+            sum = std::fma(share, message[e], sum);
+        if (count < n && !reference.empty())
+          sum = std::fma(static_cast<T>(n - count) / static_cast<T>(n), reference[i][e], sum);
         average[i][e] = sum;
       }
     }

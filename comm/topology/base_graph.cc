@@ -25,7 +25,9 @@ std::vector<int> small_factors(int n, int base) {
   return factors;
 }
 
-int product_of(std::span<const int> factors) { return std::accumulate(factors.begin(), factors.end(), 1, std::multiplies()); }
+int product_of(std::span<const int> factors) {
+  return std::accumulate(factors.begin(), factors.end(), 1, std::multiplies());
+}
 
 /// Adds one step of the paper's hyper-hypercube. The `count` workers from `first` form grids with the given sides, whose cells are `stride`
 /// ids apart. Each step averages exactly along one axis, cyclically.
@@ -34,7 +36,8 @@ void average_along_axis(Phase& phase, int first, int count, std::span<const int>
   const int side = sides[step % sides.size()];
   stride *= product_of(sides.first(step % sides.size()));
   for (int i = 0; i < count; ++i)
-    for (int hops = 1; hops <= i / stride % side; ++hops) phase.push_back({first + i, first + i - hops * stride, 1.0 / side});
+    for (int hops = 1; hops <= i / stride % side; ++hops)
+      phase.push_back({first + i, first + i - hops * stride, 1.0 / side});
 }
 
 /// The workers that one non-zero digit of n stands for: `digit` consecutive blocks, each a power of the base in size.
@@ -51,12 +54,14 @@ void balance_first_group(Phase& phase, std::span<const DigitGroup> groups, int n
   for (size_t later = groups.size() - 1; later > 0; --later)
     for (int i = 0; i < groups[later].size(); ++i) {
       --unlinked;
-      for (int b = 0; b < group.digit; ++b) phase.push_back({groups[later].first + i, group.first + b * group.block + unlinked, weight});
+      for (int b = 0; b < group.digit; ++b)
+        phase.push_back({groups[later].first + i, group.first + b * group.block + unlinked, weight});
     }
   // The other workers of the group average in cliques. Exactness does not need this, but in training their models drift apart.
   const auto worker = [&](int i) { return group.first + i / unlinked * group.block + i % unlinked; };
   for (int i = 0, count = group.digit * unlinked; i < count; ++i)
-    for (int begin = i - i % base, j = begin; j < i; ++j) phase.push_back({worker(i), worker(j), 1.0 / std::min(base, count - begin)});
+    for (int begin = i - i % base, j = begin; j < i; ++j)
+      phase.push_back({worker(i), worker(j), 1.0 / std::min(base, count - begin)});
 }
 
 /// Returns the paper's Simple Base graph, for an n that is 1 or has a prime factor above the base. First every group averages internally.
@@ -72,11 +77,14 @@ std::vector<Phase> simple_base_graph(int n, int base) {
   std::vector<Phase> phases(opening + 1 + small_factors(groups[0].block, base).size());
   for (size_t g = 0; g < groups.size(); ++g) {
     const DigitGroup& group = groups[g];
-    const auto whole = small_factors(group.size(), base), blocks = group.block > 1 ? small_factors(group.block, base) : whole;
-    for (size_t step = 0; step < opening; ++step) average_along_axis(phases[step], group.first, group.size(), whole, step);
+    const auto whole = small_factors(group.size(), base),
+               blocks = group.block > 1 ? small_factors(group.block, base) : whole;
+    for (size_t step = 0; step < opening; ++step)
+      average_along_axis(phases[step], group.first, group.size(), whole, step);
     size_t next = opening + g;
     if (g + 1 < groups.size()) balance_first_group(phases[next++], std::span(groups).subspan(g), n, base);
-    for (size_t step = next; step < phases.size(); ++step) average_along_axis(phases[step], group.first, group.size(), blocks, step - next);
+    for (size_t step = next; step < phases.size(); ++step)
+      average_along_axis(phases[step], group.first, group.size(), blocks, step - next);
   }
   return phases;
 }
@@ -123,9 +131,11 @@ std::vector<MixingMatrix> base_graph(int workers, const std::string& argument) {
   const int64_t base = std::min<int64_t>(typed, workers), edges = workers * (base - 1);
   constexpr int64_t kMostPerStep = 1 << 22;
   REQUIRE(workers <= kMostWorkers && edges <= kMostPerStep,
-          "a base graph is built for up to {} workers and {} edges per step, not {} and {}", kMostWorkers, kMostPerStep, workers, edges);
+          "a base graph is built for up to {} workers and {} edges per step, not {} and {}", kMostWorkers, kMostPerStep,
+          workers, edges);
   std::vector<MixingMatrix> matrices;
-  for (const Phase& phase : base_phases(workers, static_cast<int>(base))) matrices.push_back(matrix_of_phase(phase, workers));
+  for (const Phase& phase : base_phases(workers, static_cast<int>(base)))
+    matrices.push_back(matrix_of_phase(phase, workers));
   return matrices;
 }
 

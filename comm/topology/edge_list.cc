@@ -63,8 +63,10 @@ std::optional<WeightedEdge> parse_edge(std::string_view text, bool is_weighted) 
 }
 
 const char* hint_for_line(std::string_view text, bool is_weighted) {
-  if (text.ends_with('}') && !text.ends_with("{}")) return "; edge attributes are not supported (NetworkX omits them with data=False)";
-  if (!is_weighted && parse_edge(text, /*is_weighted=*/true)) return "; a file with mixing weights begins with the line 'weighted'";
+  if (text.ends_with('}') && !text.ends_with("{}"))
+    return "; edge attributes are not supported (NetworkX omits them with data=False)";
+  if (!is_weighted && parse_edge(text, /*is_weighted=*/true))
+    return "; a file with mixing weights begins with the line 'weighted'";
   return "";
 }
 
@@ -80,12 +82,13 @@ MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& w
       received += row.weight.back();
     }
     for (const int to : graph.out(i)) sent += weight_of.at({i, to});
-    REQUIRE(received <= 1 + kWeightTolerance, "edge list '{}': the weights of the edges to worker {} sum to {:.12g}, which is more than 1",
-            path, i, received);
-    REQUIRE(
-        std::fabs(received - sent) <= kWeightTolerance,
-        "edge list '{}' is not doubly stochastic: the weights of the edges to worker {} sum to {:.12g}, and of those from it to {:.12g}",
-        path, i, received, sent);
+    REQUIRE(received <= 1 + kWeightTolerance,
+            "edge list '{}': the weights of the edges to worker {} sum to {:.12g}, which is more than 1", path, i,
+            received);
+    REQUIRE(std::fabs(received - sent) <= kWeightTolerance,
+            "edge list '{}' is not doubly stochastic: the weights of the edges to worker {} sum to {:.12g}, and of "
+            "those from it to {:.12g}",
+            path, i, received, sent);
     const auto place = std::ranges::lower_bound(row.worker, i) - row.worker.begin();
     row.worker.insert(row.worker.begin() + place, i);
     row.weight.insert(row.weight.begin() + place, std::max(0.0, 1 - received));
@@ -122,16 +125,17 @@ EdgeList read_edge_list(const std::string& path, int workers) {
       continue;
     }
     const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);
-    REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}", path, number, is_weighted ? " and a weight" : "",
-            escaped_line(text), hint_for_line(text, is_weighted));
+    REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}", path, number,
+            is_weighted ? " and a weight" : "", escaped_line(text), hint_for_line(text, is_weighted));
     auto [edge, weight] = *parsed;
     for (const int id : {edge.from, edge.to}) {
-      REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id, workers - 1);
+      REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id,
+              workers - 1);
     }
-    REQUIRE(edge.from != edge.to, "edge list '{}', line {}: worker {} cannot be its own neighbour{}", path, number, edge.from,
-            is_weighted ? "; it keeps what its edges leave of 1" : "");
-    REQUIRE(!is_weighted || (weight > 0 && weight <= 1), "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path,
-            number, weight);
+    REQUIRE(edge.from != edge.to, "edge list '{}', line {}: worker {} cannot be its own neighbour{}", path, number,
+            edge.from, is_weighted ? "; it keeps what its edges leave of 1" : "");
+    REQUIRE(!is_weighted || (weight > 0 && weight <= 1),
+            "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path, number, weight);
     highest = std::max({highest, edge.from, edge.to});
     if (!is_directed && edge.from > edge.to) std::swap(edge.from, edge.to);
     const auto [first, is_added] = line_of.emplace(edge, number);
@@ -143,8 +147,8 @@ EdgeList read_edge_list(const std::string& path, int workers) {
   std::vector<Edge> edges;
   for (const auto& [edge, line] : line_of) edges.push_back(edge);
   EdgeList list{is_directed ? Graph(workers, std::move(edges)) : undirected(workers, edges)};
-  REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {})", path, workers,
-          highest);
+  REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {})",
+          path, workers, highest);
   if (is_weighted) list.weights.push_back(with_own_shares(list.graph, weight_of, path));
   return list;
 }

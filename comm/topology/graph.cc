@@ -45,7 +45,8 @@ Reach reach(const Graph& graph, int start, bool against_edges) {
 Graph::Lists::Lists(int workers, std::vector<Edge> unsorted) : edges(std::move(unsorted)) {
   REQUIRE(workers >= 1, "a graph needs at least one worker, not {}", workers);
   for (const auto [from, to] : edges) {
-    REQUIRE(from >= 0 && from < workers && to >= 0 && to < workers, "edge {} -> {} leaves the workers 0..{}", from, to, workers - 1);
+    REQUIRE(from >= 0 && from < workers && to >= 0 && to < workers, "edge {} -> {} leaves the workers 0..{}", from, to,
+            workers - 1);
     REQUIRE(from != to, "edge {} -> {} is a self loop", from, to);
   }
   std::sort(edges.begin(), edges.end());
@@ -81,8 +82,9 @@ Graph Graph::complete(int workers) {
 
 const Graph::Lists& Graph::lists() const {
   if (lists_) return *lists_;
-  REQUIRE(edge_count() <= kMostEdges, "a complete graph of {} workers has {} edges, more than {}; only an all-reduce can do without them",
-          workers_, edge_count(), kMostEdges);
+  REQUIRE(edge_count() <= kMostEdges,
+          "a complete graph of {} workers has {} edges, more than {}; only an all-reduce can do without them", workers_,
+          edge_count(), kMostEdges);
   std::vector<Edge> all;
   all.reserve(static_cast<size_t>(edge_count()));
   for (int from = 0; from < workers_; ++from)
@@ -119,7 +121,9 @@ bool Graph::is_symmetric() const {
   return all.first_receiver == all.first_sender && all.receivers == all.senders;
 }
 
-bool Graph::is_connected() const { return reach(*this, 0, false).workers == workers_ && reach(*this, 0, true).workers == workers_; }
+bool Graph::is_connected() const {
+  return reach(*this, 0, false).workers == workers_ && reach(*this, 0, true).workers == workers_;
+}
 
 bool Graph::is_tree() const { return edge_count() == 2 * (int64_t{workers_} - 1) && is_symmetric() && is_connected(); }
 
@@ -129,8 +133,9 @@ std::optional<int> Graph::diameter() const {
   if (first.workers < workers_) return -1;
   if (is_tree()) return reach(*this, first.farthest, false).hops;  // in a tree, the farthest worker ends a longest path
   const auto matches_worker_0 = [this](const Grid& grid, int worker) {
-    return out(worker).size() == out(0).size() &&
-           std::ranges::all_of(out(0), [&](int to) { return std::ranges::binary_search(out(worker), grid.moved(worker, to)); });
+    return out(worker).size() == out(0).size() && std::ranges::all_of(out(0), [&](int to) {
+             return std::ranges::binary_search(out(worker), grid.moved(worker, to));
+           });
   };
   if (find_invariant_grid(workers_, matches_worker_0)) return first.hops;
 

@@ -12,11 +12,14 @@ struct Grid {
 
   /// Adds the grid coordinates of two workers.
   int moved(int worker, int other) const {
-    const int row = (worker / columns + other / columns) % rows, column = (worker % columns + other % columns) % columns;
+    const int row = (worker / columns + other / columns) % rows,
+              column = (worker % columns + other % columns) % columns;
     return row * columns + column;
   }
   /// Negates the grid coordinates of a worker.
-  int opposite(int worker) const { return (rows - worker / columns) % rows * columns + (columns - worker % columns) % columns; }
+  int opposite(int worker) const {
+    return (rows - worker / columns) % rows * columns + (columns - worker % columns) % columns;
+  }
 };
 
 /// A graph in which worker w sends to moved(w, r) for each r in `receivers`, the sorted receivers of worker 0. This also represents graphs

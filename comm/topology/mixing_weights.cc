@@ -18,9 +18,12 @@ struct Rule {
 };
 
 const Rule kRules[] = {
-    {"metropolis", "", "1 / (1 + the larger degree of the two workers)", [](double degree, double) { return 1 / (degree + 1); }},
-    {"lazy", "", "(W + I) / 2 of metropolis: no negative eigenvalues", [](double degree, double) { return 0.5 / (degree + 1); }},
-    {"max_degree", "", "1 / the larger degree; no consensus on an even ring", [](double degree, double) { return 1 / degree; }},
+    {"metropolis", "", "1 / (1 + the larger degree of the two workers)",
+     [](double degree, double) { return 1 / (degree + 1); }},
+    {"lazy", "", "(W + I) / 2 of metropolis: no negative eigenvalues",
+     [](double degree, double) { return 0.5 / (degree + 1); }},
+    {"max_degree", "", "1 / the larger degree; no consensus on an even ring",
+     [](double degree, double) { return 1 / degree; }},
     {"edge", ":W", "W on every edge", [](double, double argument) { return argument; }},
 };
 
@@ -36,7 +39,8 @@ Chosen parse_weights(const std::string& weights) {
     known.emplace_back(rule.name);
     if (typed.name != rule.name) continue;
     const bool wants_number = rule.argument[0] != 0;
-    REQUIRE(typed.has_argument == wants_number, "mixing weights '{}' are written {}{}", weights, rule.name, rule.argument);
+    REQUIRE(typed.has_argument == wants_number, "mixing weights '{}' are written {}{}", weights, rule.name,
+            rule.argument);
     const double argument = wants_number ? parse_number(typed.argument, "the weight of an edge") : 0;
     REQUIRE(!wants_number || argument > 0, "the weight of an edge must be positive, not {}", argument);
     return {&rule, argument};
@@ -57,7 +61,8 @@ MixingRow row_of(int i, std::span<const int> senders, DegreeOf degree_of, const 
   const double rounding = 1e-12 + 1e-15 * static_cast<double>(senders.size());  // d times 1/d is only approximately 1
   const double own = std::fabs(1 - given) < rounding ? 0 : 1 - given;
   REQUIRE(own >= 0,
-          "with {} on every edge worker {} would keep {:.4g} of its own vector: it has {} neighbours, so at most {:.4g} is possible",
+          "with {} on every edge worker {} would keep {:.4g} of its own vector: it has {} neighbours, so at most "
+          "{:.4g} is possible",
           rule.argument, i, own, senders.size(), 1 / static_cast<double>(senders.size()));
   const auto place = std::lower_bound(row.worker.begin(), row.worker.end(), i) - row.worker.begin();
   row.worker.insert(row.worker.begin() + place, i);
@@ -92,7 +97,8 @@ MixingMatrix mixing_matrix(const Graph& graph, const std::string& weights) {
   const std::string obstacle = why_no_weights(graph);
   REQUIRE(obstacle.empty(), "{}", obstacle);
   MixingMatrix matrix;
-  for (int i = 0; i < graph.workers(); ++i) matrix.rows.push_back(row_of(i, graph.in(i), [&](int j) { return graph.in(j).size(); }, rule));
+  for (int i = 0; i < graph.workers(); ++i)
+    matrix.rows.push_back(row_of(i, graph.in(i), [&](int j) { return graph.in(j).size(); }, rule));
   return matrix;
 }
 
@@ -115,7 +121,8 @@ std::vector<MixingMatrix> push_weights(const Topology& topology) {
 }
 
 bool Topology::has_weights() const {
-  return !weights.empty() || std::ranges::all_of(graphs, [](const Graph& each) { return why_no_weights(each).empty(); });
+  return !weights.empty() ||
+         std::ranges::all_of(graphs, [](const Graph& each) { return why_no_weights(each).empty(); });
 }
 
 const MixingMatrix& Topology::mixing(int64_t step, int lane) const {

@@ -91,8 +91,10 @@ TEST(Mixing, DoublyStochasticOnEveryTopology) {
             for (int j = 0; j < n; ++j) {
               row += w[i][j];
               column += w[j][i];
-              if (i == j) EXPECT_GE(w[i][j], 0) << what;
-              else EXPECT_EQ(w[i][j] > 0, graph.edge_index(j, i) >= 0) << what;
+              if (i == j)
+                EXPECT_GE(w[i][j], 0) << what;
+              else
+                EXPECT_EQ(w[i][j] > 0, graph.edge_index(j, i) >= 0) << what;
               EXPECT_TRUE(!graph.is_symmetric() || w[i][j] == w[j][i]) << what;
             }
             EXPECT_NEAR(row, 1, 1e-15 * n) << what;
@@ -105,7 +107,9 @@ TEST(Mixing, DoublyStochasticOnEveryTopology) {
 }
 
 TEST(Mixing, RulesByHand) {
-  const auto weights = [](const std::string& rule) { return make_topology("binary_tree", 4, rule).mixing(0).rows[2].weight; };  // 1 - 2
+  const auto weights = [](const std::string& rule) {
+    return make_topology("binary_tree", 4, rule).mixing(0).rows[2].weight;
+  };  // 1 - 2
   EXPECT_EQ(weights("lazy"), (std::vector{.125, .875}));
   EXPECT_EQ(weights("max_degree"), (std::vector{1. / 3, 1 - 1. / 3}));
   EXPECT_EQ(weights("edge:0.2"), (std::vector{.2, .8}));
@@ -114,12 +118,14 @@ TEST(Mixing, RulesByHand) {
 }
 
 TEST(Mixing, RejectsInvalidRules) {
-  EXPECT_REJECTED(make_topology("ring", 4, "metropols"), "unknown mixing weights 'metropols'; did you mean 'metropolis'?");
+  EXPECT_REJECTED(make_topology("ring", 4, "metropols"),
+                  "unknown mixing weights 'metropols'; did you mean 'metropolis'?");
   EXPECT_REJECTED(make_topology("ring", 4, "lazy:2"), "'lazy:2' are written lazy");
   EXPECT_REJECTED(make_topology("ring", 4, "edge"), "'edge' are written edge:W");
   EXPECT_REJECTED(make_topology("ring", 4, "edge:0"), "positive, not 0");
   EXPECT_REJECTED(make_topology("ring", 4, "edge:x"), "weight of an edge");
-  EXPECT_REJECTED(make_topology("star", 5, "edge:0.3"), "worker 0 would keep -0.2 of its own vector: it has 4 neighbours, so at most 0.25");
+  EXPECT_REJECTED(make_topology("star", 5, "edge:0.3"),
+                  "worker 0 would keep -0.2 of its own vector: it has 4 neighbours, so at most 0.25");
 }
 
 TEST(Mixing, RejectsDirectedGraphsOfUnequalDegree) {
@@ -144,7 +150,8 @@ Topology renamed(Topology topology) {
   topology.weights.clear();
   for (Graph& graph : topology.graphs) {
     std::vector<Edge> edges;
-    for (const auto [from, to] : graph.edges()) edges.push_back({static_cast<int>(names[from]), static_cast<int>(names[to])});
+    for (const auto [from, to] : graph.edges())
+      edges.push_back({static_cast<int>(names[from]), static_cast<int>(names[to])});
     graph = Graph(topology.workers, edges);
     topology.weights.push_back(mixing_matrix(graph));
   }
@@ -177,7 +184,9 @@ TEST(Spectrum, PublishedGaps) {
   EXPECT_NEAR(spectrum(make_topology("social_network", 32, "max_degree")).gap(), .0903, 5e-5);  // ChocoSGD's
   EXPECT_NEAR(spectrum(make_topology("social_network", 32, "lazy")).smallest, (1 - .4343) / 2, 5e-5);
 
-  const auto smallest = [](const std::string& name, int n) { return spectrum(mixing_matrix(graph_of(name, n))).smallest; };
+  const auto smallest = [](const std::string& name, int n) {
+    return spectrum(mixing_matrix(graph_of(name, n))).smallest;
+  };
   for (const int n : {4, 16, 32}) EXPECT_NEAR(smallest("ring", n), -1.0 / 3, 1e-12);
   EXPECT_NEAR(smallest("binary_tree", 32), -.348, 5e-4);
   EXPECT_NEAR(smallest("binary_tree", 16), -.298, 5e-4);

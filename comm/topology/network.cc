@@ -15,17 +15,19 @@ struct City {
   double latitude, longitude;  // degrees
 };
 
-constexpr City kBahrain{"bahrain", 26.23, 50.59}, kCalifornia{"california", 37.77, -122.42}, kCapeTown{"cape_town", -33.92, 18.42},
-    kDublin{"dublin", 53.35, -6.26}, kFrankfurt{"frankfurt", 50.11, 8.68}, kHongKong{"hong_kong", 22.32, 114.17},
-    kMontreal{"montreal", 45.50, -73.57}, kMumbai{"mumbai", 19.08, 72.88}, kOregon{"oregon", 45.84, -119.70},
-    kSaoPaulo{"sao_paulo", -23.55, -46.63}, kSeoul{"seoul", 37.57, 126.98}, kSingapore{"singapore", 1.35, 103.82},
-    kStockholm{"stockholm", 59.33, 18.07}, kSydney{"sydney", -33.87, 151.21}, kTokyo{"tokyo", 35.68, 139.69},
-    kVirginia{"virginia", 39.04, -77.49};
+constexpr City kBahrain{"bahrain", 26.23, 50.59}, kCalifornia{"california", 37.77, -122.42},
+    kCapeTown{"cape_town", -33.92, 18.42}, kDublin{"dublin", 53.35, -6.26}, kFrankfurt{"frankfurt", 50.11, 8.68},
+    kHongKong{"hong_kong", 22.32, 114.17}, kMontreal{"montreal", 45.50, -73.57}, kMumbai{"mumbai", 19.08, 72.88},
+    kOregon{"oregon", 45.84, -119.70}, kSaoPaulo{"sao_paulo", -23.55, -46.63}, kSeoul{"seoul", 37.57, 126.98},
+    kSingapore{"singapore", 1.35, 103.82}, kStockholm{"stockholm", 59.33, 18.07}, kSydney{"sydney", -33.87, 151.21},
+    kTokyo{"tokyo", 35.68, 139.69}, kVirginia{"virginia", 39.04, -77.49};
 
 double great_circle_km(const City& a, const City& b) {
   constexpr double kEarthRadiusKm = 6371, kRadians = std::numbers::pi / 180;
-  const double north = std::sin((b.latitude - a.latitude) * kRadians / 2), east = std::sin((b.longitude - a.longitude) * kRadians / 2);
-  const double haversine = north * north + std::cos(a.latitude * kRadians) * std::cos(b.latitude * kRadians) * east * east;
+  const double north = std::sin((b.latitude - a.latitude) * kRadians / 2),
+               east = std::sin((b.longitude - a.longitude) * kRadians / 2);
+  const double haversine =
+      north * north + std::cos(a.latitude * kRadians) * std::cos(b.latitude * kRadians) * east * east;
   return 2 * kEarthRadiusKm * std::asin(std::sqrt(haversine));
 }
 
@@ -34,7 +36,8 @@ Sites in_cities(const std::vector<City>& cities, double link_bandwidth, double s
   Sites network;
   for (const City& from : cities) {
     network.sites.push_back({from.name, site_bandwidth, site_bandwidth});
-    for (const City& to : cities) network.links.push_back({(0.0085 * great_circle_km(from, to) + 4) * kMillisecond, link_bandwidth});
+    for (const City& to : cities)
+      network.links.push_back({(0.0085 * great_circle_km(from, to) + 4) * kMillisecond, link_bandwidth});
   }
   return network;
 }
@@ -45,14 +48,15 @@ Sites data_centre() { return one_switch("node", {0.01 * kMillisecond, 100 * kGbi
 Sites ethernet() { return one_switch("host", {0.1 * kMillisecond, 1 * kGbit}); }
 
 Sites gaia() {
-  return in_cities({kVirginia, kCalifornia, kOregon, kDublin, kFrankfurt, kTokyo, kSeoul, kSingapore, kSydney, kMumbai, kSaoPaulo},
-                   1 * kGbit, 10 * kGbit);
+  return in_cities(
+      {kVirginia, kCalifornia, kOregon, kDublin, kFrankfurt, kTokyo, kSeoul, kSingapore, kSydney, kMumbai, kSaoPaulo},
+      1 * kGbit, 10 * kGbit);
 }
 
 /// In alphabetical order, so that neighbouring workers are not neighbours on the globe unless a graph makes them so.
 Sites regions() {
-  return in_cities({kBahrain, kCalifornia, kCapeTown, kDublin, kFrankfurt, kHongKong, kMontreal, kMumbai, kOregon, kSaoPaulo, kSeoul,
-                    kSingapore, kStockholm, kSydney, kTokyo, kVirginia},
+  return in_cities({kBahrain, kCalifornia, kCapeTown, kDublin, kFrankfurt, kHongKong, kMontreal, kMumbai, kOregon,
+                    kSaoPaulo, kSeoul, kSingapore, kStockholm, kSydney, kTokyo, kVirginia},
                    1 * kGbit, 5 * kGbit);
 }
 
@@ -70,11 +74,13 @@ Sites edge() {
   std::vector<Connection> connections;
   for (const Connection& connection : kConnections)
     for (const auto& [phone, slowdown] : kPhones) {
-      network.sites.push_back({std::string(phone) + "_" + connection.name, connection.uplink, connection.downlink, slowdown});
+      network.sites.push_back(
+          {std::string(phone) + "_" + connection.name, connection.uplink, connection.downlink, slowdown});
       connections.push_back(connection);
     }
   for (const Connection& from : connections)
-    for (const Connection& to : connections) network.links.push_back({from.last_mile + to.last_mile, std::min(from.uplink, to.downlink)});
+    for (const Connection& to : connections)
+      network.links.push_back({from.last_mile + to.last_mile, std::min(from.uplink, to.downlink)});
   return network;
 }
 

@@ -33,7 +33,8 @@ class Network {
   /// Workers are dealt over the sites in turn: worker i sits at site i mod sites.
   explicit Network(Sites sites) : sites_(std::move(sites)) {}
   /// The links of --latency and --bandwidth. A worker's uplink and downlink have the bandwidth from it to itself.
-  Network(SpreadValues latency, SpreadValues bandwidth) : latency_(std::move(latency)), bandwidth_(std::move(bandwidth)) {}
+  Network(SpreadValues latency, SpreadValues bandwidth)
+      : latency_(std::move(latency)), bandwidth_(std::move(bandwidth)) {}
   /// All links, uplinks and downlinks are alike.
   explicit Network(Link link) : sites_{{{"site", link.bandwidth, link.bandwidth}}, {link}} {}
 

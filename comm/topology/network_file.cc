@@ -18,8 +18,9 @@
 namespace skewbench::topology {
 namespace {
 
-constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8}, {"kbit/s", 1e3 / 8}, {"Mbit/s", 1e6 / 8}, {"Gbit/s", 1e9 / 8}, {"Tbit/s", 1e12 / 8},
-                                {"B/s", 1},        {"KB/s", 1e3},       {"MB/s", 1e6},       {"GB/s", 1e9},       {"TB/s", 1e12}};
+constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8},    {"kbit/s", 1e3 / 8}, {"Mbit/s", 1e6 / 8}, {"Gbit/s", 1e9 / 8},
+                                {"Tbit/s", 1e12 / 8}, {"B/s", 1},          {"KB/s", 1e3},       {"MB/s", 1e6},
+                                {"GB/s", 1e9},        {"TB/s", 1e12}};
 constexpr const char* kAnySite = "*";
 const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
 
@@ -27,10 +28,12 @@ const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwid
 class LinkRows {
  public:
   void add(std::vector<std::string> fields) {
-    REQUIRE(fields.size() <= kLinkColumns.size(), "it has {} values, but there are at most {} columns", fields.size(), kLinkColumns.size());
+    REQUIRE(fields.size() <= kLinkColumns.size(), "it has {} values, but there are at most {} columns", fields.size(),
+            kLinkColumns.size());
     fields.resize(kLinkColumns.size());
     const std::string &from = fields[0], &to = fields[1], &latency = fields[2], &slowdown = fields[4];
-    REQUIRE(!from.empty() && !to.empty() && (from != kAnySite || to != kAnySite), "it must name two sites, or one and a *");
+    REQUIRE(!from.empty() && !to.empty() && (from != kAnySite || to != kAnySite),
+            "it must name two sites, or one and a *");
     REQUIRE(slowdown.empty() || to == kAnySite, "a slowdown belongs in the row '{},*'", from);
     const double bandwidth = parse_bandwidth(fields[3], "the bandwidth");
     const int sender = number_of(from), receiver = number_of(to);
@@ -53,8 +56,9 @@ class LinkRows {
       for (int to = 0; to < used; ++to) {
         const Link* link = find_link(from, to);
         const bool is_needed = from != to || from + all < workers;
-        REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
-                from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all) : "");
+        REQUIRE(
+            link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
+            from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all) : "");
         network.links.push_back(link ? *link : Link{});
       }
       site.uplink = own_bandwidth(from, /*is_uplink=*/true);
@@ -115,7 +119,8 @@ Sites read_sites(const std::string& path, int workers) {
     const std::vector<std::string> fields = csv_fields(line);
     if (fields.empty()) continue;
     try {
-      const bool is_header = fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);
+      const bool is_header =
+          fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);
       REQUIRE(has_header || is_header, "the first row must be from,to,latency,bandwidth");
       if (has_header) rows.add(fields);
       has_header = true;
@@ -134,7 +139,8 @@ std::string links_text(const Network& network, int workers) {
   const auto name = [&](int i) { return fmt::format("{}/{}", network.site_name(i), i); };
   std::string text = "from,to,latency,bandwidth,slowdown\n";
   for (int i = 0; i < workers; ++i)
-    text += fmt::format("{0},*,,{1}B/s,{2}\n*,{0},,{3}B/s,\n", name(i), network.uplink(i), network.slowdown(i), network.downlink(i));
+    text += fmt::format("{0},*,,{1}B/s,{2}\n*,{0},,{3}B/s,\n", name(i), network.uplink(i), network.slowdown(i),
+                        network.downlink(i));
   for (int from = 0; from < workers; ++from)
     for (int to = 0; to < workers; ++to) {
       const Link link = network.link(from, to);

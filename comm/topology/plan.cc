@@ -32,7 +32,8 @@ std::vector<double> vectors_in_phase(const Outline& topology, size_t phase, bool
     const Graph& graph = std::get<Graph>(lane);
     vectors.resize(static_cast<size_t>(graph.workers()));
     for (int i = 0; i < graph.workers(); ++i)
-      vectors[static_cast<size_t>(i)] += static_cast<double>((are_sent ? graph.out(i) : graph.in(i)).size()) / topology.lanes;
+      vectors[static_cast<size_t>(i)] +=
+          static_cast<double>((are_sent ? graph.out(i) : graph.in(i)).size()) / topology.lanes;
   }
   return vectors;
 }
@@ -46,7 +47,8 @@ std::vector<double> bytes_sent(const Outline& topology, double vector_bytes) {
   for (size_t phase = 0; phase < period_of(topology); ++phase) {
     const std::vector<double> vectors = vectors_in_phase(topology, phase, /*are_sent=*/true);
     bytes.resize(vectors.size());
-    for (size_t i = 0; i < vectors.size(); ++i) bytes[i] += vectors[i] * vector_bytes / static_cast<double>(period_of(topology));
+    for (size_t i = 0; i < vectors.size(); ++i)
+      bytes[i] += vectors[i] * vector_bytes / static_cast<double>(period_of(topology));
   }
   return bytes;
 }
@@ -56,7 +58,8 @@ double exchange_seconds(const Outline& topology, double vector_bytes, Link link)
   for (size_t phase = 0; phase < period_of(topology); ++phase) {
     const double sent = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/true));
     const double received = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/false));
-    if (sent > 0) seconds += message_seconds(Network(link), 0, 1, /*bytes=*/0, sent * vector_bytes, received * vector_bytes);
+    if (sent > 0)
+      seconds += message_seconds(Network(link), 0, 1, /*bytes=*/0, sent * vector_bytes, received * vector_bytes);
   }
   return seconds / static_cast<double>(period_of(topology));
 }

@@ -28,12 +28,15 @@ struct Row {
 void print_rows(const char* scheme, const char* reason, const std::vector<Row>& rows) {
   if (rows.empty()) return;
   fmt::print("#\n# {:<19}{:>8}{:>9}{:>10}{:>21}\n", "", "a worker", "busiest", "a step", "until consensus");
-  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sends", "sends", "takes", "steps", "time", reason);
+  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sends", "sends", "takes", "steps", "time",
+             reason);
   for (const auto& [name, sent, seconds, steps, why] : rows) {
-    const double mean = std::reduce(sent.begin(), sent.end()) / static_cast<double>(sent.size()), most = std::ranges::max(sent);
+    const double mean = std::reduce(sent.begin(), sent.end()) / static_cast<double>(sent.size()),
+                 most = std::ranges::max(sent);
     const std::string open = std::isnan(steps) ? "?" : std::isinf(steps) ? "never" : "";
-    fmt::print("{:<21}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", name, quantity_text(mean, kSizes), quantity_text(most, kSizes),
-               quantity_text(seconds, kTimes), open.empty() ? fmt::format("{:.{}g}", steps, steps < 1e6 ? 6 : 3) : open,
+    fmt::print("{:<21}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", name, quantity_text(mean, kSizes),
+               quantity_text(most, kSizes), quantity_text(seconds, kTimes),
+               open.empty() ? fmt::format("{:.{}g}", steps, steps < 1e6 ? 6 : 3) : open,
                open.empty() ? quantity_text(steps * seconds, kTimes) : open, why);
   }
 }
@@ -76,7 +79,9 @@ struct Question {
     const double others = workers - 1;
     std::vector<double> sent = {2 * others / workers * bytes};
     if (route.kind == Route::Kind::hub) sent.assign(static_cast<size_t>(workers), bytes), sent[0] = others * bytes;
-    const double rounds = route.kind == Route::Kind::ring ? others : route.kind == Route::Kind::tree ? std::ceil(std::log2(workers)) : 1;
+    const double rounds = route.kind == Route::Kind::ring   ? others
+                          : route.kind == Route::Kind::tree ? std::ceil(std::log2(workers))
+                                                            : 1;
     return {"by " + route.name(), sent, compute * slowdown + seconds, 1, fmt::format("{}", 2 * rounds)};
   }
 };
@@ -93,18 +98,21 @@ Question read_question(const PlanOptions& options) {
   if (options.model.empty()) needed += " --model 40MB";
   REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
   REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
-  const double bytes = parse_quantity(options.model, "--model", kSizes), compute = parse_quantity(options.compute, "--compute", kTimes);
+  const double bytes = parse_quantity(options.model, "--model", kSizes),
+               compute = parse_quantity(options.compute, "--compute", kTimes);
   Question question{{}, workers, bytes, compute, ""};
   if (!options.network.empty()) {
     question.network = make_network(options.network, workers);
     question.links = "on " + options.network;
-    REQUIRE(question.has_alike_links() || workers <= kMostOnSites, "topologies on {} are compared for at most {} workers, not {}",
-            options.network, kMostOnSites, workers);
+    REQUIRE(question.has_alike_links() || workers <= kMostOnSites,
+            "topologies on {} are compared for at most {} workers, not {}", options.network, kMostOnSites, workers);
     return question;
   }
-  const Link link{parse_quantity(options.latency, "--latency", kTimes), parse_bandwidth(options.bandwidth, "--bandwidth")};
+  const Link link{parse_quantity(options.latency, "--latency", kTimes),
+                  parse_bandwidth(options.bandwidth, "--bandwidth")};
   question.network = Network(link);
-  question.links = fmt::format("links of {} and {}", quantity_text(link.latency, kTimes), quantity_text(link.bandwidth, kSpeeds));
+  question.links =
+      fmt::format("links of {} and {}", quantity_text(link.latency, kTimes), quantity_text(link.bandwidth, kSpeeds));
   return question;
 }
 
@@ -114,7 +122,8 @@ void print_plans(const std::string& name, const PlanOptions& options) {
   const Question question = read_question(options);
   const int workers = options.workers;
   const double bytes = question.bytes;
-  REQUIRE(options.accuracy > 0 && options.accuracy < 1, "the accuracy of consensus must be between 0 and 1, not {}", options.accuracy);
+  REQUIRE(options.accuracy > 0 && options.accuracy < 1, "the accuracy of consensus must be between 0 and 1, not {}",
+          options.accuracy);
   const Route hub = parse_route(options.route, workers);
   if (!name.empty()) static_cast<void>(outline(name, workers));  // throws if the named topology is invalid
 
@@ -132,14 +141,16 @@ void print_plans(const std::string& name, const PlanOptions& options) {
     }
     const double seconds = question.seconds_of(is_named ? name : family, *topology);
     if (const auto diameter = tree_diameter(*topology)) {
-      relay_sum.push_back({family, bytes_sent(*topology, bytes), seconds, static_cast<double>(*diameter), std::to_string(*diameter)});
+      relay_sum.push_back(
+          {family, bytes_sent(*topology, bytes), seconds, static_cast<double>(*diameter), std::to_string(*diameter)});
       continue;
     }
     const Spectrum values = spectrum(*topology, options.weights);
     const double steps = gossip_steps(values, static_cast<int>(topology->graphs.size()), options.accuracy);
-    gossip.push_back(
-        {family, bytes_sent(*topology, bytes), seconds, steps, std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
-    if (!topology->own_weights.empty()) notes += fmt::format("# {}: with its own weights\n", is_named ? name : family);
+    gossip.push_back({family, bytes_sent(*topology, bytes), seconds, steps,
+                      std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
+    if (!topology->own_weights.empty())
+      notes += fmt::format("# {}: with its own weights\n", is_named ? name : family);
     else if (values.multiplications > 0)
       notes += fmt::format("# {}: the gap is {}resolved by Lanczos's method, its residual is {:.1g}\n", family,
                            std::isnan(steps) ? "not " : "", values.residual);
@@ -151,10 +162,12 @@ void print_plans(const std::string& name, const PlanOptions& options) {
       "# Consensus: gossip ({} weights) shrinks the distance from the mean\n"
       "# to {} of its initial value (--accuracy). The other schemes are exact.\n",
       workers, quantity_text(bytes, kSizes), question.links,
-      question.compute > 0 ? quantity_text(question.compute, kTimes) + " of computation and " : "", options.weights, options.accuracy);
+      question.compute > 0 ? quantity_text(question.compute, kTimes) + " of computation and " : "", options.weights,
+      options.accuracy);
   print_rows("gossip", "gap", gossip);
   print_rows("relay sum", "diameter", relay_sum);
-  print_rows("exact mean", "rounds", {question.mean_by({Route::Kind::ring}), question.mean_by({Route::Kind::tree}), question.mean_by(hub)});
+  print_rows("exact mean", "rounds",
+             {question.mean_by({Route::Kind::ring}), question.mean_by({Route::Kind::tree}), question.mean_by(hub)});
   if (!missing.empty()) notes += fmt::format("# unavailable for {} workers: {}\n", workers, missing);
   fmt::print("{}{}", notes.empty() ? "" : "#\n", notes);
 }

@@ -30,7 +30,8 @@ TEST(Plan, SpectraWithoutEdgesAreThoseOfTheGraphs) {
         const std::string what = name + " " + std::to_string(n) + " " + rule;
         EXPECT_EQ(planned.is_symmetric, listed.is_symmetric) << what;
         EXPECT_NEAR(planned.second, listed.second, 1e-12) << what;
-        EXPECT_NEAR(listed.is_symmetric ? planned.smallest : 0, listed.is_symmetric ? listed.smallest : 0, 1e-12) << what;
+        EXPECT_NEAR(listed.is_symmetric ? planned.smallest : 0, listed.is_symmetric ? listed.smallest : 0, 1e-12)
+            << what;
       }
     }
   }
@@ -50,12 +51,17 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
       }
       const Outline outlined = outline(name, n);
       const std::vector<double> sent = bytes_sent(outlined, kBytes);
-      EXPECT_NEAR(std::reduce(sent.begin(), sent.end()) / std::ssize(sent), edges / topology.lanes / n * kBytes, 1e-3) << name << " " << n;
-      const double simulated = step_seconds(Network(kLink), topology, kBytes, 0), planned = exchange_seconds(outlined, kBytes, kLink);
-      if (name.starts_with("base")) EXPECT_GE(planned, simulated - 1e-12) << name << " " << n;
-      else EXPECT_NEAR(planned, simulated, 1e-12) << name << " " << n;
+      EXPECT_NEAR(std::reduce(sent.begin(), sent.end()) / std::ssize(sent), edges / topology.lanes / n * kBytes, 1e-3)
+          << name << " " << n;
+      const double simulated = step_seconds(Network(kLink), topology, kBytes, 0),
+                   planned = exchange_seconds(outlined, kBytes, kLink);
+      if (name.starts_with("base"))
+        EXPECT_GE(planned, simulated - 1e-12) << name << " " << n;
+      else
+        EXPECT_NEAR(planned, simulated, 1e-12) << name << " " << n;
       const bool is_outlined_as_tree = n > 2 ? is_tree : std::holds_alternative<Graph>(outlined.graphs[0]);
-      EXPECT_EQ(tree_diameter(outlined), is_outlined_as_tree ? std::optional(diameter) : std::nullopt) << name << " " << n;
+      EXPECT_EQ(tree_diameter(outlined), is_outlined_as_tree ? std::optional(diameter) : std::nullopt)
+          << name << " " << n;
     }
   }
 }
@@ -71,9 +77,11 @@ TEST(Plan, LinesByHand) {
 }
 
 TEST(Plan, ConsensusInWholePeriodsOrNever) {
-  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);  // exact after one period
+  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01),
+            4);  // exact after one period
   EXPECT_EQ(gossip_steps(spectrum(outline("complete", 50), "metropolis"), 1, 1e-6), 1);
-  EXPECT_TRUE(std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));  // even and odd workers swap
+  EXPECT_TRUE(
+      std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));  // even and odd workers swap
   EXPECT_TRUE(std::isnan(gossip_steps({true, 0.5, std::nan("")}, 1, 0.01)));
   EXPECT_TRUE(std::isnan(gossip_steps({true, std::nan(""), 0}, 1, 0.01)));
 }
@@ -105,8 +113,12 @@ std::string printed(const std::function<void()>& print) {
 TEST(Plan, TheTableNeedsItsLinks) {
   PlanOptions options{.workers = 16, .latency = "25us", .bandwidth = "10GB/s", .model = "40MB"};
   const std::string table = printed([&] { print_plans("", options); });
-  EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.03 ms        89     714 ms    0.05075\n"), std::string::npos) << table;
-  EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.0 ms         2     120 ms          2\n"), std::string::npos) << table;
+  EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.03 ms        89     714 ms    0.05075\n"),
+            std::string::npos)
+      << table;
+  EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.0 ms         2     120 ms          2\n"),
+            std::string::npos)
+      << table;
   options.latency = options.bandwidth = "";
   EXPECT_REJECTED(print_plans("", options), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
   EXPECT_REJECTED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");

@@ -19,7 +19,8 @@ constexpr int64_t kSwitchesPerPair = 10;
 class SwitchChain {
  public:
   /// Puts the workers on a circle in random order. Each is linked to the nearest ones, and to the opposite one if the degree is odd.
-  SwitchChain(int workers, int degree, Random order) : workers_(workers), is_linked_(static_cast<std::size_t>(workers * workers)) {
+  SwitchChain(int workers, int degree, Random order)
+      : workers_(workers), is_linked_(static_cast<std::size_t>(workers * workers)) {
     const std::vector<int64_t> circle = permutation(workers, order);
     const auto at = [&](int place) { return static_cast<int>(circle[static_cast<std::size_t>(place % workers)]); };
     for (int place = 0; place < workers; ++place) {
@@ -65,17 +66,21 @@ class SwitchChain {
 };
 
 void require_regular_graph(int workers, int64_t degree) {
-  REQUIRE(workers <= kMostRegularWorkers, "random_regular has at most {} workers, not {}", kMostRegularWorkers, workers);
+  REQUIRE(workers <= kMostRegularWorkers, "random_regular has at most {} workers, not {}", kMostRegularWorkers,
+          workers);
   const int least = std::min(2, workers - 1);
-  REQUIRE(degree >= least && degree < workers, "a connected regular graph of {} workers has a degree from {} to {}, not {}", workers, least,
-          workers - 1, degree);
-  REQUIRE(degree * workers % 2 == 0, "no graph of {} workers has degree {} everywhere: one of the two numbers must be even", workers,
+  REQUIRE(degree >= least && degree < workers,
+          "a connected regular graph of {} workers has a degree from {} to {}, not {}", workers, least, workers - 1,
           degree);
-  REQUIRE(degree * workers <= kMostRegularEdges, "random_regular of {} workers has a degree of at most {}, not {}", workers,
-          kMostRegularEdges / workers, degree);
+  REQUIRE(degree * workers % 2 == 0,
+          "no graph of {} workers has degree {} everywhere: one of the two numbers must be even", workers, degree);
+  REQUIRE(degree * workers <= kMostRegularEdges, "random_regular of {} workers has a degree of at most {}, not {}",
+          workers, kMostRegularEdges / workers, degree);
 }
 
-std::string with_graph_seed(const std::string& argument) { return split_argument(argument).has_argument ? argument : argument + ":1"; }
+std::string with_graph_seed(const std::string& argument) {
+  return split_argument(argument).has_argument ? argument : argument + ":1";
+}
 
 }  // namespace
 

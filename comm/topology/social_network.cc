@@ -40,14 +40,16 @@ std::vector<Edge> attendances() {
 }  // namespace
 
 Graph social_network(int workers) {
-  REQUIRE(workers == kSocialNetworkWorkers, "the social network has {} workers, not {}", kSocialNetworkWorkers, workers);
+  REQUIRE(workers == kSocialNetworkWorkers, "the social network has {} workers, not {}", kSocialNetworkWorkers,
+          workers);
   return undirected(workers, attendances());
 }
 
 Graph social_network_tree(int workers, const std::string& root) {
   const Graph graph = social_network(workers);
   const int64_t start = root.empty() ? 0 : parse_integer(root, "the root of social_network_tree");
-  REQUIRE(start >= 0 && start < workers, "the root of social_network_tree must be in 0..{}, not {}", workers - 1, start);
+  REQUIRE(start >= 0 && start < workers, "the root of social_network_tree must be in 0..{}, not {}", workers - 1,
+          start);
 
   // A breadth-first search over ascending neighbours visits workers in the lexicographic order of their first shortest paths. Its search
   // tree is therefore the required tree.

@@ -56,9 +56,11 @@ Spectrum spectrum_on_grid(const std::vector<MixingRow>& steps, const Grid& grid,
   const auto& weight = steps[0].weight;
   if (steps.size() == 1 && std::ssize(weight) == n &&
       std::all_of(weight.begin() + 1, weight.end(), [&](double each) { return each == weight[1]; }))
-    return {true, weight[0] - weight[1], weight[0] - weight[1]};  // complete graph: all non-constant modes have the same eigenvalue
+    return {true, weight[0] - weight[1],
+            weight[0] - weight[1]};  // complete graph: all non-constant modes have the same eigenvalue
   std::vector<std::complex<double>> roots;
-  for (int64_t k = 0; k < n; ++k) roots.push_back(std::polar(1.0, 2 * std::numbers::pi * static_cast<double>(k) / static_cast<double>(n)));
+  for (int64_t k = 0; k < n; ++k)
+    roots.push_back(std::polar(1.0, 2 * std::numbers::pi * static_cast<double>(k) / static_cast<double>(n)));
   double largest = -std::numeric_limits<double>::infinity(), smallest = 1;  // the constant mode has eigenvalue 1
   for (int64_t mode = 1; mode < n; ++mode) {
     if (grid.opposite(static_cast<int>(mode)) < mode) continue;  // has the conjugate value
@@ -67,7 +69,9 @@ Spectrum spectrum_on_grid(const std::vector<MixingRow>& steps, const Grid& grid,
     for (const MixingRow& row : steps) {
       std::complex<double> sum = 0;
       for (size_t k = 0; k < row.worker.size(); ++k)
-        sum += row.weight[k] * roots[static_cast<size_t>((a * (row.worker[k] / grid.columns) + b * (row.worker[k] % grid.columns)) % n)];
+        sum +=
+            row.weight[k] *
+            roots[static_cast<size_t>((a * (row.worker[k] / grid.columns) + b * (row.worker[k] % grid.columns)) % n)];
       value *= sum;
     }
     const double signed_value = is_symmetric ? value.real() : std::abs(value);  // normal matrices: |lambda| is sigma
@@ -133,8 +137,10 @@ void multiply(const MixingMatrix& matrix, bool transposed, const double* x, doub
     const MixingRow& row = matrix.rows[i];
     double sum = 0;
     for (size_t k = 0; k < row.worker.size(); ++k) {
-      if (transposed) y[row.worker[k]] += row.weight[k] * x[i];
-      else sum += row.weight[k] * x[row.worker[k]];
+      if (transposed)
+        y[row.worker[k]] += row.weight[k] * x[i];
+      else
+        sum += row.weight[k] * x[row.worker[k]];
     }
     if (!transposed) y[i] = sum;
   }
@@ -223,7 +229,8 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
 }  // namespace
 
 bool has_symmetric_weights(const MixingMatrix& matrix) {
-  return all_entries(matrix, [&](int i, int j, double weight) { return weight_of(matrix.rows[static_cast<size_t>(j)], i) == weight; });
+  return all_entries(
+      matrix, [&](int i, int j, double weight) { return weight_of(matrix.rows[static_cast<size_t>(j)], i) == weight; });
 }
 
 Spectrum spectrum(std::span<const MixingMatrix> steps) {

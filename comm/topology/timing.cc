@@ -14,7 +14,8 @@ constexpr int kMostHubs = 256;
 
 /// The time that a message takes beyond its latency.
 double transfer_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
-  return std::max({bytes / network.link(from, to).bandwidth, sent / network.uplink(from), received / network.downlink(to)});
+  return std::max(
+      {bytes / network.link(from, to).bandwidth, sent / network.uplink(from), received / network.downlink(to)});
 }
 
 /// Times the routes of one collective.
@@ -32,12 +33,14 @@ struct RouteTimer {
     double sum = 0, slowest = 0, its_latency = 0;
     for (int from = 0; from < distinct(); ++from) {
       const int to = (from + 1) % workers;
-      const double latency = network.link(from, to).latency, transfer = transfer_seconds(network, from, to, slice(), slice(), slice());
+      const double latency = network.link(from, to).latency,
+                   transfer = transfer_seconds(network, from, to, slice(), slice(), slice());
       sum += latency + transfer;
       if (transfer > slowest) slowest = transfer, its_latency = latency;
     }
     const double rounds = (is_mean ? 2. : 1.) * (workers - 1);
-    return std::max(rounds * sum / distinct(), its_latency + rounds * slowest);  // the slowest link must carry all slices
+    return std::max(rounds * sum / distinct(),
+                    its_latency + rounds * slowest);  // the slowest link must carry all slices
   }
 
   double tree() const {
@@ -83,7 +86,8 @@ void Incoming::merge(const Incoming& other) {
 
 double Incoming::due(double downlink) const { return bytes > 0 ? std::max(ends_at, begins_at + bytes / downlink) : 0; }
 
-double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming) {
+double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages,
+                  std::span<Incoming> incoming) {
   std::ranges::sort(messages, {}, &Outgoing::to);
   double sent = 0, left = start;
   for (const Outgoing& message : messages) sent += message.bytes;
@@ -93,14 +97,16 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
     for (; at < messages.size() && messages[at].to == to; ++at) bytes += messages[at].bytes;
     if (bytes == 0) continue;
     const double begins_at = start + network.link(from, to).latency;
-    const double transfer = transfer_seconds(network, from, to, bytes, sent, /*received=*/0);  // Incoming::due() adds the downlink
+    const double transfer =
+        transfer_seconds(network, from, to, bytes, sent, /*received=*/0);  // Incoming::due() adds the downlink
     incoming[static_cast<std::size_t>(to)].merge({begins_at, begins_at + transfer, bytes});
     left = std::max(left, start + transfer);
   }
   return left;
 }
 
-double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free) {
+double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
+                    double& downlink_free) {
   const Link link = network.link(from, to);
   uplink_free = std::max(uplink_free, start) + bytes / network.uplink(from);
   downlink_free = std::max(downlink_free, start) + bytes / network.downlink(to);
@@ -122,22 +128,28 @@ double step_seconds(const Network& network, const Topology& topology, double byt
           for (const int to : topology.graph(step, lane).out(from)) messages.push_back({to, bytes / topology.lanes});
         left[i] = send_round(network, from, std::max(now[i], left[i]), messages, incoming);
       }
-      for (std::size_t i = 0; i < workers; ++i) now[i] = std::max(now[i], incoming[i].due(network.downlink(static_cast<int>(i))));
+      for (std::size_t i = 0; i < workers; ++i)
+        now[i] = std::max(now[i], incoming[i].due(network.downlink(static_cast<int>(i))));
     }
     return std::ranges::max(now);
   };
   // On a directed ring the pattern of waiting repeats after a lap, so both parts are whole laps and whole periods.
-  const int lap = topology.graph(0).is_complete() ? 2 : 2 * topology.workers, steps = lap * topology.period * std::max(1, 200 / lap);
+  const int lap = topology.graph(0).is_complete() ? 2 : 2 * topology.workers,
+            steps = lap * topology.period * std::max(1, 200 / lap);
   const double warmed_up = take_steps(steps);
   return (take_steps(steps) - warmed_up) / steps;
 }
 
 std::string Route::name() const {
   switch (kind) {
-    case Kind::ring: return "ring";
-    case Kind::tree: return "tree";
-    case Kind::hub: return hub ? fmt::format("hub:{}", *hub) : "hub";
-    default: return "fastest";
+    case Kind::ring:
+      return "ring";
+    case Kind::tree:
+      return "tree";
+    case Kind::hub:
+      return hub ? fmt::format("hub:{}", *hub) : "hub";
+    default:
+      return "fastest";
   }
 }
 
@@ -154,7 +166,8 @@ Route parse_route(const std::string& text, int workers) {
   fail_unknown("--mean-route", text, known);
 }
 
-TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes, const Route& allowed) {
+TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
+                           const Route& allowed) {
   using Kind = Route::Kind;
   if (workers == 1) return {allowed.kind == Kind::fastest ? Route{Kind::ring} : allowed, 0};
   const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
@@ -165,9 +178,11 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
   };
   if (is_allowed(Kind::ring)) consider({Kind::ring}, timer.ring());
   if (is_allowed(Kind::tree)) consider({Kind::tree}, timer.tree());
-  if (allowed.hub) consider(allowed, timer.through(*allowed.hub));
+  if (allowed.hub)
+    consider(allowed, timer.through(*allowed.hub));
   else if (is_allowed(Kind::hub))
-    for (int hub = 0; hub < std::min(timer.distinct(), kMostHubs); ++hub) consider({Kind::hub, hub}, timer.through(hub));
+    for (int hub = 0; hub < std::min(timer.distinct(), kMostHubs); ++hub)
+      consider({Kind::hub, hub}, timer.through(hub));
   return best;
 }
 

@@ -40,12 +40,14 @@ struct Incoming {
 
 /// Sends one worker's messages of a round at the time `start`, and adds them to incoming[receiver]. Several for one receiver are joined.
 /// Returns when they have left.
-double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming);
+double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages,
+                  std::span<Incoming> incoming);
 
 /// Returns when an asynchronous message arrives that is ready at the time `start`, which must not decrease from call to call.
 /// `uplink_free` and `downlink_free` are the times at which the sender's uplink and the receiver's downlink have carried all earlier
 /// messages. They are advanced.
-double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free);
+double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
+                    double& downlink_free);
 
 /// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and then sends a
 /// vector of `bytes` along its edges.
@@ -78,7 +80,8 @@ struct TimedRoute {
 };
 
 /// Returns the fastest route that `allowed` permits.
-TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes, const Route& allowed = {});
+TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
+                           const Route& allowed = {});
 
 /// Returns the seconds of a mean of some workers' vectors through a hub, which need not be one of them.
 double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double bytes);

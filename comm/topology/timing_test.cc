@@ -43,7 +43,9 @@ TEST(Timing, ADirectedRingTakesItsMeanDelayUnlessALinkIsFull) {
 
 TEST(Timing, RoutesOfAMeanByHand) {
   const Network network(Link{1, 10});
-  const auto seconds = [&](int workers, Kind kind) { return time_collective(network, workers, Collective::mean, 1000, {kind}).seconds; };
+  const auto seconds = [&](int workers, Kind kind) {
+    return time_collective(network, workers, Collective::mean, 1000, {kind}).seconds;
+  };
   EXPECT_DOUBLE_EQ(seconds(10, Kind::ring), 18 + 180);
   EXPECT_DOUBLE_EQ(seconds(10, Kind::tree), 8 + 180);
   EXPECT_DOUBLE_EQ(seconds(10, Kind::hub), 2 + 1800);
@@ -82,7 +84,8 @@ TEST(Network, WorkersAreDealtInTurnAndWrittenLinksReadBack) {
 TEST(Network, ARowServesBothDirectionsAndASiteHasItsFastestLink) {
   const Network network = network_of(
       "\xEF\xBB\xBF"
-      "from,to,latency,bandwidth\r\n# measured\na, b, 2 ms, 8Mbit/s\na,c,3ms,16Mbit/s\nc,a,4ms,1MB/s\nb,c,1ms,8kbit/s\na,a,1us,1TB/s",
+      "from,to,latency,bandwidth\r\n# measured\na, b, 2 ms, "
+      "8Mbit/s\na,c,3ms,16Mbit/s\nc,a,4ms,1MB/s\nb,c,1ms,8kbit/s\na,a,1us,1TB/s",
       4);
   EXPECT_EQ(network.link(1, 0).latency, 2e-3);
   EXPECT_EQ(network.link(2, 3).latency, 4e-3);
@@ -92,18 +95,18 @@ TEST(Network, ARowServesBothDirectionsAndASiteHasItsFastestLink) {
 }
 
 TEST(Network, AWrongFileGetsASentence) {
-  for (const auto& [rows, expected] :
-       std::vector<std::pair<std::string, std::string>>{{"", "lists no link"},
-                                                        {"a,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s", "has no row for a,c"},
-                                                        {"a,b,1ms,1Gbit/s", "has no row for a,a, which joins two of the 3 workers"},
-                                                        {"a,b,1,1Gbit/s", "line 2: the latency must be a number with a unit"},
-                                                        {"a,b,1ms,1Gbps", "not '1Gbps'"},
-                                                        {"a,b,-1ms,1Gbit/s", "not '-1ms'"},
-                                                        {"a,b,nanms,1Gbit/s", "not 'nanms'"},
-                                                        {"a,b,1ms,0Gbit/s", "at least 1B/s"},
-                                                        {"a,b,1ms,1Gbit/s\na,b,2ms,1Gbit/s", "line 3: a,b has a row already"},
-                                                        {"a,*,1ms,1Gbit/s", "omit '1ms'"},
-                                                        {"a,*,,1Gbit/s,-2", "must be positive, not -2"}}) {
+  for (const auto& [rows, expected] : std::vector<std::pair<std::string, std::string>>{
+           {"", "lists no link"},
+           {"a,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s", "has no row for a,c"},
+           {"a,b,1ms,1Gbit/s", "has no row for a,a, which joins two of the 3 workers"},
+           {"a,b,1,1Gbit/s", "line 2: the latency must be a number with a unit"},
+           {"a,b,1ms,1Gbps", "not '1Gbps'"},
+           {"a,b,-1ms,1Gbit/s", "not '-1ms'"},
+           {"a,b,nanms,1Gbit/s", "not 'nanms'"},
+           {"a,b,1ms,0Gbit/s", "at least 1B/s"},
+           {"a,b,1ms,1Gbit/s\na,b,2ms,1Gbit/s", "line 3: a,b has a row already"},
+           {"a,*,1ms,1Gbit/s", "omit '1ms'"},
+           {"a,*,,1Gbit/s,-2", "must be positive, not -2"}}) {
     const std::string file = kHeader + rows;
     EXPECT_REJECTED(network_of(file, 3), expected);
   }

@@ -23,19 +23,25 @@ struct Family {
 
 /// The graphs do not depend on `order`. It tells the driver how to number the coordinates (bench/train/tasks/pytorch_order.h).
 Graphs double_binary_trees(int workers, const std::string& order) {
-  REQUIRE(order.empty() || order == "pytorch", "double_binary_trees takes only the argument 'pytorch', not '{}'", order);
+  REQUIRE(order.empty() || order == "pytorch", "double_binary_trees takes only the argument 'pytorch', not '{}'",
+          order);
   return {binary_tree(workers, false), binary_tree(workers, true)};
 }
 
 // To add a topology: a function in families.h and a line here.
 const Family kFamilies[] = {
-    {"ring", "", "Each worker is linked to the next and the previous", 1, [](int n, const std::string&) { return Graphs{ring(n)}; }},
-    {"chain", "", "A path: the tree with the largest diameter", 1, [](int n, const std::string&) { return Graphs{chain(n)}; }},
+    {"ring", "", "Each worker is linked to the next and the previous", 1,
+     [](int n, const std::string&) { return Graphs{ring(n)}; }},
+    {"chain", "", "A path: the tree with the largest diameter", 1,
+     [](int n, const std::string&) { return Graphs{chain(n)}; }},
     {"star", "", "Worker 0 is linked to all others", 1, [](int n, const std::string&) { return Graphs{star(n)}; }},
-    {"complete", "", "All pairs of workers are linked", 1, [](int n, const std::string&) { return Graphs{complete(n)}; }},
-    {"binary_tree", "", "Worker w > 0 has the parent w / 2", 1, [](int n, const std::string&) { return Graphs{binary_tree(n, false)}; }},
+    {"complete", "", "All pairs of workers are linked", 1,
+     [](int n, const std::string&) { return Graphs{complete(n)}; }},
+    {"binary_tree", "", "Worker w > 0 has the parent w / 2", 1,
+     [](int n, const std::string&) { return Graphs{binary_tree(n, false)}; }},
     {"double_binary_trees", "[:pytorch]", "Mirrored binary trees for even and odd coordinates", 2, double_binary_trees},
-    {"torus", "", "A periodic grid, as square as possible, sides >= 3", 1, [](int n, const std::string&) { return Graphs{torus(n)}; }},
+    {"torus", "", "A periodic grid, as square as possible, sides >= 3", 1,
+     [](int n, const std::string&) { return Graphs{torus(n)}; }},
     {"exponential", "", "Directed: worker i sends to i + 1, i + 2, i + 4, ...", 1,
      [](int n, const std::string&) { return Graphs{exponential(n)}; }},
     {"exponential_one_peer", "", "Directed: one hop of the exponential graph per step", 1,
@@ -50,7 +56,8 @@ const Family kFamilies[] = {
      [](int n, const std::string&) { return Graphs{social_network(n)}; }},
     {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
      [](int n, const std::string& root) { return Graphs{social_network_tree(n, root)}; }},
-    {"none", "", "No links, for the algorithm no_communication", 1, [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
+    {"none", "", "No links, for the algorithm no_communication", 1,
+     [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
     {"file", ":PATH", "Edge list: 'i j' per line; may be directed, weighted", 1, nullptr},  // outline() reads it
 };
 
@@ -68,8 +75,8 @@ Graph listed(const Graph& graph) { return graph; }
 Graph listed(const Circulant& graph) {
   if (std::ssize(graph.receivers) == graph.workers() - 1) return Graph::complete(graph.workers());
   const int64_t count = std::ssize(graph.receivers) * int64_t{graph.workers()};
-  REQUIRE(count <= kMostEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}", graph.workers(),
-          graph.receivers.size(), count, kMostEdges);
+  REQUIRE(count <= kMostEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}",
+          graph.workers(), graph.receivers.size(), count, kMostEdges);
   std::vector<Edge> edges;
   edges.reserve(static_cast<size_t>(count));
   for (int worker = 0; worker < graph.workers(); ++worker)
@@ -88,7 +95,9 @@ Graph listed(const MixingMatrix& matrix) {
 
 }  // namespace
 
-const Graph& Topology::graph(int64_t step, int lane) const { return graphs[static_cast<size_t>(step % period * lanes + lane)]; }
+const Graph& Topology::graph(int64_t step, int lane) const {
+  return graphs[static_cast<size_t>(step % period * lanes + lane)];
+}
 
 Outline outline(const std::string& name, int workers) {
   const NameWithArgument typed = split_argument(name);
@@ -96,7 +105,8 @@ Outline outline(const std::string& name, int workers) {
   const std::string_view argument = family.argument;
   REQUIRE(!typed.has_argument || !argument.empty(), "topology '{}' takes no argument, as in '{}'", family.name, name);
   REQUIRE(!typed.has_argument || !typed.argument.empty(), "topology '{}' ends in a colon without an argument", name);
-  REQUIRE(typed.has_argument || !argument.starts_with(':'), "topology '{}' needs an argument: {}{}", name, name, argument);
+  REQUIRE(typed.has_argument || !argument.starts_with(':'), "topology '{}' needs an argument: {}{}", name, name,
+          argument);
   if (typed.name == "file") {
     EdgeList list = read_edge_list(typed.argument, workers);
     return {family.sentence, family.lanes, {std::move(list.graph)}, std::move(list.weights)};
@@ -110,20 +120,23 @@ Outline outline(const std::string& name, int workers) {
 Topology make_topology(const std::string& name, int workers, const std::string& weights) {
   REQUIRE(workers >= 1 && workers <= kMostWorkers, "a topology has 1 to {} workers, not {}", kMostWorkers, workers);
   Outline described = outline(name, workers);
-  REQUIRE(described.own_weights.empty() || weights == "metropolis", "the graph {} has its own mixing weights, so it cannot take '{}'", name,
-          weights);
+  REQUIRE(described.own_weights.empty() || weights == "metropolis",
+          "the graph {} has its own mixing weights, so it cannot take '{}'", name, weights);
   Topology topology;
   topology.name = name;
   topology.workers = workers;
   topology.lanes = described.lanes;
-  for (const auto& graph : described.graphs) topology.graphs.push_back(std::visit([](const auto& each) { return listed(each); }, graph));
+  for (const auto& graph : described.graphs)
+    topology.graphs.push_back(std::visit([](const auto& each) { return listed(each); }, graph));
   topology.period = static_cast<int>(topology.graphs.size()) / topology.lanes;
   topology.sentence = described.sentence;
   topology.weights = std::move(described.own_weights);
   topology.weight_rule = weights;
   // An impossible rule is rejected now. One row of a complete graph is enough for that.
-  if (name == "complete") mixing_row(complete(workers), weights);
-  else if (topology.has_weights()) topology.mixing(0);
+  if (name == "complete")
+    mixing_row(complete(workers), weights);
+  else if (topology.has_weights())
+    topology.mixing(0);
   return topology;
 }
 

@@ -35,7 +35,9 @@ class Graph {
 
   int workers() const { return workers_; }
   int64_t edge_count() const;
-  bool is_listed() const { return lists_.has_value(); }             ///< false for a complete graph whose edges nobody has asked for
+  bool is_listed() const {
+    return lists_.has_value();
+  }  ///< false for a complete graph whose edges nobody has asked for
   const std::vector<Edge>& edges() const { return lists().edges; }  ///< sorted by (from, to)
 
   std::span<const int> out(int worker) const;  ///< its receivers, ascending
@@ -83,10 +85,11 @@ struct Topology {
   int workers = 1;
   int lanes = 1;
   int period = 1;
-  std::vector<Graph> graphs;                  ///< [phase * lanes + lane], phase in 0..period-1
-  mutable std::vector<MixingMatrix> weights;  ///< likewise; read them with mixing(), which computes those of `complete` at first use
-  std::string weight_rule = "metropolis";     ///< for mixing_matrix()
-  std::string sentence;                       ///< a short description
+  std::vector<Graph> graphs;  ///< [phase * lanes + lane], phase in 0..period-1
+  mutable std::vector<MixingMatrix>
+      weights;  ///< likewise; read them with mixing(), which computes those of `complete` at first use
+  std::string weight_rule = "metropolis";  ///< for mixing_matrix()
+  std::string sentence;                    ///< a short description
 
   /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;

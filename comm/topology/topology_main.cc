@@ -20,7 +20,9 @@ using namespace skewbench;
 using namespace skewbench::topology;
 
 /// Formats four significant digits, because large graphs have small gaps. Prints rounding noise as 0 and unresolved values as "?".
-std::string number(double value) { return std::isnan(value) ? "?" : fmt::format("{:.4g}", std::fabs(value) < 1e-12 ? 0.0 : value); }
+std::string number(double value) {
+  return std::isnan(value) ? "?" : fmt::format("{:.4g}", std::fabs(value) < 1e-12 ? 0.0 : value);
+}
 
 std::string degrees(const Graph& graph) {
   if (graph.min_degree() == graph.max_degree()) return std::to_string(graph.max_degree());
@@ -38,8 +40,8 @@ void print_graph(const Topology& topology, int phase, int lane) {
     second = number(values.second);
     if (values.is_symmetric) smallest = number(values.smallest);
   }
-  fmt::print("{:>7}{:>5}{:>9} {:<8}{:>10}{:>9}{:>10}{:>10}{:>11}\n", phase, lane, graph.edges().size() / (is_symmetric ? 2 : 1),
-             is_symmetric ? "pairs" : "directed", degrees(graph),
+  fmt::print("{:>7}{:>5}{:>9} {:<8}{:>10}{:>9}{:>10}{:>10}{:>11}\n", phase, lane,
+             graph.edges().size() / (is_symmetric ? 2 : 1), is_symmetric ? "pairs" : "directed", degrees(graph),
              !diameter       ? "?"
              : *diameter < 0 ? "-"
                              : std::to_string(*diameter),
@@ -54,7 +56,8 @@ void print_topology(const Topology& topology, const std::string& weights) {
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) print_graph(topology, phase, lane);
   }
-  if (topology.period > 1 && topology.has_weights()) fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
+  if (topology.period > 1 && topology.has_weights())
+    fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
 }
 
 /// Prints the edges in the format of edge-list files.
@@ -83,8 +86,10 @@ void run(const std::string& name, int workers, const std::string& weights, bool 
   if (!with_edges) return print_topology(topology, has_own_weights ? "its own" : weights);
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) {
-      if (has_own_weights) print_weighted_edges(topology.mixing(phase, lane), phase, lane);
-      else print_edges(topology.graph(phase, lane), phase, lane);
+      if (has_own_weights)
+        print_weighted_edges(topology.mixing(phase, lane), phase, lane);
+      else
+        print_edges(topology.graph(phase, lane), phase, lane);
     }
   }
 }
@@ -107,12 +112,15 @@ int main(int argc, char** argv) {
   app.add_option("--latency", options.latency, "Message latency, such as 25us");
   app.add_option("--bandwidth", options.bandwidth, "Link bandwidth, such as 10GB/s");
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
-  app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")->needs("--network");
+  app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
+      ->needs("--network");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
-      "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); }, "Hub of the exact mean (default: the best worker)");
+      "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); },
+      "Hub of the exact mean (default: the best worker)");
   app.add_option("--model", options.model, "Model size, such as 40MB");
-  app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
+  app.add_option("--accuracy", options.accuracy,
+                 "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
   for (const char* option : {"--latency", "--bandwidth", "--model", "--accuracy", "--compute", "--hub"})
     app.get_option(option)->needs("--compare");
   app.get_option("--compare")->excludes("--edges", "--links");
@@ -126,12 +134,15 @@ int main(int argc, char** argv) {
     if (size && !*workers_option) options.workers = *size;
     if (with_list) {
       for (const Named& each : list_topologies()) fmt::print("{}", two_columns(each.name, each.sentence, 28));
-      for (const Named& each : list_weights()) fmt::print("{}", two_columns("--weights " + each.name, each.sentence, 28));
-      for (const Named& each : list_networks()) fmt::print("{}", two_columns("--network " + each.name, each.sentence, 28));
+      for (const Named& each : list_weights())
+        fmt::print("{}", two_columns("--weights " + each.name, each.sentence, 28));
+      for (const Named& each : list_networks())
+        fmt::print("{}", two_columns("--network " + each.name, each.sentence, 28));
       return 0;
     }
     if (with_links) {
-      REQUIRE(options.workers >= 1 && options.workers <= 2048, "--links needs --workers from 1 to 2048, not {}", options.workers);
+      REQUIRE(options.workers >= 1 && options.workers <= 2048, "--links needs --workers from 1 to 2048, not {}",
+              options.workers);
       fmt::print("{}", links_text(make_network(options.network, options.workers), options.workers));
       return 0;
     }

@@ -112,7 +112,8 @@ TEST(Topology, RandomRegularGraphsExistForEveryFeasibleDegree) {
         continue;
       }
       const Graph graph = graph_of(name, n);  // a Graph has no loops or double edges
-      EXPECT_TRUE(graph.is_connected() && graph.is_symmetric() && graph.min_degree() == degree && graph.max_degree() == degree);
+      EXPECT_TRUE(graph.is_connected() && graph.is_symmetric() && graph.min_degree() == degree &&
+                  graph.max_degree() == degree);
     }
 }
 
@@ -122,7 +123,8 @@ TEST(Topology, RandomRegularGraphsFollowTheirSeedAndExpand) {
   // The second eigenvalue of the adjacency matrix tends to 2 sqrt(degree - 1) (Friedman 2008).
   EXPECT_NEAR(spectrum(make_topology("random_regular:4", 1024)).second, (1 + 2 * std::sqrt(3.0)) / 5, 0.01);
   int bipartite = 0;  // 10 of the 70 cubic graphs on six workers; the others are prisms
-  for (int seed = 0; seed < 700; ++seed) bipartite += spectrum(make_topology(fmt::format("random_regular:3:{}", seed), 6)).smallest < -0.49;
+  for (int seed = 0; seed < 700; ++seed)
+    bipartite += spectrum(make_topology(fmt::format("random_regular:3:{}", seed), 6)).smallest < -0.49;
   EXPECT_NEAR(bipartite, 100, 30);
 }
 
@@ -156,7 +158,8 @@ TEST(Topology, SmallSizes) {
 }
 
 TEST(Topology, RingChainStarComplete) {
-  EXPECT_EQ(graph_of("ring", 4).edges(), (std::vector<Edge>{{0, 1}, {0, 3}, {1, 0}, {1, 2}, {2, 1}, {2, 3}, {3, 0}, {3, 2}}));
+  EXPECT_EQ(graph_of("ring", 4).edges(),
+            (std::vector<Edge>{{0, 1}, {0, 3}, {1, 0}, {1, 2}, {2, 1}, {2, 3}, {3, 0}, {3, 2}}));
   EXPECT_EQ(graph_of("chain", 3).edges(), (std::vector<Edge>{{0, 1}, {1, 0}, {1, 2}, {2, 1}}));
   EXPECT_EQ(graph_of("star", 3).edges(), (std::vector<Edge>{{0, 1}, {0, 2}, {1, 0}, {2, 0}}));
   EXPECT_EQ(graph_of("complete", 10).edges().size(), 90u);
@@ -242,7 +245,8 @@ TEST(Topology, SocialNetworkAsPublished) {
   EXPECT_EQ(graph.diameter(), 4);
   EXPECT_EQ(graph.max_degree(), 14);
   // How many events each woman attended, and how many women each event had (Davis et al., 1941).
-  const std::vector<size_t> degrees = {8, 7, 8, 7, 4, 4, 4, 3, 4, 4, 4, 6, 7, 8, 5, 2, 2, 2, 3, 3, 6, 4, 8, 8, 10, 14, 12, 5, 4, 6, 3, 3};
+  const std::vector<size_t> degrees = {8, 7, 8, 7, 4, 4, 4, 3, 4,  4,  4,  6, 7, 8, 5, 2,
+                                       2, 2, 3, 3, 6, 4, 8, 8, 10, 14, 12, 5, 4, 6, 3, 3};
   for (int i = 0; i < 32; ++i) EXPECT_EQ(graph.out(i).size(), degrees[i]) << i;
   for (const auto [from, to] : graph.edges()) EXPECT_NE(from < 18, to < 18);
   EXPECT_REJECTED(make_topology("social_network", 16), "the social network has 32 workers, not 16");
@@ -343,8 +347,9 @@ TEST_F(EdgeListFile, FilesOfOtherPrograms) {
 }
 
 TEST_F(EdgeListFile, BadLinesAreNamed) {
-  const std::vector<std::string> no_pairs = {"0",    "0 1 2", "0 x",           "x 0",        "0;1", "0,,1", "0 1,", "0.5 1",
-                                             "01-2", "0-1",   "99999999999 0", "undirected", "i,j", "1,",   "1 ,",  ","};
+  const std::vector<std::string> no_pairs = {"0",    "0 1 2", "0 x",  "x 0", "0;1",           "0,,1",
+                                             "0 1,", "0.5 1", "01-2", "0-1", "99999999999 0", "undirected",
+                                             "i,j",  "1,",    "1 ,",  ","};
   for (const std::string& line : no_pairs) {
     EXPECT_REJECTED(read("0 1\n\n" + line + "\n", 2), "line 3: expected two worker ids, not '" + line + "'");
   }
@@ -376,9 +381,11 @@ TEST_F(EdgeListFile, WeightsMustBeDoublyStochastic) {
   for (const std::string line : {"0 1", "0 1 0.5 1", "0 1 1/2", "0 1 {}"})
     EXPECT_REJECTED(read("weighted\n" + line, 2), "line 2: expected two worker ids and a weight");
   for (const std::string weight : {"0", "-0.5", "1.5", "nan", "inf"})
-    EXPECT_REJECTED(read("weighted\n0 1 " + weight, 2), "line 2: a weight must be above 0 and at most 1, not " + weight);
+    EXPECT_REJECTED(read("weighted\n0 1 " + weight, 2),
+                    "line 2: a weight must be above 0 and at most 1, not " + weight);
   EXPECT_REJECTED(read("weighted\n0 1 0.5\n1 2 0.75\n", 3), "edges to worker 1 sum to 1.25, which is more than 1");
-  EXPECT_REJECTED(read("weighted\ndirected\n0 1 0.5\n1 0 0.50000001\n", 2), "to worker 0 sum to 0.50000001, and of those from it to 0.5");
+  EXPECT_REJECTED(read("weighted\ndirected\n0 1 0.5\n1 0 0.50000001\n", 2),
+                  "to worker 0 sum to 0.50000001, and of those from it to 0.5");
 }
 
 TEST_F(EdgeListFile, AllWorkersMustBeConnected) {

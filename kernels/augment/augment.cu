@@ -57,23 +57,27 @@ __global__ void augment_v2_kernel(Image image, const uint8_t* __restrict__ image
   out[begin + group] = {byte(0), byte(1), byte(2), byte(3)};
 }
 
-__global__ void augment_v3_kernel(Image image, Image from, const uint8_t* __restrict__ images, const Change* __restrict__ changes,
-                                  uint8_t* __restrict__ out) {
+__global__ void augment_v3_kernel(Image image, Image from, const uint8_t* __restrict__ images,
+                                  const Change* __restrict__ changes, uint8_t* __restrict__ out) {
   const int at = static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x);  // in the output image
   if (at >= image.bytes()) return;
   const Change change = changes[blockIdx.x];
   const uint8_t* const in = images + int64_t{blockIdx.x} * from.bytes();
   const int b = at % image.pixel;
-  const Between y(static_cast<uint32_t>(at / image.pixel / image.w), static_cast<uint32_t>(image.h), static_cast<uint32_t>(change.height));
-  const Between x(static_cast<uint32_t>(at / image.pixel % image.w), static_cast<uint32_t>(image.w), static_cast<uint32_t>(change.width));
+  const Between y(static_cast<uint32_t>(at / image.pixel / image.w), static_cast<uint32_t>(image.h),
+                  static_cast<uint32_t>(change.height));
+  const Between x(static_cast<uint32_t>(at / image.pixel % image.w), static_cast<uint32_t>(image.w),
+                  static_cast<uint32_t>(change.width));
   const auto byte = [&](int h, int w) { return static_cast<int>(from.pixel_of(in, change, h, w, b)); };
   const int upper = (256 - x.part) * byte(y.first, x.first) + x.part * byte(y.first, x.second);
   const int lower = (256 - x.part) * byte(y.second, x.first) + x.part * byte(y.second, x.second);
-  out[int64_t{blockIdx.x} * image.bytes() + at] = static_cast<uint8_t>(((256 - y.part) * upper + y.part * lower + 32768) >> 16);
+  out[int64_t{blockIdx.x} * image.bytes() + at] =
+      static_cast<uint8_t>(((256 - y.part) * upper + y.part * lower + 32768) >> 16);
 }
 
 dim3 grid(const Augment& a, int bytes_of_thread) {
-  return {static_cast<unsigned>(a.n), static_cast<unsigned>(ceil_div(a.problem.image_bytes(), bytes_of_thread * kBlock))};
+  return {static_cast<unsigned>(a.n),
+          static_cast<unsigned>(ceil_div(a.problem.image_bytes(), bytes_of_thread * kBlock))};
 }
 
 }  // namespace
@@ -86,7 +90,8 @@ void launch<1>(const Augment& a, void*, device::Stream stream) {
 
 template <>
 void launch<2>(const Augment& a, void*, device::Stream stream) {
-  augment_v2_kernel<<<grid(a, 4), kBlock, 0, stream>>>(Image(a.problem), a.images, a.changes, reinterpret_cast<uchar4*>(a.out));
+  augment_v2_kernel<<<grid(a, 4), kBlock, 0, stream>>>(Image(a.problem), a.images, a.changes,
+                                                       reinterpret_cast<uchar4*>(a.out));
   CUDA_LAUNCHED(augment_v2_kernel);
 }
 

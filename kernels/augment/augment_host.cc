@@ -20,7 +20,8 @@ void mirror_image(const Problem& problem, uint8_t* image) {
 // Moves pixel (down + y, right + x) to (y, x).
 void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* image) {
   const int64_t row_bytes = problem.row_bytes(), pixel = problem.pixel_bytes;
-  const int64_t columns = std::max<int64_t>(problem.w - std::abs(right), 0);  // columns whose source is inside the image
+  const int64_t columns =
+      std::max<int64_t>(problem.w - std::abs(right), 0);  // columns whose source is inside the image
   const int64_t to = std::min(std::max<int64_t>(-right, 0), problem.w), from = std::max<int64_t>(right, 0);
   const auto bytes = [pixel](int64_t pixels) { return static_cast<std::size_t>(pixels * pixel); };
   for (int64_t i = 0; i < problem.h; ++i) {
@@ -38,7 +39,8 @@ void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* i
 }
 
 void stretch_image(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
-  const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h, from_w = problem.from_w;
+  const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h,
+                from_w = problem.from_w;
   const int64_t row_bytes = from_w * pixel;
   // Source of each column in the interpolated row. Out-of-range sources use a zero pixel at the end of the row.
   struct Column {
@@ -68,7 +70,8 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
   const auto mix_columns = [&](auto bytes, uint8_t* to) {
     for (const auto [left, right, part] : columns) {  // by value, because byte stores may alias anything
       const uint16_t *const first = mixed.data() + left, *const second = mixed.data() + right;
-      for (int64_t b = 0; b < bytes; ++b) to[b] = static_cast<uint8_t>(((256 - part) * first[b] + part * second[b] + 32768) >> 16);
+      for (int64_t b = 0; b < bytes; ++b)
+        to[b] = static_cast<uint8_t>(((256 - part) * first[b] + part * second[b] + 32768) >> 16);
       to += bytes;
     }
   };
@@ -76,9 +79,12 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     const Between at(static_cast<uint32_t>(y), static_cast<uint32_t>(h), static_cast<uint32_t>(change.height));
     const uint8_t *const upper = row(at.first), *const lower = row(at.second);
     const auto part = static_cast<uint16_t>(at.part), rest = static_cast<uint16_t>(256 - at.part);
-    for (int64_t i = begin; i < end; ++i) mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
-    if (pixel == 3) mix_columns(std::integral_constant<int64_t, 3>(), out);  // RGB: lets the compiler unroll the loop
-    else mix_columns(pixel, out);
+    for (int64_t i = begin; i < end; ++i)
+      mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
+    if (pixel == 3)
+      mix_columns(std::integral_constant<int64_t, 3>(), out);  // RGB: lets the compiler unroll the loop
+    else
+      mix_columns(pixel, out);
   }
 }
 

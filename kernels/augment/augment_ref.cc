@@ -7,9 +7,10 @@ namespace skewbench::augment {
 void check(const Problem& problem) {
   constexpr int64_t kMost = 2147483647;
   const auto [h, w, pixel_bytes, from_h, from_w] = problem;
-  REQUIRE(h > 0 && w > 0 && pixel_bytes > 0, "images of {} x {} pixels of {} bytes: extents must be positive", h, w, pixel_bytes);
-  REQUIRE(h <= kMost && w <= kMost && pixel_bytes <= kMost, "images of {} x {} pixels of {} bytes: extents must be below 2^31", h, w,
+  REQUIRE(h > 0 && w > 0 && pixel_bytes > 0, "images of {} x {} pixels of {} bytes: extents must be positive", h, w,
           pixel_bytes);
+  REQUIRE(h <= kMost && w <= kMost && pixel_bytes <= kMost,
+          "images of {} x {} pixels of {} bytes: extents must be below 2^31", h, w, pixel_bytes);
   const int64_t longest = std::max({h, w, from_h, from_w});
   REQUIRE(!problem.stretches() || (from_w > 0 && longest <= 4095),
           "images of {} x {} pixels cannot be resized to {} x {}: sides must be 1 to 4095", from_h, from_w, h, w);
@@ -19,7 +20,8 @@ void run_ref(const Augment& a) {
   const Problem& problem = a.problem;
   uint8_t* out = a.out;
   check(problem);
-  const int64_t from_h = problem.stretches() ? problem.from_h : problem.h, from_w = problem.stretches() ? problem.from_w : problem.w;
+  const int64_t from_h = problem.stretches() ? problem.from_h : problem.h,
+                from_w = problem.stretches() ? problem.from_w : problem.w;
   for (int64_t i = 0; i < a.n; ++i) {
     const Change& change = a.changes[i];
     const auto at = [&](int64_t h, int64_t w, int64_t b) {  // reads the mirrored image

@@ -39,7 +39,8 @@ TEST(AugmentRef, HandComputed) {
   EXPECT_EQ(reference(problem, image, {{0, 1, 0}}), (Bytes{4, 5, 6, 0, 0, 0}));
   EXPECT_EQ(reference(problem, image, {{0, -1, 0}}), (Bytes{0, 0, 0, 1, 2, 3}));
   EXPECT_EQ(reference(problem, image, {{0, 0, 1}}), (Bytes{2, 3, 0, 5, 6, 0}));
-  EXPECT_EQ(reference(problem, image, {{1, 0, 1}}), (Bytes{2, 1, 0, 5, 4, 0}));  // mirrored to 3 2 1, then columns 1 and 2
+  EXPECT_EQ(reference(problem, image, {{1, 0, 1}}),
+            (Bytes{2, 1, 0, 5, 4, 0}));  // mirrored to 3 2 1, then columns 1 and 2
   EXPECT_EQ(reference(problem, image, {{1, 1, -2}}), (Bytes{0, 0, 6, 0, 0, 0}));
   EXPECT_EQ(reference(problem, image, {{0, 5, 0}}), Bytes(6, 0));
   EXPECT_EQ(reference({1, 3, 2}, image, {{1, 0, 0}}), (Bytes{5, 6, 3, 4, 1, 2}));  // channels keep their order
@@ -51,7 +52,8 @@ TEST(AugmentHost, EveryChangeMatchesReference) {
     std::vector<Change> changes;
     for (int64_t down = -height - 1; down <= height + 1; ++down)
       for (int64_t right = -width - 1; right <= width + 1; ++right)
-        for (int32_t mirror : {0, 1}) changes.push_back({mirror, static_cast<int32_t>(down), static_cast<int32_t>(right)});
+        for (int32_t mirror : {0, 1})
+          changes.push_back({mirror, static_cast<int32_t>(down), static_cast<int32_t>(right)});
     const Bytes images = numbered(problem.image_bytes() * std::ssize(changes));
     EXPECT_EQ(in_place(problem, images, changes), reference(problem, images, changes));
   }
@@ -88,8 +90,10 @@ TEST(StretchHost, MatchesReference) {
 
 TEST(Augment, RejectsEmptyAndHugeImages) {
   EXPECT_EQ(refusal([] { check({4, 0, 3}); }), "images of 4 x 0 pixels of 3 bytes: extents must be positive");
-  EXPECT_EQ(refusal([] { check({int64_t{1} << 31, 1, 1}); }), "images of 2147483648 x 1 pixels of 1 bytes: extents must be below 2^31");
-  EXPECT_EQ(refusal([] { check({4, 4, 3, 4096, 4}); }), "images of 4096 x 4 pixels cannot be resized to 4 x 4: sides must be 1 to 4095");
+  EXPECT_EQ(refusal([] { check({int64_t{1} << 31, 1, 1}); }),
+            "images of 2147483648 x 1 pixels of 1 bytes: extents must be below 2^31");
+  EXPECT_EQ(refusal([] { check({4, 4, 3, 4096, 4}); }),
+            "images of 4096 x 4 pixels cannot be resized to 4 x 4: sides must be 1 to 4095");
 }
 
 }  // namespace

@@ -11,8 +11,8 @@ std::string any(const Augment& a) {
   const int64_t image = product({a.problem.h, a.problem.w, a.problem.pixel_bytes});
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (image < 0 || image > kMostBytes)
-    return fmt::format("images of {} x {} pixels of {} bytes: the limit is {} bytes per image", a.problem.h, a.problem.w,
-                       a.problem.pixel_bytes, kMostBytes);
+    return fmt::format("images of {} x {} pixels of {} bytes: the limit is {} bytes per image", a.problem.h,
+                       a.problem.w, a.problem.pixel_bytes, kMostBytes);
   if (a.n > device::kMaxBlocks) return fmt::format("{} images: too many for a grid", a.n);
   return "";
 }
@@ -23,8 +23,10 @@ std::string stretches(const Augment& a) { return a.problem.stretches() ? any(a) 
 
 std::string fours(const Augment& a) {
   if (std::string reason = shifts(a); !reason.empty()) return reason;
-  if (a.problem.image_bytes() % 4 != 0) return fmt::format("images of {} bytes: not a multiple of 4", a.problem.image_bytes());
-  if (!device::is_aligned(a.out, 4)) return fmt::format("the address {} is not a multiple of 4", static_cast<const void*>(a.out));
+  if (a.problem.image_bytes() % 4 != 0)
+    return fmt::format("images of {} bytes: not a multiple of 4", a.problem.image_bytes());
+  if (!device::is_aligned(a.out, 4))
+    return fmt::format("the address {} is not a multiple of 4", static_cast<const void*>(a.out));
   return "";
 }
 
@@ -34,7 +36,9 @@ const device::Version<Augment> kAugment[] = {{1, "byte_per_thread", shifts, devi
 
 }  // namespace
 
-device::Versions<Augment> augment_versions() { return {"augment", kAugment, {{"four_bytes", "byte_per_thread", "bilinear"}}}; }
+device::Versions<Augment> augment_versions() {
+  return {"augment", kAugment, {{"four_bytes", "byte_per_thread", "bilinear"}}};
+}
 
 const device::Registered kRegistered(augment_versions());
 

@@ -61,10 +61,28 @@ TEST(Random, StreamsDependOnEveryPartOfTheKey) {
 TEST(Random, PurposesKeepTheirNumbers) {
   using enum Purpose;
   uint32_t number = 0;
-  for (const Purpose purpose :
-       {initial_parameters, partition,      sample_order, augmentation, evaluation_subset, synthetic_data, codec,     fault,      probe,
-        worker_sample,      gradient_noise, sample_time,  latency,      bandwidth,         stream,         injection, travelling, control,
-        importance,         feature_noise,  dropout,      anchors})
+  for (const Purpose purpose : {initial_parameters,
+                                partition,
+                                sample_order,
+                                augmentation,
+                                evaluation_subset,
+                                synthetic_data,
+                                codec,
+                                fault,
+                                probe,
+                                worker_sample,
+                                gradient_noise,
+                                sample_time,
+                                latency,
+                                bandwidth,
+                                stream,
+                                injection,
+                                travelling,
+                                control,
+                                importance,
+                                feature_noise,
+                                dropout,
+                                anchors})
     EXPECT_EQ(static_cast<uint32_t>(purpose), ++number);
 }
 
@@ -152,11 +170,13 @@ TEST(Names, TheNearestNameIsSuggested) {
   EXPECT_EQ(nearest_name("RNIG", {"star", "ring"}), "ring");
   EXPECT_EQ(nearest_name("alpha", {"batch", "lr"}), "");
   EXPECT_EQ(nearest_name("", {"lr"}), "");
-  EXPECT_EQ(refusal([] { fail_unknown("graph", "mesh", {"ring", "star"}); }), "unknown graph 'mesh'. Known: ring, star");
+  EXPECT_EQ(refusal([] { fail_unknown("graph", "mesh", {"ring", "star"}); }),
+            "unknown graph 'mesh'. Known: ring, star");
 }
 
 TEST(Names, AnySpellingGivesTheListedOneButPathsKeepTheirs) {
-  const std::vector<Named> known = {{"fashion_mnist", ""}, {"base[:B]", ""}, {"label-mod", ""}, {"label:PERCENT", ""}, {"file:PATH", ""}};
+  const std::vector<Named> known = {
+      {"fashion_mnist", ""}, {"base[:B]", ""}, {"label-mod", ""}, {"label:PERCENT", ""}, {"file:PATH", ""}};
   EXPECT_EQ(as_listed("Fashion-MNIST", known), "fashion_mnist");
   EXPECT_EQ(as_listed("BASE:3", known), "base:3");
   EXPECT_EQ(as_listed("Label_Mod", known), "label-mod");
@@ -179,9 +199,14 @@ TEST(Units, NumbersWithAUnit) {
   EXPECT_DOUBLE_EQ(parse_quantity("0B", "x", kSizes), 0);
   for (const char* text : {"", "25", "us", "-1us", "25 us", "25sec", "nanus", "infus", "1e999s"})
     EXPECT_EQ(refusal([&] { parse_quantity(text, "--latency", kTimes); }),
-              fmt::format("--latency must be a number with a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'", text));
-  for (const auto& [value, text] : std::vector<std::pair<double, const char*>>{
-           {0, "0 B"}, {999.4, "999 B"}, {999.6, "1.00 KB"}, {12'340, "12.3 KB"}, {99'960, "100 KB"}, {4e21, "4e+06 PB"}})
+              fmt::format("--latency must be a number with a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'",
+                          text));
+  for (const auto& [value, text] : std::vector<std::pair<double, const char*>>{{0, "0 B"},
+                                                                               {999.4, "999 B"},
+                                                                               {999.6, "1.00 KB"},
+                                                                               {12'340, "12.3 KB"},
+                                                                               {99'960, "100 KB"},
+                                                                               {4e21, "4e+06 PB"}})
     EXPECT_EQ(quantity_text(value, kSizes), text);
 }
 

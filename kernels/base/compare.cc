@@ -10,12 +10,18 @@ namespace skewbench {
 
 const char* to_string(Verdict verdict) {
   switch (verdict) {
-    case Verdict::passed: return "PASSED";
-    case Verdict::incorrect: return "INCORRECT";
-    case Verdict::failed: return "FAILED";
-    case Verdict::diverged: return "DIVERGED";
-    case Verdict::not_verified: return "NOT_VERIFIED";
-    case Verdict::skipped: return "SKIPPED";
+    case Verdict::passed:
+      return "PASSED";
+    case Verdict::incorrect:
+      return "INCORRECT";
+    case Verdict::failed:
+      return "FAILED";
+    case Verdict::diverged:
+      return "DIVERGED";
+    case Verdict::not_verified:
+      return "NOT_VERIFIED";
+    case Verdict::skipped:
+      return "SKIPPED";
   }
   return "?";
 }
@@ -38,7 +44,9 @@ Comparison compare_with(std::span<const T> got, std::span<const T> want, IsGood 
   }
   result.ok = bad == 0;
   result.summary = fmt::format("{} of {} elements differ, largest error {:g}", bad, got.size(), result.max_error);
-  if (bad > 0) result.summary += fmt::format("; element {} is {:.9g}, expected {:.9g}", first_bad, got[first_bad], want[first_bad]);
+  if (bad > 0)
+    result.summary +=
+        fmt::format("; element {} is {:.9g}, expected {:.9g}", first_bad, got[first_bad], want[first_bad]);
   return result;
 }
 
@@ -58,7 +66,8 @@ Comparison compare_within(std::span<const T> got, std::span<const T> want, doubl
 
 template <class T>
 Comparison compare_bytes(std::span<const T> got, std::span<const T> want) {
-  return compare_with<T>(got, want, [&](std::size_t i) { return !std::isnan(got[i]) && std::memcmp(&got[i], &want[i], sizeof(T)) == 0; });
+  return compare_with<T>(
+      got, want, [&](std::size_t i) { return !std::isnan(got[i]) && std::memcmp(&got[i], &want[i], sizeof(T)) == 0; });
 }
 
 }  // namespace

@@ -27,9 +27,12 @@ Handle open_input(const std::string& path) {
   if (file.is_open()) return file;
   const std::string reason = error_text();
   REQUIRE(reason != std::strerror(EWOULDBLOCK), "{} is open for writing in another program: close it there", path);
-  REQUIRE(reason.find("already open for write") == reason.npos,
-          "{} is open for writing in another program: close it there, or run 'h5clear -s' on it if that program was killed", path);
-  REQUIRE(reason != std::strerror(ENOLCK), "{} is on a file system without locks: set HDF5_USE_FILE_LOCKING=FALSE", path);
+  REQUIRE(
+      reason.find("already open for write") == reason.npos,
+      "{} is open for writing in another program: close it there, or run 'h5clear -s' on it if that program was killed",
+      path);
+  REQUIRE(reason != std::strerror(ENOLCK), "{} is on a file system without locks: set HDF5_USE_FILE_LOCKING=FALSE",
+          path);
   fail("{} is not a readable HDF5 file: {}", path, reason);
 }
 
@@ -41,9 +44,10 @@ Handle text_type() {
 }
 
 void write_text(hid_t object, const std::string& name, const std::string& text) {
-  const Handle type = text_type(), space = take(H5Screate(H5S_SCALAR), H5Sclose, "attribute '{}' cannot be described", name);
-  const Handle attribute =
-      take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose, "attribute '{}' cannot be created", name);
+  const Handle type = text_type(),
+               space = take(H5Screate(H5S_SCALAR), H5Sclose, "attribute '{}' cannot be described", name);
+  const Handle attribute = take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose,
+                                "attribute '{}' cannot be created", name);
   const char* const start = text.c_str();
   check(H5Awrite(attribute, type, &start), "attribute '{}' cannot be written", name);
 }

@@ -42,7 +42,9 @@ struct Divisor {
   SKEWBENCH_HOST_DEVICE constexpr int quotient(int number) const {
     return static_cast<int>((static_cast<uint64_t>(static_cast<uint32_t>(number)) * multiplier) >> shift);
   }
-  SKEWBENCH_HOST_DEVICE constexpr int remainder(int number, int quotient) const { return number - quotient * static_cast<int>(value); }
+  SKEWBENCH_HOST_DEVICE constexpr int remainder(int number, int quotient) const {
+    return number - quotient * static_cast<int>(value);
+  }
 };
 
 }  // namespace skewbench

@@ -90,10 +90,12 @@ template <int N>
 SKEWBENCH_INLINE Int<N> widen(Byte<N> value) {
 #ifdef __AVX512F__
   // The unmasked form triggers GCC 12's warning about uninitialised values.
-  if constexpr (N == 16) return reinterpret_cast<Int<N>>(_mm512_maskz_cvtepu8_epi32(0xFFFF, reinterpret_cast<__m128i>(value)));
+  if constexpr (N == 16)
+    return reinterpret_cast<Int<N>>(_mm512_maskz_cvtepu8_epi32(0xFFFF, reinterpret_cast<__m128i>(value)));
 #endif
 #ifdef __AVX2__
-  if constexpr (N == 8) return reinterpret_cast<Int<N>>(_mm256_cvtepu8_epi32(_mm_cvtsi64_si128(reinterpret_cast<int64_t>(value))));
+  if constexpr (N == 8)
+    return reinterpret_cast<Int<N>>(_mm256_cvtepu8_epi32(_mm_cvtsi64_si128(reinterpret_cast<int64_t>(value))));
 #endif
   return __builtin_convertvector(value, Int<N>);
 }
@@ -125,7 +127,8 @@ SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
 /// Per lane, the 64-bit product of the low 32 bits. GCC 12 would also multiply the high halves, even when masked to zero.
 SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
 #if defined __AVX512F__
-  return reinterpret_cast<Wide>(_mm512_maskz_mul_epu32(0xFF, reinterpret_cast<__m512i>(a), reinterpret_cast<__m512i>(b)));
+  return reinterpret_cast<Wide>(
+      _mm512_maskz_mul_epu32(0xFF, reinterpret_cast<__m512i>(a), reinterpret_cast<__m512i>(b)));
 #elif defined __AVX2__
   return reinterpret_cast<Wide>(_mm256_mul_epu32(reinterpret_cast<__m256i>(a), reinterpret_cast<__m256i>(b)));
 #else
@@ -152,8 +155,9 @@ SKEWBENCH_INLINE Vector fma(Vector a, Vector b, Vector c) {
 /// promoted to registers before the loop passes run.
 template <int N, class Visit>
 SKEWBENCH_INLINE void unrolled(Visit visit) {
-  [&]<int... I>(std::integer_sequence<int, I...>)
-      __attribute__((always_inline)) { (visit(std::integral_constant<int, I>()), ...); }(std::make_integer_sequence<int, N>());
+  [&]<int... I>(std::integer_sequence<int, I...>) __attribute__((always_inline)) {
+    (visit(std::integral_constant<int, I>()), ...);
+  }(std::make_integer_sequence<int, N>());
 }
 
 /// Calls visit(first channel, integral_constant<int, lanes>) over channels [0, c): in blocks of kWidth, then one at a time.

@@ -7,16 +7,22 @@ namespace skewbench {
 
 const char* to_string(TensorKind kind) {
   switch (kind) {
-    case TensorKind::weight: return "weight";
-    case TensorKind::bias: return "bias";
-    case TensorKind::norm_scale: return "norm_scale";
-    case TensorKind::norm_shift: return "norm_shift";
-    case TensorKind::running_statistic: return "running_statistic";
+    case TensorKind::weight:
+      return "weight";
+    case TensorKind::bias:
+      return "bias";
+    case TensorKind::norm_scale:
+      return "norm_scale";
+    case TensorKind::norm_shift:
+      return "norm_shift";
+    case TensorKind::running_statistic:
+      return "running_statistic";
   }
   return "?";
 }
 
-int Layout::add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier, double decay_multiplier) {
+int Layout::add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier,
+                double decay_multiplier) {
   REQUIRE(rows > 0 && columns > 0, "tensor {} has shape {} x {}; both must be positive", name, rows, columns);
   for (const Tensor& other : tensors_) REQUIRE(other.name != name, "tensor {} is in the layout twice", name);
   const bool after_statistics = statistics_begin_ < size_;

@@ -30,14 +30,15 @@ class Layout {
   static constexpr int64_t kTensorAlignment = 16;  // elements: one cache line of float
 
   /// Appends a tensor and returns its index. Rejects an empty tensor, a duplicate name, and a trainable tensor after a running statistic.
-  int add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier = 1.0, double decay_multiplier = 1.0);
+  int add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier = 1.0,
+          double decay_multiplier = 1.0);
 
   const std::vector<Tensor>& tensors() const { return tensors_; }
   const Tensor& tensor(int index) const { return tensors_[static_cast<std::size_t>(index)]; }
 
   int64_t size() const { return size_; }                          ///< elements of the flat vector, gaps included
   int64_t statistics_begin() const { return statistics_begin_; }  ///< offset of the running statistics; size() if none
-  int64_t parameters() const;                                     ///< trainable parameters, gaps and statistics not counted
+  int64_t parameters() const;  ///< trainable parameters, gaps and statistics not counted
 
  private:
   std::vector<Tensor> tensors_;

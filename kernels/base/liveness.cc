@@ -25,19 +25,20 @@ bool is_process_alive(int64_t pid, double latest_start) {
   std::getline(stat_file, text, '\0');
   if (kill(static_cast<pid_t>(pid), 0) != 0 && errno != EPERM) return false;
   std::error_code ignored;
-  if (std::filesystem::read_symlink("/proc/self", ignored) != std::to_string(getpid())) return true;  // /proc of another namespace
+  if (std::filesystem::read_symlink("/proc/self", ignored) != std::to_string(getpid()))
+    return true;                             // /proc of another namespace
   const auto end_of_name = text.rfind(')');  // the name may contain spaces and parentheses
   char state = '?';
   unsigned long long ticks = 0;  // field 22: clock ticks from boot to the start; the state is field 3
   if (end_of_name == std::string::npos ||
-      sscanf(text.c_str() + end_of_name + 1, " %c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu", &state,
-             &ticks) != 2)
+      sscanf(text.c_str() + end_of_name + 1,
+             " %c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu", &state, &ticks) != 2)
     return true;  // unknown, so assume alive
   if (state == 'Z' || state == 'X') return false;
   timespec now{}, since_boot{};
   if (clock_gettime(CLOCK_REALTIME, &now) != 0 || clock_gettime(CLOCK_BOOTTIME, &since_boot) != 0) return true;
-  const double start =
-      static_cast<double>(now.tv_sec - since_boot.tv_sec) + static_cast<double>(ticks) / static_cast<double>(sysconf(_SC_CLK_TCK));
+  const double start = static_cast<double>(now.tv_sec - since_boot.tv_sec) +
+                       static_cast<double>(ticks) / static_cast<double>(sysconf(_SC_CLK_TCK));
   return start <= latest_start;
 }
 
@@ -67,7 +68,8 @@ std::jthread start_heartbeat(const std::string& path, std::chrono::milliseconds 
     std::mutex mutex;
     std::condition_variable_any wake;
     std::unique_lock lock(mutex);
-    while (!wake.wait_for(lock, stop, interval, [&] { return stop.stop_requested(); })) utimensat(AT_FDCWD, path.c_str(), nullptr, 0);
+    while (!wake.wait_for(lock, stop, interval, [&] { return stop.stop_requested(); }))
+      utimensat(AT_FDCWD, path.c_str(), nullptr, 0);
   });
 }
 

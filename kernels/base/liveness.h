@@ -32,6 +32,7 @@ bool is_alive(const FileWriter& writer, const std::string& path);
 double seconds_of_silence(const std::string& path);
 
 /// Renews a file's modification time until the returned thread is destroyed.
-[[nodiscard]] std::jthread start_heartbeat(const std::string& path, std::chrono::milliseconds interval = std::chrono::seconds(10));
+[[nodiscard]] std::jthread start_heartbeat(const std::string& path,
+                                           std::chrono::milliseconds interval = std::chrono::seconds(10));
 
 }  // namespace skewbench

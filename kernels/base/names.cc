@@ -88,7 +88,9 @@ std::string device_name(const std::string& typed) {
   return name;
 }
 
-std::string place_name(const std::string& typed) { return device_name(typed) == "cuda" ? "device" : device_name(typed); }
+std::string place_name(const std::string& typed) {
+  return device_name(typed) == "cuda" ? "device" : device_name(typed);
+}
 
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known) {
   const std::string typed = bare_name(name);
@@ -129,8 +131,10 @@ std::vector<std::string> csv_fields(std::string line) {
   std::erase_if(line, [](char c) { return std::string_view(" \t\r\"").find(c) != std::string_view::npos; });
   std::vector<std::string> fields(1);
   for (const char c : line) {
-    if (c == ',') fields.emplace_back();
-    else fields.back() += c;
+    if (c == ',')
+      fields.emplace_back();
+    else
+      fields.back() += c;
   }
   while (!fields.empty() && fields.back().empty()) fields.pop_back();
   return fields;
@@ -142,7 +146,9 @@ double parse_number(std::string_view text, std::string_view what) {
   return value;
 }
 
-int64_t parse_integer(std::string_view text, std::string_view what) { return parse_whole<int64_t>(text, what, "an integer"); }
+int64_t parse_integer(std::string_view text, std::string_view what) {
+  return parse_whole<int64_t>(text, what, "an integer");
+}
 
 double parse_quantity(std::string_view text, std::string_view what, std::span<const Unit> units) {
   double number = -1;
@@ -152,7 +158,8 @@ double parse_quantity(std::string_view text, std::string_view what, std::span<co
   std::vector<std::string_view> known;
   for (const Unit& each : units) known.emplace_back(each.name);
   REQUIRE(error == std::errc() && number >= 0 && std::isfinite(number) && unit != units.end(),
-          "{} must be a number with a unit ({}), as in 10{}, not '{}'", what, fmt::join(known, ", "), known[known.size() / 2], text);
+          "{} must be a number with a unit ({}), as in 10{}, not '{}'", what, fmt::join(known, ", "),
+          known[known.size() / 2], text);
   return number * unit->size;
 }
 

@@ -65,7 +65,8 @@ struct Unit {
 };
 
 // In ascending order of size.
-inline constexpr Unit kTimes[] = {{"ns", 1e-9}, {"us", 1e-6}, {"ms", 1e-3}, {"s", 1}, {"h", 3600}, {"days", 86400}, {"years", 31557600}};
+inline constexpr Unit kTimes[] = {{"ns", 1e-9}, {"us", 1e-6},    {"ms", 1e-3},       {"s", 1},
+                                  {"h", 3600},  {"days", 86400}, {"years", 31557600}};
 inline constexpr Unit kSizes[] = {{"B", 1}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"PB", 1e15}};
 inline constexpr Unit kSpeeds[] = {{"B/s", 1}, {"KB/s", 1e3}, {"MB/s", 1e6}, {"GB/s", 1e9}, {"TB/s", 1e12}};
 

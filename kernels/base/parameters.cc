@@ -31,7 +31,8 @@ std::string read(const std::string& component, const Parameter& parameter, const
   const std::string& range = parameter.range;
   if (range.ends_with(kFrom)) {
     const int64_t integer = parse_integer(value, what);
-    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kFrom.size()), what), "{} must be in {}, not {}", what, range, value);
+    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kFrom.size()), what), "{} must be in {}, not {}",
+            what, range, value);
     return fmt::format("{}", integer);
   }
   if (range.starts_with('[') || range.starts_with('(')) {
@@ -39,8 +40,10 @@ std::string read(const std::string& component, const Parameter& parameter, const
     const auto limit = [&](const std::string& text) {
       return text == "inf" ? std::numeric_limits<double>::infinity() : parse_number(text, what);
     };
-    const double number = parse_number(value, what) + 0.0, low = limit(ends.at(0)), high = limit(ends.at(1));  // + 0.0: -0 is 0
-    const bool is_inside = (range.front() == '[' ? number >= low : number > low) && (range.back() == ']' ? number <= high : number < high);
+    const double number = parse_number(value, what) + 0.0, low = limit(ends.at(0)),
+                 high = limit(ends.at(1));  // + 0.0: -0 is 0
+    const bool is_inside =
+        (range.front() == '[' ? number >= low : number > low) && (range.back() == ']' ? number <= high : number < high);
     REQUIRE(is_inside, "{} must be in {}, not {}", what, range, value);
     return fmt::format("{}", number);
   }
@@ -63,14 +66,16 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
     REQUIRE(!known.empty(), "{} has no parameters, but '{}' follows its name", component, text);
     REQUIRE(equals != std::string::npos, "a parameter of {} must be NAME=VALUE, not '{}'. Known: {}", component, part,
             fmt::join(known, ", "));
-    if (std::find(known.begin(), known.end(), name) == known.end()) fail_unknown("parameter of " + component, name, known);
+    if (std::find(known.begin(), known.end(), name) == known.end())
+      fail_unknown("parameter of " + component, name, known);
     REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, component);
   }
   char mark = ':';
   for (const Parameter& parameter : table) {
     const std::string standard = read(component, parameter, parameter.standard);
     const auto at = given.find(parameter.name);
-    std::string& value = values_[parameter.name] = at == given.end() ? standard : read(component, parameter, at->second);
+    std::string& value = values_[parameter.name] =
+        at == given.end() ? standard : read(component, parameter, at->second);
     if (value == standard) continue;
     spelling_ += fmt::format("{}{}={}", mark, parameter.name, value);
     mark = ',';
@@ -93,7 +98,8 @@ int64_t Parameters::count(const std::string& name) const { return parse_integer(
 
 std::vector<std::string> choices_of(const Parameter& parameter) {
   const std::string& range = parameter.range;
-  return range.ends_with(kFrom) || range.starts_with('[') || range.starts_with('(') ? std::vector<std::string>() : split(range, kOr);
+  return range.ends_with(kFrom) || range.starts_with('[') || range.starts_with('(') ? std::vector<std::string>()
+                                                                                    : split(range, kOr);
 }
 
 }  // namespace skewbench

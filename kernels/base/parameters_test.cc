@@ -35,8 +35,8 @@ TEST(Parameters, SpellingIsCanonical) {
 }
 
 TEST(Parameters, ErrorsNameTheValueAndTheRange) {
-  for (const char* text :
-       {"every=0", "every=1.5", "share=0", "share=1.1", "share=nan", "rate=inf", "rate=-1", "every", "every=", "every=7,every=7"})
+  for (const char* text : {"every=0", "every=1.5", "share=0", "share=1.1", "share=nan", "rate=inf", "rate=-1", "every",
+                           "every=", "every=7,every=7"})
     EXPECT_THROW(read(text), Error) << text;
   EXPECT_NO_THROW(read("share=1,rate=0"));
   EXPECT_EQ(refusal("share=0"), "share of slowmo must be in (0, 1], not 0");

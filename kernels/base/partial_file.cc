@@ -20,7 +20,9 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kPartialPrefix = ".skewbench-";
 
-std::string partial_name(const FileWriter& writer) { return fmt::format("{}{}-{}.partial", kPartialPrefix, writer.pid_space, writer.pid); }
+std::string partial_name(const FileWriter& writer) {
+  return fmt::format("{}{}-{}.partial", kPartialPrefix, writer.pid_space, writer.pid);
+}
 
 }  // namespace
 
@@ -52,7 +54,8 @@ PartialFile::PartialFile(const std::string& folder)
     const std::string name = entry.path().filename().string();
     const std::size_t dash = name.rfind('-');
     if (!name.starts_with(kPartialPrefix)) continue;
-    const FileWriter writer{name.substr(kPartialPrefix.size(), dash - kPartialPrefix.size()), std::atoi(name.c_str() + dash + 1)};
+    const FileWriter writer{name.substr(kPartialPrefix.size(), dash - kPartialPrefix.size()),
+                            std::atoi(name.c_str() + dash + 1)};
     if (name == partial_name(writer) && !is_alive(writer, entry.path().string())) fs::remove(entry, ignored);
   }
 }

@@ -44,7 +44,9 @@ struct PhiloxBlock {
   uint32_t a, b, c, d;
 
   /// Word `index` of the four, in [0, 4).
-  SKEWBENCH_HOST_DEVICE uint32_t word(uint32_t index) const { return index & 2 ? (index & 1 ? d : c) : (index & 1 ? b : a); }
+  SKEWBENCH_HOST_DEVICE uint32_t word(uint32_t index) const {
+    return index & 2 ? (index & 1 ? d : c) : (index & 1 ? b : a);
+  }
 };
 
 /// One block: 128 random bits from a 128-bit counter and a 64-bit key (low word, high word).
@@ -72,14 +74,16 @@ struct Draws {
 
   /// `first` must be a multiple of 4 in [0, kLongest), as all tensor offsets are. The operations that draw check this.
   Draws(uint64_t seed, uint32_t of_worker, uint32_t of_step, Purpose of_purpose, int64_t of_first = 0)
-      : key_low(static_cast<uint32_t>(seed)), key_high(static_cast<uint32_t>(seed >> 32)), purpose(static_cast<uint32_t>(of_purpose)),
-        worker(of_worker), step(of_step), first(of_first) {}
+      : key_low(static_cast<uint32_t>(seed)), key_high(static_cast<uint32_t>(seed >> 32)),
+        purpose(static_cast<uint32_t>(of_purpose)), worker(of_worker), step(of_step), first(of_first) {}
 
   /// The numbers of elements 4 * index .. 4 * index + 3 of the array.
   SKEWBENCH_HOST_DEVICE PhiloxBlock quad(int64_t index) const {
     return philox({static_cast<uint32_t>((first >> 2) + index), purpose, worker, step}, key_low, key_high);
   }
-  SKEWBENCH_HOST_DEVICE uint32_t of(int64_t element) const { return quad(element >> 2).word(static_cast<uint32_t>(element & 3)); }
+  SKEWBENCH_HOST_DEVICE uint32_t of(int64_t element) const {
+    return quad(element >> 2).word(static_cast<uint32_t>(element & 3));
+  }
 };
 
 }  // namespace skewbench

@@ -27,7 +27,8 @@ TEST(SpreadValues, SharedPerWorkerAndPerLinkValues) {
 
 TEST(SpreadValues, DrawsHaveTheirDistributionWithinTheLimits) {
   constexpr int kMany = 20000;
-  const SpreadValues uniform = read("uniform:10:30", kMany), normal = read("normal:20:4", kMany), wide = read("normal:20:1000", kMany);
+  const SpreadValues uniform = read("uniform:10:30", kMany), normal = read("normal:20:4", kMany),
+                     wide = read("normal:20:1000", kMany);
   double sum = 0, squares = 0, of_normal = 0, squares_of_normal = 0;
   for (int i = 0; i < kMany; ++i) {
     EXPECT_TRUE(uniform(i) >= 10 && uniform(i) <= 30);
@@ -46,8 +47,8 @@ TEST(SpreadValues, DrawsHaveTheirDistributionWithinTheLimits) {
 TEST(SpreadValues, ErrorsNameTheOptionAndTheValue) {
   EXPECT_EQ(refusal("0.1"), "--latency must be from 0.5 to 100, not 0.1");
   EXPECT_EQ(refusal("1,2"), "--latency has 2 values for 3 workers; give one value, or one per worker");
-  for (const char* text :
-       {"", "1,,2", "nan", "gamma:1:2", "uniform", "uniform:3", "uniform:3:1", "uniform:1:2:3", "normal:3:-1", "normal:x:1"})
+  for (const char* text : {"", "1,,2", "nan", "gamma:1:2", "uniform", "uniform:3", "uniform:3:1", "uniform:1:2:3",
+                           "normal:3:-1", "normal:x:1"})
     EXPECT_THROW(read(text), Error) << text;
 }
 

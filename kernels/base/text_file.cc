@@ -34,10 +34,13 @@ std::string read_text_file(const std::string& path, std::string_view what) {
   REQUIRE(!file.bad(), "cannot read {} '{}'", what, path);
   if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF"))
     REQUIRE(convert_from_utf16(bytes), "cannot decode {} '{}' as UTF-16; save it as UTF-8", what, path);
-  REQUIRE(bytes.find('\0') == bytes.npos, "{} '{}' contains zero bytes (\\x00); save it as plain text in UTF-8", what, path);
+  REQUIRE(bytes.find('\0') == bytes.npos, "{} '{}' contains zero bytes (\\x00); save it as plain text in UTF-8", what,
+          path);
   for (std::size_t at = bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0; at < bytes.size(); ++at) {
-    if (bytes[at] != '\r') text += bytes[at];
-    else if (bytes[at + 1] != '\n') text += '\n';
+    if (bytes[at] != '\r')
+      text += bytes[at];
+    else if (bytes[at + 1] != '\n')
+      text += '\n';
   }
   return text;
 }
@@ -46,8 +49,10 @@ std::string escaped_line(std::string_view line) {
   constexpr std::size_t kLongest = 80;
   std::string text;
   for (const char byte : line.substr(0, kLongest)) {
-    if (byte >= ' ' && byte <= '~') text += byte;
-    else text += fmt::format("\\x{:02X}", static_cast<unsigned char>(byte));
+    if (byte >= ' ' && byte <= '~')
+      text += byte;
+    else
+      text += fmt::format("\\x{:02X}", static_cast<unsigned char>(byte));
   }
   return line.size() > kLongest ? text + "..." : text;
 }

@@ -117,7 +117,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_v1_kernel
 }
 
 // g is dy masked by the ReLU. It may alias dx.
-__global__ void __launch_bounds__(kBlock) batch_norm_backward_v1_kernel(Backward a, float eps, const float* g, bool is_frozen) {
+__global__ void __launch_bounds__(kBlock)
+    batch_norm_backward_v1_kernel(Backward a, float eps, const float* g, bool is_frozen) {
   __shared__ Sums<2> sums[kBlock];
   __shared__ ChannelGradient coefficients[kLanes];
   const Lane at(a.problem.c, a.rows);
@@ -132,7 +133,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_backward_v1_kernel(Backward
   if (!at.has_channel) return;
   const ChannelGradient of_channel = coefficients[at.lane];
   const InputGradient<1> gradient{{mean}, {of_channel.factor}, {of_channel.slope}, {of_channel.shift}};
-  for_lane_rows(at, a.rows, c, [&](int64_t i) { a.dx[i] = is_frozen ? of_channel.factor * g[i] : gradient({a.x[i]}, {g[i]}).of[0]; });
+  for_lane_rows(at, a.rows, c,
+                [&](int64_t i) { a.dx[i] = is_frozen ? of_channel.factor * g[i] : gradient({a.x[i]}, {g[i]}).of[0]; });
 }
 
 void backward_in_two_passes(const Backward& a, bool is_frozen, device::Stream stream) {
@@ -151,7 +153,8 @@ constexpr int kChannels = version == 2 ? 1 : 4;  // per thread
 template <int version, class Visit>
 __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at, Visit visit) {
   constexpr bool is_run = version == 2;
-  const int64_t begin = blockIdx.y * (is_run ? kRowsOfAPart : at.rows), end = is_run ? min(begin + kRowsOfAPart, shape.rows) : shape.rows;
+  const int64_t begin = blockIdx.y * (is_run ? kRowsOfAPart : at.rows),
+                end = is_run ? min(begin + kRowsOfAPart, shape.rows) : shape.rows;
   const int64_t step = is_run ? at.rows : int64_t{gridDim.y} * at.rows;
 #pragma unroll 1
   for (int64_t r = begin + at.row; r < end; r += step) visit(at.offset(shape, r));
@@ -175,7 +178,8 @@ __device__ bool reduce_rows(T& sums, const Shape& shape, const Place<N>& at, con
 }
 
 template <int version>
-__global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
+__global__ void __launch_bounds__(kBlock)
+    batch_norm_forward_moments_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
   constexpr int N = kChannels<version>;
   const Place<N> at(shape);
   const Pack<N> pivot = device::load<N>(a.x + at.channel);
@@ -186,7 +190,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(Forw
   for (int i = 0; i < N; ++i) {
     const int64_t channel = at.channel + i;
     const float variance = moments.squares.of[i] / moments.count;
-    const ScaleShift<1> y = scale_shift_from(pivot.of[i], moments.mean.of[i], variance, shape.eps, a.gamma[channel], a.beta[channel]);
+    const ScaleShift<1> y =
+        scale_shift_from(pivot.of[i], moments.mean.of[i], variance, shape.eps, a.gamma[channel], a.beta[channel]);
     a.mean[channel] = y.centre.of[0];
     a.variance[channel] = variance;
     workspace.set_coefficients(channel, y.centre.of[0], y.scale.of[0], y.shift.of[0]);
@@ -206,7 +211,8 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
 }
 
 template <int version>
-__global__ void __launch_bounds__(kBlock) batch_norm_forward_training_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
+__global__ void __launch_bounds__(kBlock)
+    batch_norm_forward_training_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
   const Place<kChannels<version>> at(shape);
   store_y<version>(a, shape, at, combined<kChannels<version>>(workspace, at.channel));
 }
@@ -250,7 +256,8 @@ __global__ void __launch_bounds__(kBlock)
 }
 
 template <int version>
-__global__ void __launch_bounds__(kBlock) batch_norm_backward_kernel(Backward a, Shape shape, const float* g, SumsWorkspace workspace) {
+__global__ void __launch_bounds__(kBlock)
+    batch_norm_backward_kernel(Backward a, Shape shape, const float* g, SumsWorkspace workspace) {
   constexpr int N = kChannels<version>;
   const Place<N> at(shape);
   const InputGradient<N> gradient = combined<N>(workspace, a.mean, at.channel);
@@ -267,7 +274,8 @@ void backward(const Backward& a, bool is_frozen, void* memory, device::Stream st
   const int64_t parts = parts_of_rows(version, a.problem, a.rows);
   const SumsWorkspace workspace(memory, parts, a.problem.c, stream);
   const float* const g = version == 5 ? a.dy : masked_gradient(a, stream);
-  batch_norm_backward_sums_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
+  batch_norm_backward_sums_kernel<version>
+      <<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
   CUDA_LAUNCHED(batch_norm_backward_sums_kernel);
   if (is_frozen) return;
   batch_norm_backward_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, workspace);
@@ -299,7 +307,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
   if (threadIdx.x == 0)
     for (int i = 0; i < 4; ++i) {
       const float variance = square.of[i] / rows;
-      const auto result = scale_shift_from(pivot.of[i], mean.of[i], variance, eps, a.gamma[channel + i], a.beta[channel + i]);
+      const auto result =
+          scale_shift_from(pivot.of[i], mean.of[i], variance, eps, a.gamma[channel + i], a.beta[channel + i]);
       a.mean[channel + i] = shared.centre.of[i] = result.centre.of[0];
       a.variance[channel + i] = variance;
       shared.scale.of[i] = result.scale.of[0];
@@ -311,7 +320,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
 }
 
 // g is dy masked by the ReLU. It may alias dx.
-__global__ void __launch_bounds__(kBlock) batch_norm_backward_training_v4_kernel(Backward a, float eps, const float* g) {
+__global__ void __launch_bounds__(kBlock)
+    batch_norm_backward_training_v4_kernel(Backward a, float eps, const float* g) {
   extern __shared__ float4 x[];  // [rows], then g
   __shared__ Sums<8> slots[kMaxWarps];
   __shared__ Pack<4> factor, slope, shift;
@@ -334,7 +344,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_backward_training_v4_kernel
     }
   __syncthreads();  // the coefficients are ready
   const InputGradient<4> gradient{mean, factor, slope, shift};
-  for_own_rows(a.rows, [&](int64_t r) { device::store(a.dx + r * c + channel, gradient(in_row(x, r), in_row(of_g, r))); });
+  for_own_rows(a.rows,
+               [&](int64_t r) { device::store(a.dx + r * c + channel, gradient(in_row(x, r), in_row(of_g, r))); });
 }
 
 // Returns the shared memory size for `arrays` arrays of rows, and raises the kernel's limit to allow it.
@@ -366,7 +377,8 @@ void launch(const ForwardTraining& a, void* memory, device::Stream stream) {
 template <int version>
 void launch(const ForwardInference& a, void*, device::Stream stream) {
   const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
-  batch_norm_forward_inference_kernel<version><<<grid_of(shape, parts_of_rows(version, a.problem, a.rows)), kBlock, 0, stream>>>(a, shape);
+  batch_norm_forward_inference_kernel<version>
+      <<<grid_of(shape, parts_of_rows(version, a.problem, a.rows)), kBlock, 0, stream>>>(a, shape);
   CUDA_LAUNCHED(batch_norm_forward_inference_kernel);
   if (version < 5) add_and_relu(a, stream);
 }
@@ -394,7 +406,8 @@ template void launch_frozen<5>(const Backward&, void*, device::Stream);
 
 template <>
 void launch<1>(const ForwardTraining& a, void*, device::Stream stream) {
-  batch_norm_forward_training_v1_kernel<<<blocks(a.problem, kLanes), kBlock, 0, stream>>>(a, static_cast<float>(a.problem.eps));
+  batch_norm_forward_training_v1_kernel<<<blocks(a.problem, kLanes), kBlock, 0, stream>>>(
+      a, static_cast<float>(a.problem.eps));
   CUDA_LAUNCHED(batch_norm_forward_training_v1_kernel);
   add_and_relu(a, stream);
 }
@@ -402,8 +415,8 @@ void launch<1>(const ForwardTraining& a, void*, device::Stream stream) {
 template <>
 void launch<1>(const ForwardInference& a, void*, device::Stream stream) {
   const int64_t parts = min(ceil_div(a.rows, 4 * kLaneRows), kMaxParts);
-  batch_norm_forward_inference_v1_kernel<<<dim3(blocks(a.problem, kLanes), static_cast<unsigned>(parts)), kBlock, 0, stream>>>(
-      a, static_cast<float>(a.problem.eps));
+  batch_norm_forward_inference_v1_kernel<<<dim3(blocks(a.problem, kLanes), static_cast<unsigned>(parts)), kBlock, 0,
+                                           stream>>>(a, static_cast<float>(a.problem.eps));
   CUDA_LAUNCHED(batch_norm_forward_inference_v1_kernel);
   add_and_relu(a, stream);
 }
@@ -420,7 +433,8 @@ void launch<1>(const Backward& a, void*, device::Stream stream) {
 template <>
 void launch<4>(const ForwardTraining& a, void*, device::Stream stream) {
   const unsigned bytes = shared_bytes(batch_norm_forward_training_v4_kernel, a.rows, 1);
-  batch_norm_forward_training_v4_kernel<<<blocks(a.problem, 4), kBlock, bytes, stream>>>(a, static_cast<float>(a.problem.eps));
+  batch_norm_forward_training_v4_kernel<<<blocks(a.problem, 4), kBlock, bytes, stream>>>(
+      a, static_cast<float>(a.problem.eps));
   CUDA_LAUNCHED(batch_norm_forward_training_v4_kernel);
   add_and_relu(a, stream);
 }
@@ -429,7 +443,8 @@ template <>
 void launch<4>(const Backward& a, void*, device::Stream stream) {
   const float* const g = masked_gradient(a, stream);
   const unsigned bytes = shared_bytes(batch_norm_backward_training_v4_kernel, a.rows, 2);
-  batch_norm_backward_training_v4_kernel<<<blocks(a.problem, 4), kBlock, bytes, stream>>>(a, static_cast<float>(a.problem.eps), g);
+  batch_norm_backward_training_v4_kernel<<<blocks(a.problem, 4), kBlock, bytes, stream>>>(
+      a, static_cast<float>(a.problem.eps), g);
   CUDA_LAUNCHED(batch_norm_backward_training_v4_kernel);
 }
 

@@ -14,7 +14,9 @@ using device::kWarp;
 using device::Pack;
 using device::Sums;
 
-inline dim3 grid_of(const Shape& shape, int64_t parts) { return {static_cast<unsigned>(tiles(shape)), static_cast<unsigned>(parts)}; }
+inline dim3 grid_of(const Shape& shape, int64_t parts) {
+  return {static_cast<unsigned>(tiles(shape)), static_cast<unsigned>(parts)};
+}
 
 /// A thread's pack and first row within its block. Columns past c get the first pack's channels and no rows.
 template <int N>
@@ -84,7 +86,8 @@ struct ScaleShift {
 
 /// Computes the coefficients from a channel's moments of x - pivot. All versions use the first row as the pivot. It is within sqrt(rows)
 /// standard deviations of the mean (Samuelson's inequality), so the differences stay precise for any mean.
-__device__ inline ScaleShift<1> scale_shift_from(float pivot, float mean, float variance, float eps, float gamma, float beta) {
+__device__ inline ScaleShift<1> scale_shift_from(float pivot, float mean, float variance, float eps, float gamma,
+                                                 float beta) {
   const float centre = pivot + mean, low = mean - (centre - pivot), scale = gamma / sqrtf(variance + eps);
   return {{centre}, {scale}, {fmaf(-low, scale, beta)}};
 }
@@ -94,7 +97,8 @@ template <int N>
 __device__ inline ScaleShift<N> scale_shift_given(const ForwardInference& a, float eps, int64_t channel) {
   const Pack<N> gamma = device::load<N>(a.gamma + channel), variance = device::load<N>(a.variance + channel);
   return {device::load<N>(a.mean + channel),
-          device::each([eps](float of_gamma, float of_variance) { return of_gamma / sqrtf(of_variance + eps); }, gamma, variance),
+          device::each([eps](float of_gamma, float of_variance) { return of_gamma / sqrtf(of_variance + eps); }, gamma,
+                       variance),
           device::load<N>(a.beta + channel)};
 }
 
@@ -106,7 +110,8 @@ struct InputGradient {
   __device__ Pack<N> operator()(const Pack<N>& x, const Pack<N>& g) const {
     Pack<N> dx;
 #pragma unroll
-    for (int i = 0; i < N; ++i) dx.of[i] = fmaf(g.of[i], factor.of[i], -fmaf(x.of[i] - mean.of[i], slope.of[i], shift.of[i]));
+    for (int i = 0; i < N; ++i)
+      dx.of[i] = fmaf(g.of[i], factor.of[i], -fmaf(x.of[i] - mean.of[i], slope.of[i], shift.of[i]));
     return dx;
   }
 };
@@ -116,7 +121,8 @@ struct ChannelGradient {
   float factor, slope, shift;
 };
 __device__ inline ChannelGradient channel_gradient(const Backward& a, float eps, int64_t channel, const Sums<2>& sums) {
-  const float rstd = 1.0f / sqrtf(a.variance[channel] + eps), factor = a.gamma[channel] * rstd, rows = static_cast<float>(a.rows);
+  const float rstd = 1.0f / sqrtf(a.variance[channel] + eps), factor = a.gamma[channel] * rstd,
+              rows = static_cast<float>(a.rows);
   a.dbeta[channel] = sums.of[0];
   a.dgamma[channel] = sums.of[1] * rstd;
   return {factor, factor * rstd * rstd * (sums.of[1] / rows), factor * (sums.of[0] / rows)};
@@ -130,7 +136,8 @@ struct Workspace {
   unsigned* counters;  // one per tile of channels
   int64_t c;
   Workspace(void* memory, int64_t parts, int64_t c_, device::Stream stream)
-      : terms(static_cast<float*>(memory)), coefficients(terms + parts * kTerms * c_), counters(device::counters(stream)), c(c_) {}
+      : terms(static_cast<float*>(memory)), coefficients(terms + parts * kTerms * c_),
+        counters(device::counters(stream)), c(c_) {}
   __device__ float* term(int64_t part, int which) const { return terms + (part * kTerms + which) * c; }
   __device__ float* coefficient(int which) const { return coefficients + which * c; }
   __device__ void set_coefficients(int64_t channel, float first, float second, float third) const {
@@ -142,7 +149,8 @@ using SumsWorkspace = Workspace<2>;     // g, g * (x - mean); then factor, slope
 
 /// Stores one part's results for the N channels that start at `channel`.
 template <int N>
-__device__ inline void store_sums(const MomentsWorkspace& workspace, int64_t part, int64_t channel, const ChannelMoments<N>& moments) {
+__device__ inline void store_sums(const MomentsWorkspace& workspace, int64_t part, int64_t channel,
+                                  const ChannelMoments<N>& moments) {
   Pack<N> count;
 #pragma unroll
   for (int i = 0; i < N; ++i) count.of[i] = moments.count;
@@ -151,7 +159,8 @@ __device__ inline void store_sums(const MomentsWorkspace& workspace, int64_t par
   device::store(workspace.term(part, 2) + channel, moments.squares);
 }
 template <int N>
-__device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel, const Sums<2 * N>& sums) {
+__device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel,
+                                  const Sums<2 * N>& sums) {
 #pragma unroll
   for (int which = 0; which < 2; ++which) {
     Pack<N> values;
@@ -169,7 +178,8 @@ __device__ inline ChannelMoments<N> load_sums(const MomentsWorkspace& workspace,
 }
 template <int N>
 __device__ inline Sums<2 * N> load_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel) {
-  const Pack<N> g = device::load_part<N>(workspace.term(part, 0) + channel), gx = device::load_part<N>(workspace.term(part, 1) + channel);
+  const Pack<N> g = device::load_part<N>(workspace.term(part, 0) + channel),
+                gx = device::load_part<N>(workspace.term(part, 1) + channel);
   Sums<2 * N> sums;
 #pragma unroll
   for (int i = 0; i < N; ++i) sums.of[i] = g.of[i], sums.of[N + i] = gx.of[i];
@@ -201,8 +211,8 @@ __device__ inline void add_gradient(Sums<2 * N>& sums, const Pack<N>& g, const P
 /// gamma * rstd, the factor of g with frozen statistics.
 template <int N>
 __device__ inline Pack<N> frozen_factor(const Backward& a, float eps, int64_t channel) {
-  return device::each([eps](float gamma, float variance) { return gamma / sqrtf(variance + eps); }, device::load<N>(a.gamma + channel),
-                      device::load<N>(a.variance + channel));
+  return device::each([eps](float gamma, float variance) { return gamma / sqrtf(variance + eps); },
+                      device::load<N>(a.gamma + channel), device::load<N>(a.variance + channel));
 }
 
 /// Elementwise difference and product.

@@ -82,7 +82,9 @@ void run_host(const Backward&);
 // Frozen statistics have their own CUDA versions.
 device::Versions<Backward> backward_training_versions();
 device::Versions<Backward> backward_frozen_versions();
-inline auto versions_of(const Backward& a) { return a.frozen ? backward_frozen_versions() : backward_training_versions(); }
+inline auto versions_of(const Backward& a) {
+  return a.frozen ? backward_frozen_versions() : backward_training_versions();
+}
 SKEWBENCH_LAUNCHERS(launch, Backward);
 SKEWBENCH_LAUNCHERS(launch_frozen, Backward);
 
@@ -95,8 +97,9 @@ SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardTraining> kCudnnTrain
 SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardInference> kCudnnInference;
 SKEWBENCH_WEAK_ON_HOST extern const device::Version<Backward> kCudnnBackward;
 
-inline constexpr int kBlock = 8 * device::kWarp;  ///< threads; eight such blocks fill an SM, and one may wait at a barrier
-inline constexpr int kMostColumns = 8;            ///< adjacent threads; eight packs of four floats fill a 128-byte cache line
+inline constexpr int kBlock =
+    8 * device::kWarp;                  ///< threads; eight such blocks fill an SM, and one may wait at a barrier
+inline constexpr int kMostColumns = 8;  ///< adjacent threads; eight packs of four floats fill a 128-byte cache line
 
 /// Maps threads to [rows, c], with channels in packs of N. `columns` adjacent threads (a power of two up to 8) cover packs, and the rest
 /// cover rows, so shuffles can reduce over rows. blockIdx.x selects a tile of packs and blockIdx.y a part of the rows.

@@ -43,8 +43,9 @@ std::vector<Case> all_cases() {
 // Fills a direction's arguments with arrays allocated in `on`.
 template <class Arrays>
 void arguments_of(const Case& at, const Expected& e, Arrays& on, ForwardTraining& a) {
-  a = {at.problem(),      at.rows,      on.in(e.x),  on.exact(e.gamma), on.exact(e.beta), at.add ? on.in(e.residual) : nullptr,
-       on.out(at.size()), on.out(at.c), on.out(at.c)};
+  a = {at.problem(),      at.rows,          on.in(e.x),
+       on.exact(e.gamma), on.exact(e.beta), at.add ? on.in(e.residual) : nullptr,
+       on.out(at.size()), on.out(at.c),     on.out(at.c)};
 }
 template <class Arrays>
 void arguments_of(const Case& at, const Expected& e, Arrays& on, ForwardInference& a) {
@@ -132,7 +133,8 @@ void expect_nan_passes_the_relu(const Version<Forward>& version) {
   const Call<Forward> on(at, e);
   on.run(version);
   const auto y = on.get(on.a.y);
-  for (std::size_t i = 0; i < y.size(); ++i) ASSERT_EQ(std::isnan(y[i]), kIsFrozen<Forward> ? i == 16 * 40 + 5 : i % 16 == 5) << i;
+  for (std::size_t i = 0; i < y.size(); ++i)
+    ASSERT_EQ(std::isnan(y[i]), kIsFrozen<Forward> ? i == 16 * 40 + 5 : i % 16 == 5) << i;
   if constexpr (!kIsFrozen<Forward>) {
     EXPECT_TRUE(std::isnan(on.get(on.a.variance)[5]) && !std::isnan(on.get(on.a.variance)[4]));
   }
@@ -209,7 +211,8 @@ TEST_P(BatchNormCudaBackward, ExactOnIntegersAndDeterministic) {
   const Call<Backward> on(at, e), again(at, e);
   on.run(GetParam().version), again.run(GetParam().version);
   EXPECT_TRUE(same_numbers(on.get(on.a.dbeta), e.dbeta));
-  for (const auto output : {&Backward::dx, &Backward::dgamma}) EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
+  for (const auto output : {&Backward::dx, &Backward::dgamma})
+    EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
 }
 
 TEST_P(BatchNormCudaBackward, DxOrDresidualMayAliasDy) {
@@ -240,8 +243,10 @@ TEST_P(BatchNormCudaBackward, NanAffectsItsChannelOrOneFrozenElement) {
   const Call<Backward> on(at, e);
   on.run(GetParam().version);
   const auto dx = on.get(on.a.dx), dgamma = on.get(on.a.dgamma), dbeta = on.get(on.a.dbeta);
-  for (std::size_t i = 0; i < dx.size(); ++i) ASSERT_EQ(std::isnan(dx[i]), GetParam().is_frozen ? i == 16 * 40 + 5 : i % 16 == 5) << i;
-  for (std::size_t c = 0; c < 16; ++c) EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 5) && std::isnan(dbeta[c]) == (c == 5)) << c;
+  for (std::size_t i = 0; i < dx.size(); ++i)
+    ASSERT_EQ(std::isnan(dx[i]), GetParam().is_frozen ? i == 16 * 40 + 5 : i % 16 == 5) << i;
+  for (std::size_t c = 0; c < 16; ++c)
+    EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 5) && std::isnan(dbeta[c]) == (c == 5)) << c;
 }
 
 // --- grid-stride loops, array bounds, rejected problems, cuDNN -----------------------------------------------------
@@ -294,7 +299,8 @@ TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
   const auto why = [](int version, Problem problem, int64_t rows) {
     const auto at = static_cast<std::size_t>(version - 1);
     const std::string forward = forward_training_versions()[at].why_not({problem, rows, {}, {}, {}, {}, {}, {}, {}});
-    const std::string backward = backward_training_versions()[at].why_not({problem, rows, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}});
+    const std::string backward =
+        backward_training_versions()[at].why_not({problem, rows, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}});
     return forward == backward ? forward : forward + "|" + backward;
   };
   for (int version = 1; version <= 5; ++version) {
@@ -304,13 +310,15 @@ TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
     EXPECT_EQ(why(version, {8, 0.0}, 1), "eps=0 must be finite and positive");
     EXPECT_EQ(why(version, {8, std::nan("")}, 1), "eps=nan must be finite and positive");
     EXPECT_EQ(why(version, {int64_t{1} << 31}, 1), "2147483648 channels are more than a grid's 2147483647 blocks");
-    EXPECT_EQ(why(version, {1 << 20}, int64_t{1} << 40), "1099511627776 rows of 1048576 channels overflow a 64-bit size");
+    EXPECT_EQ(why(version, {1 << 20}, int64_t{1} << 40),
+              "1099511627776 rows of 1048576 channels overflow a 64-bit size");
   }
   EXPECT_EQ(why(2, {32768}, 1000), "");
   EXPECT_EQ(why(2, {32769}, 1000), "32769 channels are more than 4096 tiles of 8");
   EXPECT_EQ(why(2, {8}, 65535 * 512), "");
   EXPECT_EQ(why(2, {8}, 65535 * 512 + 1), "33553921 rows are more than 65535 blocks of 512 rows");
-  for (const int version : {3, 4, 5}) EXPECT_EQ(why(version, {6}, 10), "6 channels: 16-byte accesses need a multiple of 4");
+  for (const int version : {3, 4, 5})
+    EXPECT_EQ(why(version, {6}, 10), "6 channels: 16-byte accesses need a multiple of 4");
   EXPECT_EQ(why(4, {8}, 3072), "");
   EXPECT_EQ(why(4, {8}, 3073), "|3073 rows of 4 channels take 98336 bytes of shared memory, more than 98304");
   EXPECT_EQ(why(4, {8}, 6144), "|6144 rows of 4 channels take 196608 bytes of shared memory, more than 98304");
@@ -327,11 +335,16 @@ void expect_vendor(const Version<Arguments>* vendor, Expect expect) {
   Arguments small{};
   small.problem.c = 8, small.rows = 10;
   if (const std::string reason = vendor->why_not(small); !reason.empty()) GTEST_SKIP() << reason;
-  for (const Case& at : {Case{1000, 16}, Case{333, 20, true, true}, Case{64, 7, true}}) EXPECT_TRUE(expect(*vendor, at));
+  for (const Case& at : {Case{1000, 16}, Case{333, 20, true, true}, Case{64, 7, true}})
+    EXPECT_TRUE(expect(*vendor, at));
 }
 
-TEST(BatchNormCudnn, ForwardTraining) { expect_vendor(forward_training_versions().vendor(), expect_forward<ForwardTraining>); }
-TEST(BatchNormCudnn, ForwardInference) { expect_vendor(forward_inference_versions().vendor(), expect_forward<ForwardInference>); }
+TEST(BatchNormCudnn, ForwardTraining) {
+  expect_vendor(forward_training_versions().vendor(), expect_forward<ForwardTraining>);
+}
+TEST(BatchNormCudnn, ForwardInference) {
+  expect_vendor(forward_inference_versions().vendor(), expect_forward<ForwardInference>);
+}
 TEST(BatchNormCudnn, BackwardTraining) {
   expect_vendor(backward_training_versions().vendor(),
                 [](const auto& version, const Case& at) { return expect_backward(version, at, false); });

@@ -37,8 +37,10 @@ std::string why_not_cudnn(const Arguments& a) {
   if (a.problem.c < 1 || a.rows < 1) return fmt::format("c={} and rows={} must be positive", a.problem.c, a.rows);
   const int64_t size = product({a.rows, a.problem.c});
   if (size < 0 || size > kMost)
-    return fmt::format("cuDNN does not support c={} and rows={}: their product must be below 2^31", a.problem.c, a.rows);
-  if (!(a.problem.eps >= CUDNN_BN_MIN_EPSILON)) return fmt::format("eps={} is below cuDNN's {}", a.problem.eps, CUDNN_BN_MIN_EPSILON);
+    return fmt::format("cuDNN does not support c={} and rows={}: their product must be below 2^31", a.problem.c,
+                       a.rows);
+  if (!(a.problem.eps >= CUDNN_BN_MIN_EPSILON))
+    return fmt::format("eps={} is below cuDNN's {}", a.problem.eps, CUDNN_BN_MIN_EPSILON);
   return "";
 }
 
@@ -70,8 +72,9 @@ void forward_training(const ForwardTraining& a, void*, device::Stream stream) {
   // Factor 1 multiplies the old running statistics by 0. Clear them anyway, because 0 * NaN is NaN.
   device::fill_bytes(a.mean, 0, 4 * a.problem.c, stream);
   device::fill_bytes(a.variance, 0, 4 * a.problem.c, stream);
-  CUDNN_CALL(cudnnBatchNormalizationForwardTraining(cudnn_on(stream), kMode, &kOne, &kZero, whole, a.x, whole, a.y, channels, a.gamma,
-                                                    a.beta, 1.0, a.mean, a.variance, a.problem.eps, nullptr, nullptr));
+  CUDNN_CALL(cudnnBatchNormalizationForwardTraining(cudnn_on(stream), kMode, &kOne, &kZero, whole, a.x, whole, a.y,
+                                                    channels, a.gamma, a.beta, 1.0, a.mean, a.variance, a.problem.eps,
+                                                    nullptr, nullptr));
   const auto biased = static_cast<float>(1 / Problem::unbiased_factor(a.rows));
   CUDNN_CALL(cudnnScaleTensor(cudnn_on(stream), channels, a.variance, &biased));
   add_and_relu(a, tensors, stream);
@@ -80,8 +83,9 @@ void forward_training(const ForwardTraining& a, void*, device::Stream stream) {
 void forward_inference(const ForwardInference& a, void*, device::Stream stream) {
   const Tensors tensors(a.problem, a.rows);
   const auto whole = tensors.whole.get();
-  CUDNN_CALL(cudnnBatchNormalizationForwardInference(cudnn_on(stream), kMode, &kOne, &kZero, whole, a.x, whole, a.y, tensors.channels.get(),
-                                                     a.gamma, a.beta, a.mean, a.variance, a.problem.eps));
+  CUDNN_CALL(cudnnBatchNormalizationForwardInference(cudnn_on(stream), kMode, &kOne, &kZero, whole, a.x, whole, a.y,
+                                                     tensors.channels.get(), a.gamma, a.beta, a.mean, a.variance,
+                                                     a.problem.eps));
   add_and_relu(a, tensors, stream);
 }
 
@@ -96,20 +100,24 @@ void backward_training(const Backward& a, void* workspace, device::Stream stream
   const float* g = a.dy;
   if (a.problem.relu) {
     const ActivationDescriptor relu = relu_descriptor();
-    CUDNN_CALL(cudnnActivationBackward(cudnn_on(stream), relu.get(), &kOne, whole, a.y, whole, a.dy, whole, a.y, &kZero, whole, workspace));
+    CUDNN_CALL(cudnnActivationBackward(cudnn_on(stream), relu.get(), &kOne, whole, a.y, whole, a.dy, whole, a.y, &kZero,
+                                       whole, workspace));
   } else if (needs_copy(a)) {
     device::copy_on_device(workspace, a.dy, bytes, stream);
   }
   if (needs_copy(a)) g = static_cast<const float*>(workspace);
   if (a.dresidual && a.dresidual != g) device::copy_on_device(a.dresidual, g, bytes, stream);
-  CUDNN_CALL(cudnnBatchNormalizationBackward(cudnn_on(stream), kMode, &kOne, &kZero, &kOne, &kZero, whole, a.x, whole, g, whole, a.dx,
-                                             tensors.channels.get(), a.gamma, a.dgamma, a.dbeta, a.problem.eps, nullptr, nullptr));
+  CUDNN_CALL(cudnnBatchNormalizationBackward(cudnn_on(stream), kMode, &kOne, &kZero, &kOne, &kZero, whole, a.x, whole,
+                                             g, whole, a.dx, tensors.channels.get(), a.gamma, a.dgamma, a.dbeta,
+                                             a.problem.eps, nullptr, nullptr));
 }
 
 }  // namespace
 
-const device::Version<ForwardTraining> kCudnnTraining{0, "cudnn", why_not_training, device::no_workspace, forward_training};
-const device::Version<ForwardInference> kCudnnInference{0, "cudnn", why_not_forward, device::no_workspace, forward_inference};
+const device::Version<ForwardTraining> kCudnnTraining{0, "cudnn", why_not_training, device::no_workspace,
+                                                      forward_training};
+const device::Version<ForwardInference> kCudnnInference{0, "cudnn", why_not_forward, device::no_workspace,
+                                                        forward_inference};
 const device::Version<Backward> kCudnnBackward{0, "cudnn", why_not_cudnn, backward_bytes, backward_training};
 
 }  // namespace skewbench::batch_norm

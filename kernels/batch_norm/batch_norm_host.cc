@@ -34,7 +34,8 @@ template <int N, class Add>
 SKEWBENCH_INLINE void sum_rows(int64_t begin, int64_t end, lanes::Float<N>& first, lanes::Float<N>& second, Add add) {
   lanes::Float<N> a[kChains] = {}, b[kChains] = {};
   int64_t i = begin;
-  for (; i + kChains <= end; i += kChains) lanes::unrolled<kChains>([&](auto chain) { add(i + chain, a[chain], b[chain]); });
+  for (; i + kChains <= end; i += kChains)
+    lanes::unrolled<kChains>([&](auto chain) { add(i + chain, a[chain], b[chain]); });
   for (; i < end; ++i) add(i, a[0], b[0]);
   first = (a[0] + a[1]) + (a[2] + a[3]);
   second = (b[0] + b[1]) + (b[2] + b[3]);
@@ -58,7 +59,8 @@ Statistics<N> statistics(const Column<N>& x, int64_t rows) {
       s += d;
       t = lanes::fma(d, d, t);
     });
-    const double count = double(end - begin), before = double(begin), share = count / double(end), both = before * share;
+    const double count = double(end - begin), before = double(begin), share = count / double(end),
+                 both = before * share;
     for (int j = 0; j < N; ++j) {
       const double offset = double(sum[j]) / count, delta = double(shift[j]) + offset - total.mean[j];
       total.squares[j] += std::max(double(squares[j]) - double(sum[j]) * offset, 0.0) + delta * delta * both;
@@ -70,14 +72,16 @@ Statistics<N> statistics(const Column<N>& x, int64_t rows) {
 
 template <bool kRelu, class Float>
 SKEWBENCH_INLINE Float after_relu(Float value) {
-  if constexpr (kRelu) return value <= 0.0f ? Float{} : value;  // NaN propagates
-  else return value;
+  if constexpr (kRelu)
+    return value <= 0.0f ? Float{} : value;  // NaN propagates
+  else
+    return value;
 }
 
 /// y = (x - mean) * scale + shift for N channels.
 template <bool kRelu, int N>
-SKEWBENCH_INLINE void normalise(const Column<N>& x, int64_t rows, lanes::Float<N> mean, lanes::Float<N> scale, lanes::Float<N> shift,
-                                float* y) {
+SKEWBENCH_INLINE void normalise(const Column<N>& x, int64_t rows, lanes::Float<N> mean, lanes::Float<N> scale,
+                                lanes::Float<N> shift, float* y) {
   for (int64_t i = 0; i < rows; ++i) store(y + i * x.c, after_relu<kRelu>(lanes::fma(x.at(i) - mean, scale, shift)));
 }
 
@@ -89,7 +93,8 @@ void forward_training(const ForwardTraining& a) {
     const Statistics<N> batch = statistics(column, a.rows);
     lanes::Float<N> high, scale, shift;
     for (int j = 0; j < N; ++j) {
-      const double spread = batch.squares[j] / double(a.rows), factor = double(a.gamma[first + j]) / std::sqrt(spread + a.problem.eps);
+      const double spread = batch.squares[j] / double(a.rows),
+                   factor = double(a.gamma[first + j]) / std::sqrt(spread + a.problem.eps);
       high[j] = float(batch.mean[j]);
       scale[j] = float(factor);
       shift[j] = float(double(a.beta[first + j]) - (batch.mean[j] - double(high[j])) * factor);
@@ -105,7 +110,8 @@ void forward_inference(const ForwardInference& a) {
   lanes::for_each_block(a.problem.c, [&](int64_t first, auto width) {
     constexpr int N = width;
     lanes::Float<N> scale;
-    for (int j = 0; j < N; ++j) scale[j] = float(double(a.gamma[first + j]) / std::sqrt(double(a.variance[first + j]) + a.problem.eps));
+    for (int j = 0; j < N; ++j)
+      scale[j] = float(double(a.gamma[first + j]) / std::sqrt(double(a.variance[first + j]) + a.problem.eps));
     normalise<kRelu>(Column<N>{a.x + first, a.problem.c}, a.rows, load<lanes::Float<N>>(a.mean + first), scale,
                      load<lanes::Float<N>>(a.beta + first), a.y + first);
   });
@@ -124,8 +130,10 @@ void backward(const Backward& args, const float* dy) {
     const Column<N> xs{args.x + first, c}, ys{args.y + first, c}, dys{dy + first, c};
     const Float centre = load<Float>(args.mean + first);
     auto gradient = [&](int64_t i) __attribute__((always_inline)) {
-      if constexpr (kRelu) return ys.at(i) > 0.0f ? dys.at(i) : Float{};
-      else return dys.at(i);
+      if constexpr (kRelu)
+        return ys.at(i) > 0.0f ? dys.at(i) : Float{};
+      else
+        return dys.at(i);
     };
 
     double sum[N] = {}, product[N] = {};
@@ -141,7 +149,8 @@ void backward(const Backward& args, const float* dy) {
 
     Float a, b, e;
     for (int j = 0; j < N; ++j) {
-      const double rstd = 1 / std::sqrt(double(args.variance[first + j]) + args.problem.eps), scale = double(args.gamma[first + j]) * rstd;
+      const double rstd = 1 / std::sqrt(double(args.variance[first + j]) + args.problem.eps),
+                   scale = double(args.gamma[first + j]) * rstd;
       a[j] = float(scale);
       b[j] = batch_statistics ? float(-scale * rstd * rstd * product[j] / double(rows)) : 0.0f;
       e[j] = batch_statistics ? float(-scale * sum[j] / double(rows)) : 0.0f;

@@ -47,16 +47,16 @@ TEST(BatchNormRef, GradientsMatchCentralDifferences) {
       Doubles y(dy.size()), dx(dy.size()), mean(given_mean), variance(given_variance), dgamma(3), dbeta(3);
       auto loss = [&] {
         if (frozen)
-          run_ref(BasicForwardInference<double>{problem, rows, x.data(), mean.data(), variance.data(), gamma.data(), beta.data(), nullptr,
-                                                y.data()});
+          run_ref(BasicForwardInference<double>{problem, rows, x.data(), mean.data(), variance.data(), gamma.data(),
+                                                beta.data(), nullptr, y.data()});
         else
-          run_ref(BasicForwardTraining<double>{problem, rows, x.data(), gamma.data(), beta.data(), nullptr, y.data(), mean.data(),
-                                               variance.data()});
+          run_ref(BasicForwardTraining<double>{problem, rows, x.data(), gamma.data(), beta.data(), nullptr, y.data(),
+                                               mean.data(), variance.data()});
         return dot(y, dy);
       };
       loss();
-      run_ref(BasicBackward<double>{problem, rows, x.data(), y.data(), dy.data(), mean.data(), variance.data(), gamma.data(), dx.data(),
-                                    nullptr, dgamma.data(), dbeta.data(), frozen});
+      run_ref(BasicBackward<double>{problem, rows, x.data(), y.data(), dy.data(), mean.data(), variance.data(),
+                                    gamma.data(), dx.data(), nullptr, dgamma.data(), dbeta.data(), frozen});
       EXPECT_TRUE(gradient_matches(loss, x, dx)) << relu << frozen;
       EXPECT_TRUE(gradient_matches(loss, gamma, dgamma)) << relu << frozen;
       EXPECT_TRUE(gradient_matches(loss, beta, dbeta)) << relu << frozen;
@@ -67,20 +67,25 @@ TEST(BatchNormRef, GradientsMatchCentralDifferences) {
 
 struct OnHost {
   OnHost(const Case& at, const Expected& e)
-      : y(at.size(), 1), mean(at.c, 1), variance(at.c, 1), dx(at.size(), 1), dgamma(at.c, 1), dbeta(at.c, 1), dresidual(at.size(), 1) {
+      : y(at.size(), 1), mean(at.c, 1), variance(at.c, 1), dx(at.size(), 1), dgamma(at.c, 1), dbeta(at.c, 1),
+        dresidual(at.size(), 1) {
     const float* const residual = at.add ? e.residual.data() : nullptr;
     const Floats x = e.x, dy = e.dy;
     if (e.frozen)
-      run_host(ForwardInference{at.problem(), at.rows, e.x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(),
-                                residual, y.data()});
+      run_host(ForwardInference{at.problem(), at.rows, e.x.data(), e.mean.data(), e.variance.data(), e.gamma.data(),
+                                e.beta.data(), residual, y.data()});
     else
-      run_host(ForwardTraining{at.problem(), at.rows, e.x.data(), e.gamma.data(), e.beta.data(), residual, y.data(), mean.data(),
-                               variance.data()});
-    run_host(Backward{at.problem(), at.rows, e.x.data(), e.y.data(), e.dy.data(), e.mean.data(), e.variance.data(), e.gamma.data(),
-                      dx.data(), at.add ? dresidual.data() : nullptr, dgamma.data(), dbeta.data(), e.frozen});
-    const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
+      run_host(ForwardTraining{at.problem(), at.rows, e.x.data(), e.gamma.data(), e.beta.data(), residual, y.data(),
+                               mean.data(), variance.data()});
+    run_host(Backward{at.problem(), at.rows, e.x.data(), e.y.data(), e.dy.data(), e.mean.data(), e.variance.data(),
+                      e.gamma.data(), dx.data(), at.add ? dresidual.data() : nullptr, dgamma.data(), dbeta.data(),
+                      e.frozen});
+    const auto same = [](const Floats& a, const Floats& b) {
+      return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0;
+    };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
-    for (const auto* output : {&y, &mean, &variance, &dx, &dgamma, &dbeta, &dresidual}) EXPECT_TRUE(output->guards_intact());
+    for (const auto* output : {&y, &mean, &variance, &dx, &dgamma, &dbeta, &dresidual})
+      EXPECT_TRUE(output->guards_intact());
   }
   Guarded<float> y, mean, variance, dx, dgamma, dbeta, dresidual;
 };
@@ -125,8 +130,8 @@ TEST(BatchNormHost, EqualsTheReference) {
       EXPECT_TRUE(same_bits(again.y.span(), got.y.span()));
       if (!e.frozen) continue;
       Floats x = e.x;
-      run_host(ForwardInference{at.problem(), rows, x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(),
-                                at.add ? e.residual.data() : nullptr, x.data()});
+      run_host(ForwardInference{at.problem(), rows, x.data(), e.mean.data(), e.variance.data(), e.gamma.data(),
+                                e.beta.data(), at.add ? e.residual.data() : nullptr, x.data()});
       EXPECT_TRUE(same_bits(x, got.y.span())) << "in place";
     }
 }

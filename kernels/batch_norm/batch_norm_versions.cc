@@ -35,13 +35,15 @@ std::string check_quads(const ForwardInference& a) {
   return check_quads(a.problem, {a.x, a.mean, a.variance, a.gamma, a.beta, a.residual, a.y});
 }
 std::string check_quads(const Backward& a) {
-  return check_quads(a.problem, {a.x, a.problem.relu ? a.y : nullptr, a.dy, a.mean, a.variance, a.gamma, a.dx, a.dresidual});
+  return check_quads(a.problem,
+                     {a.x, a.problem.relu ? a.y : nullptr, a.dy, a.mean, a.variance, a.gamma, a.dx, a.dresidual});
 }
 
 std::string check_fits(int64_t rows, int64_t arrays) {
   const int64_t bytes = product({rows, arrays, 16});
   if (bytes <= kMostSharedBytes) return "";
-  return fmt::format("{} rows of 4 channels take {} bytes of shared memory, more than {}", rows, bytes, kMostSharedBytes);
+  return fmt::format("{} rows of 4 channels take {} bytes of shared memory, more than {}", rows, bytes,
+                     kMostSharedBytes);
 }
 
 template <class Arguments>
@@ -54,37 +56,43 @@ std::string check_separate_addition(const Arguments& a) {
 template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   constexpr int64_t kArrays = std::is_same_v<Arguments, Backward> ? 2 : 1;  // in shared memory
-  return device::first_of(
-      [&] { return check_sizes(a.problem, a.rows); }, [&] { return version == 2 ? check_parts(a.problem, a.rows) : ""; },
-      [&] { return version >= 3 ? check_quads(a) : ""; }, [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
-      [&] { return version < 5 ? check_separate_addition(a) : ""; });
+  return device::first_of([&] { return check_sizes(a.problem, a.rows); },
+                          [&] { return version == 2 ? check_parts(a.problem, a.rows) : ""; },
+                          [&] { return version >= 3 ? check_quads(a) : ""; },
+                          [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
+                          [&] { return version < 5 ? check_separate_addition(a) : ""; });
 }
 
 // Scratch memory per channel: three partial terms per part (two in the backward pass) and three coefficients.
 template <int version, class Arguments>
 int64_t parts_bytes(const Arguments& a) {
-  return (parts_of_rows(version, a.problem, a.rows) * (std::is_same_v<Arguments, Backward> ? 2 : 3) + 3) * a.problem.c * 4;
+  return (parts_of_rows(version, a.problem, a.rows) * (std::is_same_v<Arguments, Backward> ? 2 : 3) + 3) * a.problem.c *
+         4;
 }
 
 using device::no_workspace;
 
-const device::Version<ForwardTraining> kForwardTraining[] = {{1, "two_pass", why_not<1>, no_workspace, launch<1>},
-                                                             {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch<2>},
-                                                             {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch<3>},
-                                                             {4, "channels_in_shared_memory", why_not<4>, no_workspace, launch<4>},
-                                                             {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch<5>}};
-const device::Version<ForwardInference> kForwardInference[] = {{1, "two_pass", why_not<1>, no_workspace, launch<1>},
-                                                               {3, "vectorised_persistent", why_not<3>, no_workspace, launch<3>},
-                                                               {5, "fused_add_relu", why_not<5>, no_workspace, launch<5>}};
-const device::Version<Backward> kBackwardTraining[] = {{1, "two_pass", why_not<1>, no_workspace, launch<1>},
-                                                       {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch<2>},
-                                                       {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch<3>},
-                                                       {4, "channels_in_shared_memory", why_not<4>, no_workspace, launch<4>},
-                                                       {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch<5>}};
-const device::Version<Backward> kBackwardFrozen[] = {{1, "two_pass", why_not<1>, no_workspace, launch_frozen<1>},
-                                                     {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch_frozen<2>},
-                                                     {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch_frozen<3>},
-                                                     {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch_frozen<5>}};
+const device::Version<ForwardTraining> kForwardTraining[] = {
+    {1, "two_pass", why_not<1>, no_workspace, launch<1>},
+    {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch<2>},
+    {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch<3>},
+    {4, "channels_in_shared_memory", why_not<4>, no_workspace, launch<4>},
+    {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch<5>}};
+const device::Version<ForwardInference> kForwardInference[] = {
+    {1, "two_pass", why_not<1>, no_workspace, launch<1>},
+    {3, "vectorised_persistent", why_not<3>, no_workspace, launch<3>},
+    {5, "fused_add_relu", why_not<5>, no_workspace, launch<5>}};
+const device::Version<Backward> kBackwardTraining[] = {
+    {1, "two_pass", why_not<1>, no_workspace, launch<1>},
+    {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch<2>},
+    {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch<3>},
+    {4, "channels_in_shared_memory", why_not<4>, no_workspace, launch<4>},
+    {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch<5>}};
+const device::Version<Backward> kBackwardFrozen[] = {
+    {1, "two_pass", why_not<1>, no_workspace, launch_frozen<1>},
+    {2, "welford_shuffles", why_not<2>, parts_bytes<2>, launch_frozen<2>},
+    {3, "vectorised_persistent", why_not<3>, parts_bytes<3>, launch_frozen<3>},
+    {5, "fused_add_relu", why_not<5>, parts_bytes<5>, launch_frozen<5>}};
 constexpr device::Preferred kPreferred{{"fused_add_relu", "welford_shuffles", "two_pass"}};
 
 }  // namespace
@@ -98,9 +106,11 @@ device::Versions<ForwardInference> forward_inference_versions() {
 device::Versions<Backward> backward_training_versions() {
   return {"batch_norm_backward_training", kBackwardTraining, kPreferred, &kCudnnBackward};
 }
-device::Versions<Backward> backward_frozen_versions() { return {"batch_norm_backward_frozen", kBackwardFrozen, kPreferred}; }
+device::Versions<Backward> backward_frozen_versions() {
+  return {"batch_norm_backward_frozen", kBackwardFrozen, kPreferred};
+}
 
-const device::Registered kRegistered(forward_training_versions(), forward_inference_versions(), backward_training_versions(),
-                                     backward_frozen_versions());
+const device::Registered kRegistered(forward_training_versions(), forward_inference_versions(),
+                                     backward_training_versions(), backward_frozen_versions());
 
 }  // namespace skewbench::batch_norm

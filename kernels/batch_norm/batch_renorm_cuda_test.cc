@@ -14,21 +14,22 @@ TEST(BatchRenormCuda, AgainstReference) {
     auto variance = normals<float>(c, 1), running_variance = normals<float>(c, 2);
     for (float& value : variance) value *= value;
     for (float& value : running_variance) value *= value;
-    const auto mean = normals<float>(c, 3), running_mean = normals<float>(c, 4), gamma = normals<float>(c, 5), beta = normals<float>(c, 6);
+    const auto mean = normals<float>(c, 3), running_mean = normals<float>(c, 4), gamma = normals<float>(c, 5),
+               beta = normals<float>(c, 6);
     AlignedVector<float> r(mean.size()), d = r, scale = r, shift = r, dgamma = r;
     const RenormLimits limits{2, 1.5};
-    run_ref(Renormalise{c, 1e-3, limits, mean.data(), variance.data(), running_mean.data(), running_variance.data(), gamma.data(),
-                        beta.data(), r.data(), d.data(), scale.data(), shift.data()});
+    run_ref(Renormalise{c, 1e-3, limits, mean.data(), variance.data(), running_mean.data(), running_variance.data(),
+                        gamma.data(), beta.data(), r.data(), d.data(), scale.data(), shift.data()});
     run_ref(RenormaliseBackward{c, r.data(), d.data(), mean.data(), beta.data(), dgamma.data()});
 
     const DeviceArray<float> in[] = {DeviceArray<float>(mean),         DeviceArray<float>(variance),
                                      DeviceArray<float>(running_mean), DeviceArray<float>(running_variance),
                                      DeviceArray<float>(gamma),        DeviceArray<float>(beta)};
-    DeviceArray<float> out[] = {DeviceArray<float>(c), DeviceArray<float>(c), DeviceArray<float>(c), DeviceArray<float>(c),
-                                DeviceArray<float>(c)};
+    DeviceArray<float> out[] = {DeviceArray<float>(c), DeviceArray<float>(c), DeviceArray<float>(c),
+                                DeviceArray<float>(c), DeviceArray<float>(c)};
     run_version(renormalise_versions()[0], "renormalise",
-                Renormalise{c, 1e-3, limits, in[0].data(), in[1].data(), in[2].data(), in[3].data(), in[4].data(), in[5].data(),
-                            out[0].data(), out[1].data(), out[2].data(), out[3].data()});
+                Renormalise{c, 1e-3, limits, in[0].data(), in[1].data(), in[2].data(), in[3].data(), in[4].data(),
+                            in[5].data(), out[0].data(), out[1].data(), out[2].data(), out[3].data()});
     run_version(renormalise_backward_versions()[0], "renormalise_backward",
                 RenormaliseBackward{c, out[0].data(), out[1].data(), in[0].data(), in[5].data(), out[4].data()});
     const AlignedVector<float>* const want[] = {&r, &d, &scale, &shift, &dgamma};

@@ -89,7 +89,9 @@ struct BasicBackwardInput {
   T* dx;            ///< [n, h, w, c], overwritten
   HostPlan* plan = nullptr;
   bool accumulate = false;  ///< adds the finished gradient to dx instead; run_host() does not support it
-  int64_t bytes_read() const { return 4 * (problem.y_size(n) + problem.filter_size() + (accumulate ? problem.x_size(n) : 0)); }
+  int64_t bytes_read() const {
+    return 4 * (problem.y_size(n) + problem.filter_size() + (accumulate ? problem.x_size(n) : 0));
+  }
   int64_t bytes_written() const { return 4 * problem.x_size(n); }
   double flops() const { return problem.flops_forward(n); }
 };
@@ -123,9 +125,11 @@ struct HostKernel {
   /// KRSC -> the layout that forward() reads. If null, it reads KRSC.
   void (*lay_out_filter)(const Problem& problem, const float* filter, AlignedVector<float>& laid_out);
   /// x [n,h,w,c] -> y [n,p,q,k]; bias [k] may be null; relu: max(y, 0).
-  void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias, bool relu, float* y);
+  void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias,
+                  bool relu, float* y);
   /// x, dy -> dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
-  void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
+  void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter,
+                          float* dbias);
   bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
   double error = 4;             ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
   double saving = 1;            ///< the direct algorithm's products divided by this version's

@@ -14,12 +14,13 @@ namespace skewbench::conv2d {
 class PaddedImage {
  public:
   explicit PaddedImage(const Problem& problem)
-      : problem_(problem), pitch_((problem.w + 2 * problem.pad) * problem.c), values_(std::size_t((problem.h + 2 * problem.pad) * pitch_)) {
-  }
+      : problem_(problem), pitch_((problem.w + 2 * problem.pad) * problem.c),
+        values_(std::size_t((problem.h + 2 * problem.pad) * pitch_)) {}
   void fill(const float* x) {  // the padding is zero from the start and never written
     const int64_t row_size = problem_.w * problem_.c;
     for (int64_t row = 0; row < problem_.h; ++row)
-      std::copy_n(x + row * row_size, row_size, values_.data() + (row + problem_.pad) * pitch_ + problem_.pad * problem_.c);
+      std::copy_n(x + row * row_size, row_size,
+                  values_.data() + (row + problem_.pad) * pitch_ + problem_.pad * problem_.c);
   }
   int64_t pitch() const { return pitch_; }
   const float* data() const { return values_.data(); }
@@ -37,13 +38,14 @@ inline Problem rotated_problem(const Problem& problem) {
 
 inline constexpr int kLanes = lanes::kWidth;
 using Lanes = lanes::Float<kLanes>;
-inline constexpr int kBlock = 2 * kLanes;                // output channels
-inline constexpr int kTile = lanes::kHasAvx512 ? 8 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
+inline constexpr int kBlock = 2 * kLanes;  // output channels
+inline constexpr int kTile =
+    lanes::kHasAvx512 ? 8 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
 
 /// Computes kTile outputs x kBlock channels. `offsets` locates each output's first input in x. `filter` is [r][s*c][kBlock]. `bias` and `y`
 /// point to the block's first channel.
-inline void forward_block(const Problem& problem, const float* x, const int64_t* offsets, int64_t pitch, const float* filter,
-                          const float* bias, bool relu, float* y) {
+inline void forward_block(const Problem& problem, const float* x, const int64_t* offsets, int64_t pitch,
+                          const float* filter, const float* bias, bool relu, float* y) {
   const int64_t taps = problem.s * problem.c;
   constexpr int kSums = 2 * kTile;  // sum[2 * i + v]: output i, register v
   const float* from[kTile];
@@ -68,8 +70,8 @@ inline void forward_block(const Problem& problem, const float* x, const int64_t*
 }
 
 /// Accumulates dy times the kTile inputs at x, over `rows` output rows, into gradient [kTile][kBlock]. Skips taps below `begin`.
-inline void gradient_block(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy, int64_t begin,
-                           float* gradient) {
+inline void gradient_block(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy,
+                           int64_t begin, float* gradient) {
   const int64_t q_extent = problem.q(), step = problem.c * problem.stride, k = problem.k;
   constexpr int kSums = 2 * kTile;  // sum[2 * tap + v]
   Lanes sum[kSums] = {};
@@ -90,7 +92,8 @@ inline void gradient_block(const Problem& problem, int64_t rows, const float* x,
 }
 
 /// to[column * to_pitch + row] = from[row * from_pitch + column]
-inline void transpose(int64_t rows, int64_t columns, const float* from, int64_t from_pitch, float* to, int64_t to_pitch) {
+inline void transpose(int64_t rows, int64_t columns, const float* from, int64_t from_pitch, float* to,
+                      int64_t to_pitch) {
 #ifdef __AVX2__
   if (rows >= 8 && columns >= 4) {
     for (int64_t i = 0; i < rows; i += 8)
@@ -98,7 +101,8 @@ inline void transpose(int64_t rows, int64_t columns, const float* from, int64_t 
         const int64_t row = std::min(i, rows - 8), column = std::min(j, columns - 4);  // the last block overlaps
         const float* const block = from + row * from_pitch + column;
         __m256 in[4];
-        lanes::unrolled<4>([&](auto r) { in[r] = _mm256_loadu2_m128(block + (r + 4) * from_pitch, block + r * from_pitch); });
+        lanes::unrolled<4>(
+            [&](auto r) { in[r] = _mm256_loadu2_m128(block + (r + 4) * from_pitch, block + r * from_pitch); });
         const __m256 a = _mm256_unpacklo_ps(in[0], in[1]), b = _mm256_unpacklo_ps(in[2], in[3]);
         const __m256 c = _mm256_unpackhi_ps(in[0], in[1]), d = _mm256_unpackhi_ps(in[2], in[3]);
         float* const out = to + column * to_pitch + row;
@@ -122,8 +126,8 @@ inline void block_filter(const Problem& problem, int64_t block, const float* fil
 }
 
 /// Writes dfilter [k,r,s,c] and dbias [k] (may be null) from the blocked sums.
-inline void store_sums(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient, float* dfilter,
-                       float* dbias) {
+inline void store_sums(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient,
+                       float* dfilter, float* dbias) {
   const int64_t taps = problem.r * problem.s * problem.c;
   for (int64_t first = 0; first < problem.k; first += block)
     transpose(taps, block, gradient + first * taps, block, dfilter + first * taps, taps);

@@ -56,7 +56,8 @@ std::vector<Case> cases() {
   for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
     test_arrays::Draw draw(i);
     const int64_t r = draw.from(1, 5), s = draw.from(1, 5), pad = draw.from(0, std::min(r, s) - 1);
-    const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 12), w = draw.from(std::max<int64_t>(1, s - 2 * pad), 12);
+    const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 12),
+                  w = draw.from(std::max<int64_t>(1, s - 2 * pad), 12);
     list.push_back({draw.from(1, 3), {h, w, draw.from(1, 20), draw.from(1, 20), r, s, draw.from(1, 3), pad}});
   }
   return list;
@@ -67,28 +68,34 @@ std::string text(const Case& at) {
   return fmt::format("n{}h{}w{}c{}k{}r{}s{}st{}pad{}", n, f.h, f.w, f.c, f.k, f.r, f.s, f.stride, f.pad);
 }
 
-Sizes sizes(const Case& at) { return {at.problem.x_size(at.n), at.problem.filter_size(), at.problem.k, at.problem.y_size(at.n)}; }
+Sizes sizes(const Case& at) {
+  return {at.problem.x_size(at.n), at.problem.filter_size(), at.problem.k, at.problem.y_size(at.n)};
+}
 
-const Shapes<Case> kShapes{.all = cases(),
-                           // Split forward, in the input gradient, and in the filter gradient.
-                           .random = {{1, {5, 5, 32, 8, 3, 3, 1, 1}}, {1, {5, 4, 4, 64, 3, 3, 2, 1}}, {1, {17, 16, 3, 8, 2, 2, 1, 0}}},
-                           .extra = {{1, {3, 3, 4, 8, 3, 3, 1, 1}}, {1, {2, 2, 32, 4, 3, 3, 1, 1}}, {1, {16, 16, 1, 4, 1, 1, 1, 0}}},
-                           // 27, 36, 9 and 12 terms, which end in the first or second step. Every second case uses 16-byte accesses.
-                           .unpadded = {{1, {4, 5, 3, 5, 3, 3, 1, 0}},
-                                        {1, {4, 5, 4, 4, 3, 3, 1, 0}},
-                                        {1, {2, 5, 3, 5, 1, 3, 1, 0}},
-                                        {1, {2, 5, 4, 4, 1, 3, 1, 0}}},
-                           .quads = {1, {9, 8, 4, 12, 3, 3, 1, 1}},
-                           .turns = {1, {8, 8, 5, 7, 3, 3, 1, 1}}};
-const bool kAdded[] = {add_tests("Conv2dForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
-                       add_tests("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
-                       add_tests("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
+const Shapes<Case> kShapes{
+    .all = cases(),
+    // Split forward, in the input gradient, and in the filter gradient.
+    .random = {{1, {5, 5, 32, 8, 3, 3, 1, 1}}, {1, {5, 4, 4, 64, 3, 3, 2, 1}}, {1, {17, 16, 3, 8, 2, 2, 1, 0}}},
+    .extra = {{1, {3, 3, 4, 8, 3, 3, 1, 1}}, {1, {2, 2, 32, 4, 3, 3, 1, 1}}, {1, {16, 16, 1, 4, 1, 1, 1, 0}}},
+    // 27, 36, 9 and 12 terms, which end in the first or second step. Every second case uses 16-byte accesses.
+    .unpadded = {{1, {4, 5, 3, 5, 3, 3, 1, 0}},
+                 {1, {4, 5, 4, 4, 3, 3, 1, 0}},
+                 {1, {2, 5, 3, 5, 1, 3, 1, 0}},
+                 {1, {2, 5, 4, 4, 1, 3, 1, 0}}},
+    .quads = {1, {9, 8, 4, 12, 3, 3, 1, 1}},
+    .turns = {1, {8, 8, 5, 7, 3, 3, 1, 1}}};
+const bool kAdded[] = {
+    add_tests("Conv2dForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
+    add_tests("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
+    add_tests("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
 
 // 17 splits leave a group of one, and 19 a group of three. 258 need a third level. The second case has two tiles.
 TEST(Conv2dCuda, SplitsAreAddedInATree) {
   NEEDS_DEVICE();
-  const std::vector<Case> deep = {{17, {8, 16, 1, 3, 1, 1, 1, 0}}, {19, {8, 16, 68, 4, 1, 1, 1, 0}}, {258, {8, 16, 4, 4, 1, 1, 1, 0}}};
-  for (const Case& at : deep) ASSERT_EQ(plan_of<4>(BackwardFilter{at.problem, at.n, nullptr, nullptr, nullptr, nullptr}).splits, at.n);
+  const std::vector<Case> deep = {
+      {17, {8, 16, 1, 3, 1, 1, 1, 0}}, {19, {8, 16, 68, 4, 1, 1, 1, 0}}, {258, {8, 16, 4, 4, 1, 1, 1, 0}}};
+  for (const Case& at : deep)
+    ASSERT_EQ(plan_of<4>(BackwardFilter{at.problem, at.n, nullptr, nullptr, nullptr, nullptr}).splits, at.n);
   exact_on_integers(device::find_version(backward_filter_versions(), "async_copies"), deep);
 }
 
@@ -103,7 +110,8 @@ TEST(Conv2dCuda, InputGradientAccumulates) {
     EXPECT_EQ(of_reference, want);
     for (const auto& version : backward_input_versions()) {
       DeviceArray<float> dy(in.dy), filter(in.filter), dx(in.x);
-      test_arrays::run_version(version, "product", BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data(), nullptr, true});
+      test_arrays::run_version(version, "product",
+                               BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data(), nullptr, true});
       EXPECT_TRUE(same_numbers(dx.download(), want)) << text(at) << " " << version.idea;
     }
   }
@@ -113,11 +121,17 @@ TEST(Conv2dCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
   const Problem problem{8, 8, 3, 16, 3, 3, 1, 1};
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{problem, 1, &x, &x, nullptr, &y}).idea, "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{problem, 1, &x, &x, &y}).idea, "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_filter_versions(), BackwardFilter{problem, 1, &x, &x, &y, nullptr}).idea, "async_copies");
+  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{problem, 1, &x, &x, nullptr, &y}).idea,
+               "async_copies");
+  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{problem, 1, &x, &x, &y}).idea,
+               "async_copies");
+  EXPECT_STREQ(
+      device::preferred_version(backward_filter_versions(), BackwardFilter{problem, 1, &x, &x, &y, nullptr}).idea,
+      "async_copies");
   const Problem pixels{1, 1, 1, 1, 1, 1, 1, 0};
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{pixels, int64_t{1} << 40, &x, &x, nullptr, &y}).idea, "direct");
+  EXPECT_STREQ(
+      device::preferred_version(forward_versions(), Forward{pixels, int64_t{1} << 40, &x, &x, nullptr, &y}).idea,
+      "direct");
 }
 
 TEST(Conv2dCuda, RejectsInvalidArguments) {
@@ -127,7 +141,8 @@ TEST(Conv2dCuda, RejectsInvalidArguments) {
     return device::find_version(forward_versions(), idea).why_not(Forward{problem, n, &x, &x, nullptr, &y});
   };
   EXPECT_EQ(why_not({8, 8, 3, 16, 3, 3, 1, 1}, 1), "");
-  EXPECT_EQ(why_not({0, 5, 1, 1, 3, 3, 1, 1}, 1), "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
+  EXPECT_EQ(why_not({0, 5, 1, 1, 3, 3, 1, 1}, 1),
+            "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
   EXPECT_EQ(why_not({8, 8, 3, 16, 3, 3, 1, 1}, 0), "batch size 0 must be positive");
   EXPECT_EQ(why_not({int64_t{1} << 28, 1, 1, 1, 1, 1, 1, 0}, 1),
             "h=268435456 w=1 stride=1: extents must be below 2^28, an image below 2^29 pixels, the stride below 2^15");
@@ -144,7 +159,8 @@ TEST(Conv2dCuda, RejectsInvalidArguments) {
             "n=137438953472 h=1 w=1 c=1 k=1: 2147483648 blocks, a grid has 2147483647 at most");
   EXPECT_EQ(why_not({1, 1, 1, 1, 1, 1, 1, 0}, (int64_t{1} << 37) - 64), "");
   EXPECT_EQ(why_not({1, 1, 1, 1, 1, 1, 1, 0}, int64_t{1} << 37, "direct"), "");
-  EXPECT_EQ(backward_input_versions()[0].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, nullptr, &x, &y}), "dy is 0x0, not a valid float pointer");
+  EXPECT_EQ(backward_input_versions()[0].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, nullptr, &x, &y}),
+            "dy is 0x0, not a valid float pointer");
   EXPECT_EQ(backward_filter_versions()[2].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, &x, &x, nullptr, nullptr}),
             "dfilter is 0x0, not a valid float pointer");
 }

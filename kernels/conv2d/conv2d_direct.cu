@@ -31,7 +31,8 @@ __device__ bool output_of(int pixel, int tap, int outputs, const Shape& shape, i
   return scaled >= 0 && output * shape.stride == scaled && output < outputs;
 }
 
-__global__ void __launch_bounds__(kBlock) conv2d_forward_v1_kernel(const __grid_constant__ Shape shape, const __grid_constant__ Forward a) {
+__global__ void __launch_bounds__(kBlock)
+    conv2d_forward_v1_kernel(const __grid_constant__ Shape shape, const __grid_constant__ Forward a) {
   outputs_of_thread(a.n * (shape.p * shape.q) * shape.k, [&](int64_t i) {
     const int64_t pixel = i / shape.k, image = pixel / (shape.p * shape.q);
     const int k = static_cast<int>(i - pixel * shape.k), inside = static_cast<int>(pixel - image * (shape.p * shape.q));

@@ -29,13 +29,15 @@ using Float = lanes::Float<kWidth>;
 
 // Without AVX-512 this version is never used, so instantiate only the smallest templates. The rest would take 20 s to compile.
 constexpr int kMaxChannels = lanes::kHasAvx512 ? 4 : 1;
-constexpr int kMaxTaps = lanes::kHasAvx512 ? 10 : 1;  // per filter row; 10 x 2 sums + 2 for dy + 1 input fit 32 registers
-constexpr int64_t kStripFloats = 6 * 1024;            // 24 KB of dy, half of a 48 KB L1 cache
+constexpr int kMaxTaps =
+    lanes::kHasAvx512 ? 10 : 1;             // per filter row; 10 x 2 sums + 2 for dy + 1 input fit 32 registers
+constexpr int64_t kStripFloats = 6 * 1024;  // 24 KB of dy, half of a 48 KB L1 cache
 
 /// Computes kTile outputs of one row for kRegisters * 16 output channels. x points to the first output's inputs. filter, bias and y point
 /// to the first of these channels.
 template <int kChannels, int kTile, int kRegisters>
-void forward_tile(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias, bool relu, float* y) {
+void forward_tile(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias,
+                  bool relu, float* y) {
   const int64_t taps = problem.s * kChannels, k = problem.k;
   constexpr int kSums = kTile * kRegisters;  // sum[i * kRegisters + v]: output i, register v
   Float sum[kSums];
@@ -58,11 +60,13 @@ void forward_tile(const Problem& problem, const float* x, int64_t pitch, const f
 
 /// Computes one output row in tiles of 16 / kRegisters, then in smaller powers of two.
 template <int kChannels, int kRegisters>
-void forward_row(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias, bool relu, float* y) {
+void forward_row(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias,
+                 bool relu, float* y) {
   int64_t q = 0;
   auto tiles = [&]<int kTile>(std::integral_constant<int, kTile>) {
     for (; q + kTile <= problem.q(); q += kTile)
-      forward_tile<kChannels, kTile, kRegisters>(problem, x + q * kChannels, pitch, filter, bias, relu, y + q * problem.k);
+      forward_tile<kChannels, kTile, kRegisters>(problem, x + q * kChannels, pitch, filter, bias, relu,
+                                                 y + q * problem.k);
   };
   if constexpr (kRegisters == 1) tiles(std::integral_constant<int, 16>());
   if constexpr (kRegisters == 2) tiles(std::integral_constant<int, 14>());
@@ -73,13 +77,15 @@ void forward_row(const Problem& problem, const float* x, int64_t pitch, const fl
 }
 
 template <int kChannels>
-void forward_image(const Problem& problem, const PaddedImage& image, const float* filter, const float* bias, bool relu, float* y) {
+void forward_image(const Problem& problem, const PaddedImage& image, const float* filter, const float* bias, bool relu,
+                   float* y) {
   for (int64_t p = 0; p < problem.p(); ++p, y += problem.q() * problem.k) {
     const float* x = image.data() + p * image.pitch();
     int64_t k = 0;
     for (; k + 2 * kWidth <= problem.k; k += 2 * kWidth)
       forward_row<kChannels, 2>(problem, x, image.pitch(), filter + k, bias ? bias + k : nullptr, relu, y + k);
-    if (k < problem.k) forward_row<kChannels, 1>(problem, x, image.pitch(), filter + k, bias ? bias + k : nullptr, relu, y + k);
+    if (k < problem.k)
+      forward_row<kChannels, 1>(problem, x, image.pitch(), filter + k, bias ? bias + k : nullptr, relu, y + k);
   }
 }
 
@@ -92,7 +98,8 @@ constexpr auto kForwardImage = forward_images(std::make_integer_sequence<int, kM
 
 /// Accumulates dy times the kTaps inputs at x, over `rows` output rows, into gradient [kTaps][k].
 template <int kTaps, int kRegisters>
-void gradient_strip(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy, float* gradient) {
+void gradient_strip(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy,
+                    float* gradient) {
   const int64_t q_extent = problem.q(), c = problem.c, k = problem.k;
   constexpr int kSums = kTaps * kRegisters;  // sum[tap * kRegisters + v]
   Float sum[kSums] = {};
@@ -100,7 +107,8 @@ void gradient_strip(const Problem& problem, int64_t rows, const float* x, int64_
     const float* input = x;
     for (int64_t q = 0; q < q_extent; ++q, input += c, dy += k)
       lanes::unrolled<kSums>([&](auto at) {
-        sum[at] = lanes::fma(broadcast<Float>(input[at / kRegisters]), load<Float>(dy + at % kRegisters * kWidth), sum[at]);
+        sum[at] =
+            lanes::fma(broadcast<Float>(input[at / kRegisters]), load<Float>(dy + at % kRegisters * kWidth), sum[at]);
       });
   }
   lanes::unrolled<kSums>([&](auto at) {
@@ -113,7 +121,8 @@ using GradientStrip = void (*)(const Problem&, int64_t, const float*, int64_t, c
 
 /// Dispatch table, indexed by [registers - 1][taps - 1].
 template <int... kTapsMinusOne>
-constexpr std::array<std::array<GradientStrip, kMaxTaps>, 2> gradient_strips(std::integer_sequence<int, kTapsMinusOne...>) {
+constexpr std::array<std::array<GradientStrip, kMaxTaps>, 2> gradient_strips(
+    std::integer_sequence<int, kTapsMinusOne...>) {
   return {{{gradient_strip<kTapsMinusOne + 1, 1>...}, {gradient_strip<kTapsMinusOne + 1, 2>...}}};
 }
 constexpr auto kGradientStrips = gradient_strips(std::make_integer_sequence<int, kMaxTaps>());
@@ -130,7 +139,8 @@ void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<f
   block_filter(problem, problem.k, filter, rsck.data());
 }
 
-void forward(const Problem& problem, int64_t n, const float* x, const float* rsck, const float* bias, bool relu, float* y) {
+void forward(const Problem& problem, int64_t n, const float* x, const float* rsck, const float* bias, bool relu,
+             float* y) {
   PaddedImage image(problem);
   for (int64_t i = 0; i < n; ++i) {
     image.fill(x + i * problem.x_size(1));
@@ -154,9 +164,9 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
         for (int64_t r = 0; r < problem.r; ++r)
           for (int64_t tap = 0; tap < row_taps;) {
             const int64_t taps = std::min<int64_t>(row_taps - tap, kMaxTaps);
-            kGradientStrips[std::size_t(registers - 1)][std::size_t(taps - 1)](problem, rows, image.data() + (p + r) * image.pitch() + tap,
-                                                                               image.pitch(), slopes + first,
-                                                                               gradient.data() + (r * row_taps + tap) * k + first);
+            kGradientStrips[std::size_t(registers - 1)][std::size_t(taps - 1)](
+                problem, rows, image.data() + (p + r) * image.pitch() + tap, image.pitch(), slopes + first,
+                gradient.data() + (r * row_taps + tap) * k + first);
             tap += taps;
           }
         first += registers * kWidth;

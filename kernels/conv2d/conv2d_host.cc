@@ -88,16 +88,16 @@ const float* rotate_filter(const Problem& problem, const float* filter) {
   const int64_t taps = problem.r * problem.s, c = problem.c, k = problem.k;
   for (int64_t tap = 0; tap < taps; ++tap)
     for (int64_t first = 0; first < k; first += kRows)
-      transpose(std::min(kRows, k - first), c, filter + (first * taps + tap) * c, taps * c, rotated.data() + (taps - 1 - tap) * k + first,
-                taps * k);
+      transpose(std::min(kRows, k - first), c, filter + (first * taps + tap) * c, taps * c,
+                rotated.data() + (taps - 1 - tap) * k + first, taps * k);
   return rotated.data();
 }
 
 }  // namespace
 
 const HostKernel* host_kernel_for(const Problem& problem) {
-  for (const HostKernel* version : {&few_channels, &winograd_wide_4x4, &winograd_wide_2x2, &winograd_4x4, &winograd_2x2, &winograd_4x4_5x5,
-                                    &register_blocks, &sample_lanes})
+  for (const HostKernel* version : {&few_channels, &winograd_wide_4x4, &winograd_wide_2x2, &winograd_4x4, &winograd_2x2,
+                                    &winograd_4x4_5x5, &register_blocks, &sample_lanes})
     if (version->takes(problem)) return version;
   return nullptr;
 }
@@ -129,8 +129,8 @@ struct HostPlan::State {
   // Every plan chooses its own filter layout. With AVX-512 the choice depends on the batch size, and a layout that was chosen for
   // another size can leave oneDNN only its reference kernel, which is slow and rounds differently.
   dnnl::convolution_forward::primitive_desc forward_desc(int64_t n) const {
-    return describe<dnnl::convolution_forward>(attributes(relu), dnnl::prop_kind::forward_training, kAlgorithm, x(n), any_filter(),
-                                               bias_vector(), y(n), strides(), pads(), pads());
+    return describe<dnnl::convolution_forward>(attributes(relu), dnnl::prop_kind::forward_training, kAlgorithm, x(n),
+                                               any_filter(), bias_vector(), y(n), strides(), pads(), pads());
   }
 
   LaidOutFilter& filter_in(const desc& layout);
@@ -162,8 +162,8 @@ FilterReader& HostPlan::State::backward_input_plan(int64_t n) {
   using dnnl::convolution_backward_data;
   if (const auto known = backward_input_plans.find(n); known != backward_input_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution's input gradient", [&]() -> FilterReader& {
-    const auto plan = describe_gradient<convolution_backward_data>(attributes(), forward_desc(n), kAlgorithm, x(n), any_filter(), y(n),
-                                                                   strides(), pads(), pads());
+    const auto plan = describe_gradient<convolution_backward_data>(attributes(), forward_desc(n), kAlgorithm, x(n),
+                                                                   any_filter(), y(n), strides(), pads(), pads());
     FilterReader result{Plan(convolution_backward_data(plan), plan.scratchpad_desc()), &filter_in(plan.weights_desc())};
     result.plan.bind(DNNL_ARG_DIFF_DST, y(n));
     result.plan.bind(DNNL_ARG_WEIGHTS, result.filter->layout);
@@ -176,8 +176,8 @@ FilterGradient& HostPlan::State::backward_filter_plan(int64_t n) {
   using dnnl::convolution_backward_weights;
   if (const auto known = backward_filter_plans.find(n); known != backward_filter_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution's filter gradient", [&]() -> FilterGradient& {
-    const auto plan = describe_gradient<convolution_backward_weights>(attributes(), forward_desc(n), kAlgorithm, x(n), any_filter(),
-                                                                      bias_vector(), y(n), strides(), pads(), pads());
+    const auto plan = describe_gradient<convolution_backward_weights>(
+        attributes(), forward_desc(n), kAlgorithm, x(n), any_filter(), bias_vector(), y(n), strides(), pads(), pads());
     FilterGradient result;
     const desc layout = plan.diff_weights_desc();
     result.plan = Plan(convolution_backward_weights(plan), plan.scratchpad_desc());
@@ -232,7 +232,8 @@ void run_host(const Forward& a) {
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.bias) && state.relu == a.relu);
   if (state.own) {
-    if (!state.own->lay_out_filter) return state.own->forward(state.problem, a.n, a.x, a.filter, a.bias, state.relu, a.y);
+    if (!state.own->lay_out_filter)
+      return state.own->forward(state.problem, a.n, a.x, a.filter, a.bias, state.relu, a.y);
     if (!state.own_filter_current) {
       state.own->lay_out_filter(state.problem, a.filter, state.own_filter);
       state.own_filter_current = true;
@@ -252,10 +253,12 @@ void run_host(const BackwardInput& a) {
   if (!a.plan) return run_with_temporary_plan(a, false, false);
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem);
-  if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
+  if (state.own && state.own->backward_input)
+    return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
   if (state.own && state.own->rotates_filter) {
     const Problem turned = rotated_problem(state.problem);
-    if (!state.own_rotated_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter), state.own_rotated);
+    if (!state.own_rotated_current)
+      state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter), state.own_rotated);
     state.own_rotated_current = true;
     return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
   }

@@ -26,7 +26,8 @@ constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 // output. It was not measured with AVX-512, and is not used there.
 bool takes(const Problem& problem) {
   if (!lanes::kHasAvx2 || lanes::kHasAvx512) return false;
-  return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 && problem.p() * problem.q() >= kTile;
+  return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 &&
+         problem.p() * problem.q() >= kTile;
 }
 
 void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& blocks) {
@@ -34,7 +35,8 @@ void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<f
   block_filter(problem, kBlock, filter, blocks.data());
 }
 
-void forward(const Problem& problem, int64_t n, const float* x, const float* blocks, const float* bias, bool relu, float* y) {
+void forward(const Problem& problem, int64_t n, const float* x, const float* blocks, const float* bias, bool relu,
+             float* y) {
   const int64_t outputs = problem.p() * problem.q(), taps = problem.r * problem.s * problem.c;
   PaddedImage image(problem);
   std::vector<int64_t> offsets;
@@ -44,9 +46,10 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* blo
     image.fill(x + i * problem.x_size(1));
     for (int64_t k = 0; k < problem.k; k += kBlock)
       for (int64_t tile = 0; tile < outputs; tile += kTile) {
-        const int64_t first = std::min(tile, outputs - kTile);  // the last tile overlaps and recomputes identical values
-        forward_block(problem, image.data(), offsets.data() + first, image.pitch(), blocks + k * taps, bias ? bias + k : nullptr, relu,
-                      y + first * problem.k + k);
+        const int64_t first =
+            std::min(tile, outputs - kTile);  // the last tile overlaps and recomputes identical values
+        forward_block(problem, image.data(), offsets.data() + first, image.pitch(), blocks + k * taps,
+                      bias ? bias + k : nullptr, relu, y + first * problem.k + k);
       }
   }
 }
@@ -66,8 +69,9 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
         for (int64_t r = 0; r < problem.r; ++r)
           for (int64_t tile = 0; tile < row_taps; tile += kTile) {
             const int64_t first = std::min(tile, row_taps - kTile);  // the last tile skips taps that are already summed
-            gradient_block(problem, rows, image.data() + (p * problem.stride + r) * image.pitch() + first, image.pitch(), slopes + k,
-                           tile - first, gradient.data() + (k * problem.r + r * kBlock) * row_taps + first * kBlock);
+            gradient_block(problem, rows, image.data() + (p * problem.stride + r) * image.pitch() + first,
+                           image.pitch(), slopes + k, tile - first,
+                           gradient.data() + (k * problem.r + r * kBlock) * row_taps + first * kBlock);
           }
       if (dbias) add_bias_gradient(rows * problem.q(), problem.k, slopes, bias_gradient.data());
     }

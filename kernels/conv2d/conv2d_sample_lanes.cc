@@ -35,11 +35,13 @@ class Interleaved {
   void read(const float* images, int64_t first, int64_t n) {
     if (n - first < kSamples) clear();
     for (int64_t i = 0; i < h_; ++i)
-      transpose(std::min(kSamples, n - first), row_, images + (first * h_ + i) * row_, h_ * row_, data() + corner_ + i * pitch_, kSamples);
+      transpose(std::min(kSamples, n - first), row_, images + (first * h_ + i) * row_, h_ * row_,
+                data() + corner_ + i * pitch_, kSamples);
   }
   void write(float* images, int64_t first, int64_t n) {
     for (int64_t i = 0; i < h_; ++i)
-      transpose(row_, std::min(kSamples, n - first), data() + corner_ + i * pitch_, kSamples, images + (first * h_ + i) * row_, h_ * row_);
+      transpose(row_, std::min(kSamples, n - first), data() + corner_ + i * pitch_, kSamples,
+                images + (first * h_ + i) * row_, h_ * row_);
   }
   void clear() { std::ranges::fill(values_, 0.0f); }
   float* data() { return values_.data(); }
@@ -78,8 +80,8 @@ SKEWBENCH_INLINE Samples load_once(const float* from) {
 
 /// Calls emit(i, j, sum over t of a[rows[i] + terms[t]] * b(j, t)) once for every row i and every j below `columns`.
 template <class B, class Emit>
-[[gnu::flatten, gnu::noinline]] void multiply(const float* a, std::span<const int64_t> rows, std::span<const int64_t> terms,
-                                              int64_t columns, B b, Emit emit) {
+[[gnu::flatten, gnu::noinline]] void multiply(const float* a, std::span<const int64_t> rows,
+                                              std::span<const int64_t> terms, int64_t columns, B b, Emit emit) {
   const auto tile = [&]<int kRows, int kColumns>(int64_t i, int64_t j) {
     const float* from[kRows];
     Samples sum[kRows * kColumns] = {};
@@ -89,7 +91,8 @@ template <class B, class Emit>
       lanes::unrolled<kColumns>([&](auto column) { factor[column] = b(j + column, t); });
       lanes::unrolled<kRows>([&](auto row) {
         const Samples value = load_once(from[row] + terms[std::size_t(t)]);
-        lanes::unrolled<kColumns>([&](auto at) { sum[row * kColumns + at] = lanes::fma(value, factor[at], sum[row * kColumns + at]); });
+        lanes::unrolled<kColumns>(
+            [&](auto at) { sum[row * kColumns + at] = lanes::fma(value, factor[at], sum[row * kColumns + at]); });
       });
     }
     lanes::unrolled<kRows * kColumns>([&](auto at) { emit(i + at / kColumns, j + at % kColumns, sum[at]); });
@@ -99,7 +102,8 @@ template <class B, class Emit>
     if (columns % 2) tile.template operator()<kRows, 1>(i, columns - 1);
   };
   int64_t i = 0;
-  for (; i + 5 <= std::ssize(rows); i += 5) tiles.template operator()<5>(i);  // ten sums hide the latency of two FMA units
+  for (; i + 5 <= std::ssize(rows); i += 5)
+    tiles.template operator()<5>(i);  // ten sums hide the latency of two FMA units
   for (; i < std::ssize(rows); ++i) tiles.template operator()<1>(i);
 }
 
@@ -110,7 +114,8 @@ bool takes(const Problem& problem) {
   return lanes::kHasAvx2 && problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
 }
 
-void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu, float* y) {
+void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu,
+             float* y) {
   Operands of(problem);
   const int64_t taps = std::ssize(of.taps), k = problem.k;
   const auto weight = [=](int64_t channel, int64_t tap) { return broadcast<Samples>(filter[channel * taps + tap]); };
@@ -130,9 +135,8 @@ void backward_input(const Problem& problem, int64_t n, const float* dy, const fl
   const int64_t taps = std::ssize(of.taps);
   const Offsets outputs = of.y.grid(1, 0, std::ssize(of.pixels), problem.k), channels = of.y.grid(1, 0, problem.k, 1);
   const auto weight = [=](int64_t tap, int64_t channel) { return broadcast<Samples>(filter[channel * taps + tap]); };
-  const auto scatter = [out = of.x.data(), pixels = of.pixels.data(), under = of.taps.data()](int64_t pixel, int64_t tap, Samples sum) {
-    add_to(out + pixels[pixel] + under[tap], sum);
-  };
+  const auto scatter = [out = of.x.data(), pixels = of.pixels.data(), under = of.taps.data()](
+                           int64_t pixel, int64_t tap, Samples sum) { add_to(out + pixels[pixel] + under[tap], sum); };
   for (int64_t first = 0; first < n; first += kSamples) {
     of.y.read(dy, first, n);
     of.x.clear();

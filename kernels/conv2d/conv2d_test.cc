@@ -50,7 +50,8 @@ TEST(Conv2dRef, DeltaFilterShifts) {
 }
 
 TEST(Conv2dRef, MinimumFlopsExcludePadding) {
-  for (const Problem& problem : {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{3, 9, 1, 2, 5, 4, 1, 3}}) {
+  for (const Problem& problem :
+       {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{3, 9, 1, 2, 5, 4, 1, 3}}) {
     const int64_t n = 2;
     const Array<double> x(std::size_t(problem.x_size(n)), 1), filter(std::size_t(problem.filter_size()), 1);
     Array<double> y(std::size_t(problem.y_size(n)));  // with all-ones inputs, the product count per output
@@ -60,7 +61,8 @@ TEST(Conv2dRef, MinimumFlopsExcludePadding) {
 }
 
 TEST(Conv2dRef, GradientsMatchCentralDifferences) {
-  for (const Problem& problem : {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{6, 5, 1, 2, 5, 5, 1, 2}}) {
+  for (const Problem& problem :
+       {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{6, 5, 1, 2, 5, 5, 1, 2}}) {
     const int64_t n = 2;
     auto x = normals<double>(problem.x_size(n), 0), filter = normals<double>(problem.filter_size(), 1);
     auto bias = normals<double>(problem.k, 2);
@@ -192,7 +194,8 @@ std::vector<Case> drawn() {
   for (int64_t i = 0; i < random_case_count(8, 400); ++i) {
     Draw draw(i);
     const int64_t r = draw.from(1, 5), s = draw.from(1, 5), pad = draw.from(0, std::min(r, s) - 1);
-    const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 24), w = draw.from(std::max<int64_t>(1, s - 2 * pad), 24);
+    const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 24),
+                  w = draw.from(std::max<int64_t>(1, s - 2 * pad), 24);
     list.push_back({draw.from(1, 5), {h, w, draw.from(1, 40), draw.from(1, 40), r, s, draw.from(1, 3), pad}});
   }
   return list;
@@ -219,7 +222,8 @@ struct Inputs {
 struct Outputs {
   Guarded<float> y, dx, dfilter, dbias;
   Outputs(const Problem& problem, int64_t n, int64_t shift = 0)
-      : y(problem.y_size(n), shift), dx(problem.x_size(n), shift), dfilter(problem.filter_size(), shift), dbias(problem.k, shift) {}
+      : y(problem.y_size(n), shift), dx(problem.x_size(n), shift), dfilter(problem.filter_size(), shift),
+        dbias(problem.k, shift) {}
 };
 
 Outputs host_outputs(const Problem& problem, HostPlan* plan, int64_t n, const Inputs& in, int64_t shift = 0) {
@@ -268,8 +272,8 @@ void share_among_taps(const Problem& problem, float* magnitude) {
 
 TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const auto& [n, problem] = GetParam();
-  const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), 1), normals<float>(problem.k, 2),
-                  normals<float>(problem.y_size(n), 3)};
+  const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), 1),
+                  normals<float>(problem.k, 2), normals<float>(problem.y_size(n), 3)};
   const Inputs absolute{magnitudes(in.x), magnitudes(in.filter), magnitudes(in.bias), magnitudes(in.dy)};
   HostPlan plan(problem, true, false);
   const Outputs got = host_outputs(problem, &plan, n, in), again = host_outputs(problem, nullptr, n, in);
@@ -292,7 +296,8 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
 
   Guarded<float> y(problem.y_size(n)), dfilter(problem.filter_size());
   run_host(Forward{problem, n, in.x.data(), in.filter.data(), nullptr, y.data(), true});
-  for (int64_t i = 0; i < problem.y_size(n); ++i) want.y.data()[i] = std::max(want.y.data()[i] - in.bias[std::size_t(i % problem.k)], 0.0f);
+  for (int64_t i = 0; i < problem.y_size(n); ++i)
+    want.y.data()[i] = std::max(want.y.data()[i] - in.bias[std::size_t(i % problem.k)], 0.0f);
   EXPECT_TRUE(right(problem, y.span(), want.y.span()));
   run_host(BackwardFilter{problem, n, in.x.data(), in.dy.data(), dfilter.data(), nullptr});
   EXPECT_TRUE(right(problem, dfilter.span(), want.dfilter.span()));
@@ -302,13 +307,15 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
 // --- repeated calls on one layer -----------------------------------------------------------------------------------
 
 TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
-  for (const Problem& problem : {Problem{8, 8, 32, 32, 3, 3, 1, 1}, Problem{2, 2, 128, 128, 3, 3, 1, 1}, Problem{9, 9, 1, 16, 5, 5, 1, 2},
-                                 Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
+  for (const Problem& problem : {Problem{8, 8, 32, 32, 3, 3, 1, 1}, Problem{2, 2, 128, 128, 3, 3, 1, 1},
+                                 Problem{9, 9, 1, 16, 5, 5, 1, 2}, Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
     HostPlan plan(problem, true, false);
     for (uint32_t round = 0; round < 2; ++round)
       for (int64_t n : {3, 1, 8, 3}) {
-        const Inputs in{small_integers<float>(problem.x_size(n), 3, round), small_integers<float>(problem.filter_size(), 2, 10 + round),
-                        small_integers<float>(problem.k, 5, round), small_integers<float>(problem.y_size(n), 3, 20 + round)};
+        const Inputs in{small_integers<float>(problem.x_size(n), 3, round),
+                        small_integers<float>(problem.filter_size(), 2, 10 + round),
+                        small_integers<float>(problem.k, 5, round),
+                        small_integers<float>(problem.y_size(n), 3, 20 + round)};
         const Outputs got = host_outputs(problem, &plan, n, in), want = reference_outputs(problem, n, in);
         EXPECT_TRUE(right(problem, got.y.span(), want.y.span()));
         EXPECT_TRUE(right(problem, got.dx.span(), want.dx.span()));
@@ -318,8 +325,9 @@ TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
 }
 
 // With AVX-512, oneDNN prefers other filter layouts for one sample than for several. Threads meet the sizes in different orders.
-const Problem kLayersOfOnednn[] = {{14, 14, 32, 32, 5, 5, 1, 2}, {7, 7, 32, 64, 5, 5, 1, 2}, {16, 16, 16, 32, 3, 3, 2, 1},
-                                   {8, 8, 32, 64, 1, 1, 2, 0},   {4, 4, 64, 96, 1, 1, 1, 0}, {12, 12, 3, 24, 7, 7, 1, 3}};
+const Problem kLayersOfOnednn[] = {{14, 14, 32, 32, 5, 5, 1, 2}, {7, 7, 32, 64, 5, 5, 1, 2},
+                                   {16, 16, 16, 32, 3, 3, 2, 1}, {8, 8, 32, 64, 1, 1, 2, 0},
+                                   {4, 4, 64, 96, 1, 1, 1, 0},   {12, 12, 3, 24, 7, 7, 1, 3}};
 const std::vector<int64_t> kOrdersOfBatchSizes[] = {{1, 2, 8, 9, 33}, {33, 9, 8, 2, 1}, {8, 1, 33, 2, 9}};
 
 TEST(Conv2dHostUse, EarlierBatchSizesChangeNoKernel) {
@@ -327,7 +335,8 @@ TEST(Conv2dHostUse, EarlierBatchSizesChangeNoKernel) {
     for (const std::vector<int64_t>& order : kOrdersOfBatchSizes) {
       HostPlan plan(problem, true, false);
       for (const int64_t n : order) {
-        SCOPED_TRACE(fmt::format("h{}c{}k{}: {} samples, starting with {}", problem.h, problem.c, problem.k, n, order[0]));
+        SCOPED_TRACE(
+            fmt::format("h{}c{}k{}: {} samples, starting with {}", problem.h, problem.c, problem.k, n, order[0]));
         const HostPlan::KernelNames got = plan.kernel_names(n), alone = HostPlan(problem, true, false).kernel_names(n);
         EXPECT_EQ(got.forward, alone.forward);
         EXPECT_EQ(got.backward_input, alone.backward_input);
@@ -341,12 +350,14 @@ TEST(Conv2dHostUse, EarlierBatchSizesChangeNoBit) {
     for (const std::vector<int64_t>& order : kOrdersOfBatchSizes) {
       HostPlan plan(problem, true, false);
       for (const int64_t n : order) {
-        const auto stream = static_cast<uint32_t>(n);  // a new filter each time, so that a stale copy in any layout shows
-        const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), stream), normals<float>(problem.k, 2),
-                        normals<float>(problem.y_size(n), 3)};
+        const auto stream =
+            static_cast<uint32_t>(n);  // a new filter each time, so that a stale copy in any layout shows
+        const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), stream),
+                        normals<float>(problem.k, 2), normals<float>(problem.y_size(n), 3)};
         const Outputs got = host_outputs(problem, &plan, n, in), alone = host_outputs(problem, nullptr, n, in);
         for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias})
-          EXPECT_TRUE(same_bits((got.*member).span(), (alone.*member).span())) << n << " samples, starting with " << order[0];
+          EXPECT_TRUE(same_bits((got.*member).span(), (alone.*member).span()))
+              << n << " samples, starting with " << order[0];
       }
     }
 }
@@ -365,7 +376,8 @@ TEST(Conv2dHostUse, PropagatesNan) {
 
 TEST(Conv2dRefusals, MessagesGiveTheReason) {
   auto make = [](Problem problem) { return refusal([&] { HostPlan(problem, true, false); }); };
-  EXPECT_EQ(make({0, 5, 1, 1, 3, 3, 1, 1}), "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
+  EXPECT_EQ(make({0, 5, 1, 1, 3, 3, 1, 1}),
+            "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
   EXPECT_EQ(make({5, 5, 1, 1, 3, 3, 1, 3}), "convolution: pad=3 must be at least 0 and below the filter's r=3 and s=3");
   EXPECT_EQ(make({2, 5, 1, 1, 5, 5, 1, 1}), "convolution: a 5x5 filter does not fit into a 2x5 image with pad=1");
   EXPECT_EQ(make({5, 5, int64_t{1} << 31, 1, 3, 3, 1, 1}), "convolution: extent 2147483648 is not below 2^31");

@@ -62,9 +62,12 @@ __global__ void __launch_bounds__((Loop<version, channels, 64>::kThreads), (Loop
 
 template <int version, int channels, class Arguments>
 auto kernel_of(const Arguments& a) {
-  if constexpr (requires { a.y; }) return conv2d_forward_tiles_kernel<version, channels>;
-  else if constexpr (requires { a.dx; }) return conv2d_backward_input_tiles_kernel<version, channels>;
-  else return conv2d_backward_filter_tiles_kernel<version, channels>;
+  if constexpr (requires { a.y; })
+    return conv2d_forward_tiles_kernel<version, channels>;
+  else if constexpr (requires { a.dx; })
+    return conv2d_backward_input_tiles_kernel<version, channels>;
+  else
+    return conv2d_backward_filter_tiles_kernel<version, channels>;
 }
 
 template <int version, class Arguments>

@@ -11,9 +11,13 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
   if (n < 1) return fmt::format("batch size {} must be positive", n);
   // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split, which is at most 2^29.
   constexpr int64_t kMostExtent = int64_t{1} << 28, kMostInside = int64_t{1} << 29, kMostStride = int64_t{1} << 15;
-  if (std::max(h, w) >= kMostExtent || std::max(h * w, problem.p() * problem.q()) >= kMostInside || stride >= kMostStride)
-    return fmt::format("h={} w={} stride={}: extents must be below 2^28, an image below 2^29 pixels, the stride below 2^15", h, w, stride);
-  if (r * s * std::max(c, k) >= kMostInside) return fmt::format("c={} k={} r={} s={}: r s c and r s k must be below 2^29", c, k, r, s);
+  if (std::max(h, w) >= kMostExtent || std::max(h * w, problem.p() * problem.q()) >= kMostInside ||
+      stride >= kMostStride)
+    return fmt::format(
+        "h={} w={} stride={}: extents must be below 2^28, an image below 2^29 pixels, the stride below 2^15", h, w,
+        stride);
+  if (r * s * std::max(c, k) >= kMostInside)
+    return fmt::format("c={} k={} r={} s={}: r s c and r s k must be below 2^29", c, k, r, s);
   // The factor 4096 leaves room for the element size and for the workspace of a split product and the bias gradient.
   if (product({4096, n, h, w, c}) < 0 || product({4096, n, problem.p(), problem.q(), k}) < 0)
     return fmt::format("n={} h={} w={} c={} k={}: the bytes of an array exceed 64 bits", n, h, w, c, k);
@@ -21,8 +25,12 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
 }
 
 std::string direct(const Forward& a) { return check(a.problem, a.n, {{"x", a.x}, {"filter", a.filter}, {"y", a.y}}); }
-std::string direct(const BackwardInput& a) { return check(a.problem, a.n, {{"dy", a.dy}, {"filter", a.filter}, {"dx", a.dx}}); }
-std::string direct(const BackwardFilter& a) { return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dfilter", a.dfilter}}); }
+std::string direct(const BackwardInput& a) {
+  return check(a.problem, a.n, {{"dy", a.dy}, {"filter", a.filter}, {"dx", a.dx}});
+}
+std::string direct(const BackwardFilter& a) {
+  return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dfilter", a.dfilter}});
+}
 
 template <int version, class Arguments>
 std::string tiled(const Arguments& a) {
@@ -30,8 +38,8 @@ std::string tiled(const Arguments& a) {
   if (!reason.empty()) return reason;
   const gemm::Plan cut = plan_of<version>(a);  // below 2^60 blocks: check() bounds the arrays and the stride
   if (cut.blocks() <= cut.most_blocks()) return "";
-  return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w, a.problem.c, a.problem.k,
-                     cut.blocks(), cut.most_blocks());
+  return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w,
+                     a.problem.c, a.problem.k, cut.blocks(), cut.most_blocks());
 }
 
 // Scratch memory for the bias gradient's column sums.
@@ -61,7 +69,15 @@ device::CudnnConvolution by_cudnn(const Forward& a) {
   return {device::CudnnConvolution::Direction::forward, shape(a), a.x, a.filter, a.y, a.bias, nullptr, a.relu};
 }
 device::CudnnConvolution by_cudnn(const BackwardInput& a) {
-  return {device::CudnnConvolution::Direction::input_gradient, shape(a), a.dy, a.filter, a.dx, nullptr, nullptr, false, a.accumulate};
+  return {device::CudnnConvolution::Direction::input_gradient,
+          shape(a),
+          a.dy,
+          a.filter,
+          a.dx,
+          nullptr,
+          nullptr,
+          false,
+          a.accumulate};
 }
 device::CudnnConvolution by_cudnn(const BackwardFilter& a) {
   return {device::CudnnConvolution::Direction::filter_gradient, shape(a), a.x, a.dy, a.dfilter, nullptr, a.dbias};
@@ -76,13 +92,17 @@ device::Versions<Forward> forward_versions() {
   return {"conv2d_forward", kVersions<Forward>, kPreferred, device::cudnn_version<Forward, direct, by_cudnn>()};
 }
 device::Versions<BackwardInput> backward_input_versions() {
-  return {"conv2d_backward_input", kVersions<BackwardInput>, kPreferred, device::cudnn_version<BackwardInput, direct, by_cudnn>()};
+  return {"conv2d_backward_input", kVersions<BackwardInput>, kPreferred,
+          device::cudnn_version<BackwardInput, direct, by_cudnn>()};
 }
 device::Versions<BackwardFilter> backward_filter_versions() {
-  return {"conv2d_backward_filter", kVersions<BackwardFilter>, kPreferred, device::cudnn_version<BackwardFilter, direct, by_cudnn>()};
+  return {"conv2d_backward_filter", kVersions<BackwardFilter>, kPreferred,
+          device::cudnn_version<BackwardFilter, direct, by_cudnn>()};
 }
 
-const device::Version<Forward>* tf32_vendor_of(const Forward&) { return device::cudnn_version<Forward, direct, by_cudnn, true>(); }
+const device::Version<Forward>* tf32_vendor_of(const Forward&) {
+  return device::cudnn_version<Forward, direct, by_cudnn, true>();
+}
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
   return device::cudnn_version<BackwardInput, direct, by_cudnn, true>();
 }

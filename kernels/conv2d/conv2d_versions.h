@@ -27,12 +27,14 @@ namespace skewbench::conv2d {
 struct Shape {
   int h, w, c, k, r, s, stride, pad, p, q;
   Divisor by_c, by_s, by_k, by_q, by_pq;
-  Divisor by_few_taps, by_more_taps;  ///< filter columns per part: floor(s / stride), plus one in the first s % stride parts
+  Divisor by_few_taps,
+      by_more_taps;  ///< filter columns per part: floor(s / stride), plus one in the first s % stride parts
 
   explicit Shape(const Problem& of)
-      : h(int(of.h)), w(int(of.w)), c(int(of.c)), k(int(of.k)), r(int(of.r)), s(int(of.s)), stride(int(of.stride)), pad(int(of.pad)),
-        p(int(of.p())), q(int(of.q())), by_c(unsigned(c)), by_s(unsigned(s)), by_k(unsigned(k)), by_q(unsigned(q)), by_pq(unsigned(p * q)),
-        by_few_taps(unsigned(s < stride ? 1 : s / stride)), by_more_taps(unsigned(s / stride + 1)) {}
+      : h(int(of.h)), w(int(of.w)), c(int(of.c)), k(int(of.k)), r(int(of.r)), s(int(of.s)), stride(int(of.stride)),
+        pad(int(of.pad)), p(int(of.p())), q(int(of.q())), by_c(unsigned(c)), by_s(unsigned(s)), by_k(unsigned(k)),
+        by_q(unsigned(q)), by_pq(unsigned(p * q)), by_few_taps(unsigned(s < stride ? 1 : s / stride)),
+        by_more_taps(unsigned(s / stride + 1)) {}
 };
 
 /// Upper bounds for one part of the input gradient: pixels per image, and taps.
@@ -43,7 +45,8 @@ inline gemm::Plan plan(const Forward& a, gemm::TileSize tile) {
   return gemm::plan(tile, a.n * a.problem.p() * a.problem.q(), a.problem.k, a.problem.r * a.problem.s * a.problem.c);
 }
 inline gemm::Plan plan(const BackwardInput& a, gemm::TileSize tile) {
-  return gemm::plan(tile, a.n * part_pixels(a.problem), a.problem.c, part_taps(a.problem), a.problem.stride * a.problem.stride);
+  return gemm::plan(tile, a.n * part_pixels(a.problem), a.problem.c, part_taps(a.problem),
+                    a.problem.stride * a.problem.stride);
 }
 inline gemm::Plan plan(const BackwardFilter& a, gemm::TileSize tile) {
   return gemm::plan(tile, a.problem.k, a.problem.r * a.problem.s * a.problem.c, a.n * a.problem.p() * a.problem.q());
@@ -68,7 +71,8 @@ inline int64_t outputs(const BackwardFilter& a) { return a.problem.filter_size()
 /// Computes the bias gradient, with scratch memory at offset `bytes` of the workspace.
 inline void bias_gradient(const BackwardFilter& a, void* workspace, int64_t bytes, device::Stream stream) {
   if (a.dbias)
-    device::column_sums(a.n * a.problem.p() * a.problem.q(), a.problem.k, a.dy, a.dbias, static_cast<char*>(workspace) + bytes, stream);
+    device::column_sums(a.n * a.problem.p() * a.problem.q(), a.problem.k, a.dy, a.dbias,
+                        static_cast<char*>(workspace) + bytes, stream);
 }
 
 }  // namespace skewbench::conv2d

@@ -27,18 +27,22 @@ class Patches {
     x_ = x + image * image_size();
   }
   __device__ Pixel pixel(int i) const {
-    const int index = first_pixel_ + i, image = shape_.by_pq.quotient(index), inside = shape_.by_pq.remainder(index, image);
+    const int index = first_pixel_ + i, image = shape_.by_pq.quotient(index),
+              inside = shape_.by_pq.remainder(index, image);
     const int p = shape_.by_q.quotient(inside), q = shape_.by_q.remainder(inside, p);
     return {x_ + image * image_size(), p * shape_.stride - shape_.pad, q * shape_.stride - shape_.pad, i < pixels_};
   }
   __device__ Tap tap(int i) const { return tap_at(first_tap_ + i, first_tap_ + i < taps_); }
-  __device__ Tap tap_of_four(int i) const { return tap_at(first_tap_ + i, first_tap_ + i < taps_); }  // both multiples of 4
+  __device__ Tap tap_of_four(int i) const {
+    return tap_at(first_tap_ + i, first_tap_ + i < taps_);
+  }  // both multiples of 4
   __device__ Source at(const Pixel& pixel, const Tap& tap) const {
     const int row = pixel.top + tap.row, column = pixel.left + tap.column;
     // The unsigned comparison also rejects negative coordinates.
-    const bool is_in_image =
-        static_cast<unsigned>(row) < static_cast<unsigned>(shape_.h) && static_cast<unsigned>(column) < static_cast<unsigned>(shape_.w);
-    return {pixel.image + (row * shape_.w + column) * shape_.c + tap.channel, is_in_image && pixel.is_inside && tap.is_inside};
+    const bool is_in_image = static_cast<unsigned>(row) < static_cast<unsigned>(shape_.h) &&
+                             static_cast<unsigned>(column) < static_cast<unsigned>(shape_.w);
+    return {pixel.image + (row * shape_.w + column) * shape_.c + tap.channel,
+            is_in_image && pixel.is_inside && tap.is_inside};
   }
 
  private:
@@ -90,9 +94,10 @@ struct Part {
 
   __device__ Part(const Shape& shape, int number)
       : row_tap(number / shape.stride), column_tap(number - row_tap * shape.stride), first_row(first(row_tap, shape)),
-        first_column(first(column_tap, shape)), rows(count(first_row, shape.h, shape)), columns(count(first_column, shape.w, shape)),
-        tap_rows(count(row_tap, shape.r, shape)), tap_columns(count(column_tap, shape.s, shape)),
-        p((first_row + shape.pad - row_tap) / shape.stride), q((first_column + shape.pad - column_tap) / shape.stride),
+        first_column(first(column_tap, shape)), rows(count(first_row, shape.h, shape)),
+        columns(count(first_column, shape.w, shape)), tap_rows(count(row_tap, shape.r, shape)),
+        tap_columns(count(column_tap, shape.s, shape)), p((first_row + shape.pad - row_tap) / shape.stride),
+        q((first_column + shape.pad - column_tap) / shape.stride),
         by_taps(column_tap < shape.s % shape.stride ? shape.by_more_taps : shape.by_few_taps) {}
 
  private:
@@ -100,7 +105,8 @@ struct Part {
     const int remainder = (tap - shape.pad) % shape.stride;
     return remainder < 0 ? remainder + shape.stride : remainder;
   }
-  __device__ static int count(int first, int extent, const Shape& shape) {  // counts first, first + stride, ... below extent
+  __device__ static int count(int first, int extent,
+                              const Shape& shape) {  // counts first, first + stride, ... below extent
     return first < extent ? (extent - first - 1) / shape.stride + 1 : 0;
   }
 };
@@ -113,13 +119,15 @@ class PartPixels {
     int row, column;  // within the part
   };
   __device__ PartPixels(const Part& part, int64_t first, int64_t images)
-      : columns_(part.columns), per_image_(part.rows * part.columns), pixels_(gemm::left_from(first, images * per_image_)) {
+      : columns_(part.columns), per_image_(part.rows * part.columns),
+        pixels_(gemm::left_from(first, images * per_image_)) {
     image_ = first / per_image_;
     first_ = static_cast<int>(first - image_ * per_image_);
   }
   __device__ bool has(int i) const { return i < pixels_; }
   __device__ Pixel pixel(int i) const {
-    const int index = first_ + i, image = index / per_image_, inside = index - image * per_image_, row = inside / columns_;
+    const int index = first_ + i, image = index / per_image_, inside = index - image * per_image_,
+              row = inside / columns_;
     return {image_ + image, row, inside - row * columns_};
   }
 
@@ -159,19 +167,20 @@ class GradientRows {
     bool is_inside;
   };
   using Line = PartTaps::Tap;
-  __device__ GradientRows(const Shape& shape, const Part& part, const PartPixels& pixels, const PartTaps& taps, const float* dy,
-                          bool by_four)
+  __device__ GradientRows(const Shape& shape, const Part& part, const PartPixels& pixels, const PartTaps& taps,
+                          const float* dy, bool by_four)
       : by_four(by_four), shape_(shape), p_(part.p), q_(part.q), pixels_(pixels), taps_(taps), dy_(dy) {}
   __device__ Row row(int i) const {
     const auto [image, row, column] = pixels_.pixel(i);
-    return {dy_ + image * (static_cast<int64_t>(shape_.p * shape_.q) * shape_.k), p_ + row, q_ + column, pixels_.has(i)};
+    return {dy_ + image * (static_cast<int64_t>(shape_.p * shape_.q) * shape_.k), p_ + row, q_ + column,
+            pixels_.has(i)};
   }
   __device__ Line line(int k) const { return taps_.tap(k); }
   __device__ Line line_of_four(int k) const { return taps_.tap_of_four(k); }
   __device__ Source at(const Row& row, const Line& line) const {
     const int p = row.p - line.row, q = row.q - line.column;
-    const bool is_in_output =
-        static_cast<unsigned>(p) < static_cast<unsigned>(shape_.p) && static_cast<unsigned>(q) < static_cast<unsigned>(shape_.q);
+    const bool is_in_output = static_cast<unsigned>(p) < static_cast<unsigned>(shape_.p) &&
+                              static_cast<unsigned>(q) < static_cast<unsigned>(shape_.q);
     return {row.image + (p * shape_.q + q) * shape_.k + line.channel, is_in_output && row.is_inside && line.is_inside};
   }
   bool by_four;
@@ -196,17 +205,21 @@ class FilterColumns {
     int offset;  // offset of the tap's first input channel
     bool is_inside;
   };
-  __device__ FilterColumns(const Shape& shape, const Part& part, const PartTaps& taps, const float* filter, int first_channel, bool by_four)
-      : by_four(by_four), shape_(shape), row_tap_(part.row_tap), column_tap_(part.column_tap), taps_(taps), filter_(filter + first_channel),
-        channels_(shape.c - first_channel) {}
+  __device__ FilterColumns(const Shape& shape, const Part& part, const PartTaps& taps, const float* filter,
+                           int first_channel, bool by_four)
+      : by_four(by_four), shape_(shape), row_tap_(part.row_tap), column_tap_(part.column_tap), taps_(taps),
+        filter_(filter + first_channel), channels_(shape.c - first_channel) {}
   __device__ Row row(int i) const { return {i, i < channels_}; }
   __device__ Row row_of_four(int i) const { return {i, i < channels_}; }  // both multiples of 4
   __device__ Line line(int k) const {
     const auto [row, column, channel, is_inside] = taps_.tap(k);
-    return {((channel * shape_.r + row_tap_ + row * shape_.stride) * shape_.s + column_tap_ + column * shape_.stride) * shape_.c,
+    return {((channel * shape_.r + row_tap_ + row * shape_.stride) * shape_.s + column_tap_ + column * shape_.stride) *
+                shape_.c,
             is_inside};
   }
-  __device__ Source at(Row row, Line line) const { return {filter_ + line.offset + row.channel, row.is_inside && line.is_inside}; }
+  __device__ Source at(Row row, Line line) const {
+    return {filter_ + line.offset + row.channel, row.is_inside && line.is_inside};
+  }
   bool by_four;
 
  private:
@@ -221,8 +234,8 @@ class FilterColumns {
 class PartRows {
  public:
   __device__ PartRows(const Shape& shape, const Part& part, const PartPixels& pixels)
-      : h_(shape.h), w_(shape.w), c_(shape.c), stride_(shape.stride), first_row_(part.first_row), first_column_(part.first_column),
-        pixels_(pixels) {}
+      : h_(shape.h), w_(shape.w), c_(shape.c), stride_(shape.stride), first_row_(part.first_row),
+        first_column_(part.first_column), pixels_(pixels) {}
   __device__ gemm::RowStart row(int i) const {
     const auto [image, row, column] = pixels_.pixel(i);
     return {((image * h_ + first_row_ + row * stride_) * w_ + first_column_ + column * stride_) * c_, pixels_.has(i)};

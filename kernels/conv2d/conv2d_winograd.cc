@@ -93,7 +93,8 @@ void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<f
 }
 
 template <class Form>
-void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu, float* y) {
+void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu,
+             float* y) {
   const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
   Strips<Form> strips(problem, n);
   const Problem product{1, strips.most(), c, k, 1, 1};
@@ -116,7 +117,9 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
         float* to = y + offset(patch) + lane;
         const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
         transform<kSide<Form>, Form::kOutputs, Form::outputs>(
-            [=, step = apart(count, k)](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); },
+            [=, step = apart(count, k)](int64_t i, int64_t j) {
+              return load<Lanes>(from + (i * kSide<Form> + j) * step);
+            },
             [=](int64_t i, int64_t j, Lanes value) {
               value += shift;
               store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
@@ -140,14 +143,17 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
         float* to = slopes + patch * k + lane;
         transform<Form::kOutputs, kSide<Form>, Form::slopes>(
             [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); },
-            [=, step = apart(count, k)](int64_t i, int64_t j, Lanes value) { store(to + (i * kSide<Form> + j) * step, value); });
+            [=, step = apart(count, k)](int64_t i, int64_t j, Lanes value) {
+              store(to + (i * kSide<Form> + j) * step, value);
+            });
       }
     const Problem product{1, count, c, k, 1, 1};
     for (int64_t point = 0; point < kPoints<Form>; ++point)
       for (int64_t first_k = 0; first_k < k; first_k += kBlock)
         for (int64_t tile = 0; tile < c; tile += kTile) {
           const int64_t first = std::min(tile, c - kTile);  // the last tile skips channels that are already summed
-          gradient_block(product, 1, patches + point * apart(count, c) + first, 0, slopes + point * apart(count, k) + first_k, tile - first,
+          gradient_block(product, 1, patches + point * apart(count, c) + first, 0,
+                         slopes + point * apart(count, k) + first_k, tile - first,
                          sums + point * apart(c, k) + first_k * c + first * kBlock);
         }
   });
@@ -167,7 +173,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 template <class Form>
 constexpr HostKernel kernel(const char* name) {
-  return {name, takes<Form>, lay_out_filter<Form>, forward<Form>, backward_filter<Form>, true, Form::kError, kSaving<Form>};
+  return {name, takes<Form>,  lay_out_filter<Form>, forward<Form>, backward_filter<Form>,
+          true, Form::kError, kSaving<Form>};
 }
 
 }  // namespace

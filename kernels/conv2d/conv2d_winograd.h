@@ -9,7 +9,9 @@ using lanes::load;
 using lanes::store;
 using lanes::unrolled;
 
-SKEWBENCH_INLINE Lanes fma(float factor, Lanes x, Lanes addend) { return lanes::fma(lanes::broadcast<Lanes>(factor), x, addend); }
+SKEWBENCH_INLINE Lanes fma(float factor, Lanes x, Lanes addend) {
+  return lanes::fma(lanes::broadcast<Lanes>(factor), x, addend);
+}
 
 // One-dimensional transforms, named by outputs and taps.
 // inputs() is B', outputs() is A', slopes() is A, filter() is G, and gradient() is G'. kError is HostKernel::error.
@@ -19,7 +21,9 @@ struct TwoByThree {  // points 0, 1, -1, so all factors are powers of two
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
     t[0] = x[0] - x[2], t[1] = x[1] + x[2], t[2] = x[2] - x[1], t[3] = x[1] - x[3];
   }
-  SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) { y[0] = (t[0] + t[1]) + t[2], y[1] = (t[1] - t[2]) - t[3]; }
+  SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) {
+    y[0] = (t[0] + t[1]) + t[2], y[1] = (t[1] - t[2]) - t[3];
+  }
   SKEWBENCH_INLINE static void slopes(const Lanes* dy, Lanes* t) {
     t[0] = dy[0], t[1] = dy[0] + dy[1], t[2] = dy[0] - dy[1], t[3] = -dy[1];
   }
@@ -39,7 +43,8 @@ struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
   static constexpr float p = 0.75f, q = 1.5f, pp = p * p, qq = q * q;
   static constexpr float of_0 = 1 / (pp * qq), of_p = 1 / (2 * pp * (pp - qq)), of_q = 1 / (2 * qq * (qq - pp));
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
-    const Lanes even_p = x[4] - qq * x[2], odd_p = x[3] - qq * x[1], even_q = x[4] - pp * x[2], odd_q = x[3] - pp * x[1];
+    const Lanes even_p = x[4] - qq * x[2], odd_p = x[3] - qq * x[1], even_q = x[4] - pp * x[2],
+                odd_q = x[3] - pp * x[1];
     t[0] = pp * qq * x[0] + (x[4] - (pp + qq) * x[2]);
     t[1] = even_p + p * odd_p, t[2] = even_p - p * odd_p;
     t[3] = even_q + q * odd_q, t[4] = even_q - q * odd_q;
@@ -53,21 +58,24 @@ struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
     y[3] = t[5] + (p * pp * odd_p + q * qq * odd_q);
   }
   SKEWBENCH_INLINE static void slopes(const Lanes* dy, Lanes* t) {
-    const Lanes even_p = dy[0] + pp * dy[2], odd_p = dy[1] + pp * dy[3], even_q = dy[0] + qq * dy[2], odd_q = dy[1] + qq * dy[3];
+    const Lanes even_p = dy[0] + pp * dy[2], odd_p = dy[1] + pp * dy[3], even_q = dy[0] + qq * dy[2],
+                odd_q = dy[1] + qq * dy[3];
     t[0] = dy[0];
     t[1] = even_p + p * odd_p, t[2] = even_p - p * odd_p;
     t[3] = even_q + q * odd_q, t[4] = even_q - q * odd_q;
     t[5] = dy[3];
   }
   SKEWBENCH_INLINE static void filter(const Lanes* g, Lanes* t) {
-    const Lanes even_p = of_p * (g[0] + pp * g[2]), odd_p = of_p * p * g[1], even_q = of_q * (g[0] + qq * g[2]), odd_q = of_q * q * g[1];
+    const Lanes even_p = of_p * (g[0] + pp * g[2]), odd_p = of_p * p * g[1], even_q = of_q * (g[0] + qq * g[2]),
+                odd_q = of_q * q * g[1];
     t[0] = of_0 * g[0];
     t[1] = even_p + odd_p, t[2] = even_p - odd_p;
     t[3] = even_q + odd_q, t[4] = even_q - odd_q;
     t[5] = g[2];
   }
   SKEWBENCH_INLINE static void gradient(const Lanes* t, Lanes* g) {
-    const Lanes even_p = of_p * (t[1] + t[2]), odd_p = of_p * (t[1] - t[2]), even_q = of_q * (t[3] + t[4]), odd_q = of_q * (t[3] - t[4]);
+    const Lanes even_p = of_p * (t[1] + t[2]), odd_p = of_p * (t[1] - t[2]), even_q = of_q * (t[3] + t[4]),
+                odd_q = of_q * (t[3] - t[4]);
     g[0] = of_0 * t[0] + (even_p + even_q);
     g[1] = p * odd_p + q * odd_q;
     g[2] = t[5] + (pp * even_p + qq * even_q);
@@ -138,7 +146,8 @@ constexpr double kSaving = double{Form::kOutputs * Form::kTaps * Form::kOutputs 
 template <class Form>
 bool fits(const Problem& problem) {
   if (problem.r != Form::kTaps || problem.s != Form::kTaps || problem.stride != 1) return false;
-  for (const int64_t side : {problem.p(), problem.q(), problem.h, problem.w})  // h and w are the outputs of the input gradient
+  for (const int64_t side :
+       {problem.p(), problem.q(), problem.h, problem.w})  // h and w are the outputs of the input gradient
     if (side % Form::kOutputs != 0 || side < Form::kLeastSide) return false;
   return true;
 }

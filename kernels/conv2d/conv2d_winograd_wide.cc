@@ -23,30 +23,40 @@ template <class Form>
 class Matrices {
  public:
   Matrices(AlignedVector<float>& buffer, int64_t blocks, int64_t rows)
-      : step_(apart(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)), values_(at_least(buffer, blocks * kPoints<Form> * step_)) {}
+      : step_(apart(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)),
+        values_(at_least(buffer, blocks * kPoints<Form> * step_)) {}
   float* of(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
 
   /// The arguments of transform() that read and write the points of one row, at a register of channels.
   auto reader(int64_t row, int64_t channel) const {
-    return [from = at(row, channel), step = step_](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); };
+    return [from = at(row, channel), step = step_](int64_t i, int64_t j) {
+      return load<Lanes>(from + (i * kSide<Form> + j) * step);
+    };
   }
   auto writer(int64_t row, int64_t channel) const {
-    return [to = at(row, channel), step = step_](int64_t i, int64_t j, Lanes value) { store(to + (i * kSide<Form> + j) * step, value); };
+    return [to = at(row, channel), step = step_](int64_t i, int64_t j, Lanes value) {
+      store(to + (i * kSide<Form> + j) * step, value);
+    };
   }
 
  private:
-  float* at(int64_t row, int64_t channel) const { return of(channel / kChannels, 0) + row * kChannels + channel % kChannels; }
+  float* at(int64_t row, int64_t channel) const {
+    return of(channel / kChannels, 0) + row * kChannels + channel % kChannels;
+  }
   int64_t step_;
   float* values_;
 };
 
 /// product [rows][kChannels] = a b, or += if `accumulate`. b is [terms][kChannels]. a is [rows][terms], or [terms][rows] if kTransposed.
 template <bool kTransposed>
-[[gnu::flatten]] void multiply(int64_t rows, int64_t terms, const float* a, const float* b, bool accumulate, float* product) {
+[[gnu::flatten]] void multiply(int64_t rows, int64_t terms, const float* a, const float* b, bool accumulate,
+                               float* product) {
   constexpr int64_t kRowStep = kTransposed ? 1 : kChannels, kTermStep = kTransposed ? kChannels : 1;
   for (int64_t row = 0; row < rows; row += kRows)
     for (int64_t column = 0; column < kChannels; column += kBlock) {
-      const auto address = [tile = product + row * kChannels + column](int at) { return tile + at / 2 * kChannels + at % 2 * kLanes; };
+      const auto address = [tile = product + row * kChannels + column](int at) {
+        return tile + at / 2 * kChannels + at % 2 * kLanes;
+      };
       Lanes sum[2 * kRows];  // sum[2 * i + v]: row i, register v
       unrolled<2 * kRows>([&](auto at) { sum[at] = accumulate ? load<Lanes>(address(at)) : Lanes{}; });
       const float *left = a + row * kRowStep, *right = b + column;
@@ -98,7 +108,8 @@ template <class Form>
 void prefetch(const float* block, int64_t c, int64_t point) {
   constexpr int64_t kShare = kChannels * Form::kTaps * Form::kTaps / kPoints<Form>;
   for (int64_t row = point * kShare; row < (point + 1) * kShare; ++row)
-    for (int64_t channel = 0; channel < kChannels; channel += kLine) __builtin_prefetch(block + row * c + channel, 0, 2);
+    for (int64_t channel = 0; channel < kChannels; channel += kLine)
+      __builtin_prefetch(block + row * c + channel, 0, 2);
 }
 
 /// G filter G' for a block of a KRSC filter with c channels. The rows of the result are c, or k if the filter is kRotated for dx.
@@ -124,26 +135,29 @@ template <class Form, bool kRotated>
 
 /// A' products A for one block of output channels. `bias` and `y` point to its first channel.
 template <class Form>
-[[gnu::flatten]] void store_outputs(const Problem& problem, int64_t count, const Matrices<Form>& products, const float* bias, bool relu,
-                                    float* y) {
+[[gnu::flatten]] void store_outputs(const Problem& problem, int64_t count, const Matrices<Form>& products,
+                                    const float* bias, bool relu, float* y) {
   const int64_t k = problem.k, pitch = problem.q() * k;
   for (int64_t patch = 0; patch < count; ++patch)
     for (int64_t lane = 0; lane < kChannels; lane += kLanes) {
       float* to = y + output_offset<Form>(problem, patch) + lane;
       const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
-      transform<kSide<Form>, Form::kOutputs, Form::outputs>(products.reader(patch, lane), [=](int64_t i, int64_t j, Lanes value) {
-        value += shift;
-        store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
-      });
+      transform<kSide<Form>, Form::kOutputs, Form::outputs>(
+          products.reader(patch, lane), [=](int64_t i, int64_t j, Lanes value) {
+            value += shift;
+            store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
+          });
     }
 }
 
 /// The layer's forward pass. If kRotated, x is dy and y is dx instead. The filter is KRSC in both cases.
 template <class Form, bool kRotated>
-void convolve(const Problem& layer, int64_t n, const float* x, const float* filter, const float* bias, bool relu, float* y) {
+void convolve(const Problem& layer, int64_t n, const float* x, const float* filter, const float* bias, bool relu,
+              float* y) {
   const Problem problem = kRotated ? rotated_problem(layer) : layer;
   const int64_t count = count_patches<Form>(problem, n), row_size = layer.r * layer.s * layer.c;
-  const int64_t in_step = kRotated ? row_size : 1, out_step = kRotated ? 1 : row_size;  // from channel to channel in the filter
+  const int64_t in_step = kRotated ? row_size : 1,
+                out_step = kRotated ? 1 : row_size;  // from channel to channel in the filter
   const Matrices<Form> patches = transform_patches<Form>(problem, n, x), products(scratch().products, 1, count);
   for (int64_t out = 0; out < problem.k; out += kChannels) {
     for (int64_t in = 0; in < problem.c; in += kChannels) {
@@ -151,7 +165,8 @@ void convolve(const Problem& layer, int64_t n, const float* x, const float* filt
       const Matrices<Form> weights = transform_filter<Form, kRotated>(block, layer.c);
       for (int64_t point = 0; point < kPoints<Form>; ++point) {
         if (in + kChannels < problem.c) prefetch<Form>(block + kChannels * in_step, layer.c, point);
-        multiply<false>(count, kChannels, patches.of(in / kChannels, point), weights.of(0, point), in > 0, products.of(0, point));
+        multiply<false>(count, kChannels, patches.of(in / kChannels, point), weights.of(0, point), in > 0,
+                        products.of(0, point));
       }
     }
     store_outputs(problem, count, products, bias ? bias + out : nullptr, relu, y + out);
@@ -183,7 +198,9 @@ template <class Form>
   constexpr int64_t r = Form::kTaps;
   for (int64_t row = 0; row < kChannels; ++row)
     for (int64_t lane = 0; lane < kChannels; lane += kLanes) {
-      const auto put = [to = block + row * r * r * c + lane, c](int64_t i, int64_t j, Lanes value) { store(to + (r * i + j) * c, value); };
+      const auto put = [to = block + row * r * r * c + lane, c](int64_t i, int64_t j, Lanes value) {
+        store(to + (r * i + j) * c, value);
+      };
       transform<kSide<Form>, r, Form::gradient>(sums.reader(row, lane), put);
     }
 }
@@ -198,7 +215,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
       float* block = dfilter + out * row_size + in;
       for (int64_t point = 0; point < kPoints<Form>; ++point) {
         prefetch<Form>(block, problem.c, point);
-        multiply<true>(kChannels, count, slopes.of(0, point), patches.of(in / kChannels, point), false, sums.of(0, point));
+        multiply<true>(kChannels, count, slopes.of(0, point), patches.of(in / kChannels, point), false,
+                       sums.of(0, point));
       }
       store_gradient(sums, problem.c, block);
     }

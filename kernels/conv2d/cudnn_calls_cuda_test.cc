@@ -37,15 +37,16 @@ int create(T** made) {
 #define DESCRIPTOR(kind)                                                 \
   int cudnnCreate##kind##Descriptor(int** made) { return create(made); } \
   IGNORE(Destroy##kind##Descriptor)
-#define DIRECTION(name)                                                                                                             \
-  int cudnnGetConvolution##name##Algorithm_v7(Stream*, int*, int*, int*, int*, int, int* count, Offer* offer) {                     \
-    *count = 1, *offer = {};                                                                                                        \
-    return 0;                                                                                                                       \
-  }                                                                                                                                 \
-  int cudnnConvolution##name(Stream* handle, float*, int*, float*, int*, float*, int* math, int, void*, std::size_t, float* beta) { \
-    last = {handle, *handle, *math, *beta};                                                                                         \
-    return 0;                                                                                                                       \
-  }                                                                                                                                 \
+#define DIRECTION(name)                                                                                              \
+  int cudnnGetConvolution##name##Algorithm_v7(Stream*, int*, int*, int*, int*, int, int* count, Offer* offer) {      \
+    *count = 1, *offer = {};                                                                                         \
+    return 0;                                                                                                        \
+  }                                                                                                                  \
+  int cudnnConvolution##name(Stream* handle, float*, int*, float*, int*, float*, int* math, int, void*, std::size_t, \
+                             float* beta) {                                                                          \
+    last = {handle, *handle, *math, *beta};                                                                          \
+    return 0;                                                                                                        \
+  }                                                                                                                  \
   IGNORE(GetConvolution##name##WorkspaceSize)
 
 extern "C" {

@@ -15,16 +15,18 @@ namespace {
 constexpr int64_t kPage = 4096;
 
 /// Allocation size. Large allocations take whole pages so that they can be returned to the system.
-int64_t size_of(int64_t bytes) { return round_up(bytes, bytes >= 16 * kPage ? kPage : static_cast<int64_t>(kAlignment)); }
+int64_t size_of(int64_t bytes) {
+  return round_up(bytes, bytes >= 16 * kPage ? kPage : static_cast<int64_t>(kAlignment));
+}
 
 }  // namespace
 
 Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, kPage)) {
   file_ = memfd_create("skewbench", MFD_CLOEXEC);
   REQUIRE(file_ >= 0, "cannot create shared memory: memfd_create failed: {}", std::strerror(errno));
-  void* const begin = ftruncate(file_, bytes_) == 0
-                          ? mmap(nullptr, static_cast<std::size_t>(bytes_), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file_, 0)
-                          : MAP_FAILED;
+  void* const begin = ftruncate(file_, bytes_) == 0 ? mmap(nullptr, static_cast<std::size_t>(bytes_),
+                                                           PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file_, 0)
+                                                    : MAP_FAILED;
   if (begin != MAP_FAILED) {
     begin_ = static_cast<std::byte*>(begin);
     return;

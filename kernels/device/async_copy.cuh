@@ -9,7 +9,9 @@ template <int kBytes>
 __device__ void copy_async(float* shared, const float* global, bool is_read) {
   static_assert(kBytes == 4 || kBytes == 16, "cp.async.ca moves 4, 8 or 16 bytes");
   const unsigned to = static_cast<unsigned>(__cvta_generic_to_shared(shared));
-  asm volatile("cp.async.ca.shared.global [%0], [%1], %2, %3;" ::"r"(to), "l"(global), "n"(kBytes), "r"(is_read ? kBytes : 0) : "memory");
+  asm volatile("cp.async.ca.shared.global [%0], [%1], %2, %3;" ::"r"(to), "l"(global), "n"(kBytes),
+               "r"(is_read ? kBytes : 0)
+               : "memory");
 }
 
 /// Waits for all copies that the calling thread started. Other threads see the data only after a barrier.

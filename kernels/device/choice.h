@@ -18,8 +18,10 @@ template <class... Reasons>
 std::string first_of(const Reasons&... reasons) {
   std::string reason;
   const auto evaluate = [&](const auto& candidate) {
-    if constexpr (std::is_invocable_v<decltype(candidate)>) reason = candidate();
-    else reason = candidate;
+    if constexpr (std::is_invocable_v<decltype(candidate)>)
+      reason = candidate();
+    else
+      reason = candidate;
     return !reason.empty();
   };
   (void)(evaluate(reasons) || ...);
@@ -40,7 +42,8 @@ std::string error_message_of(Check check) {
 /// Checks alignment for 16-byte accesses. Null counts as aligned.
 inline std::string why_not_aligned(std::initializer_list<const void*> arrays) {
   for (const void* array : arrays)
-    if (!is_aligned(array)) return fmt::format("the address {} is not a multiple of 16, which 16-byte accesses need", array);
+    if (!is_aligned(array))
+      return fmt::format("the address {} is not a multiple of 16, which 16-byte accesses need", array);
   return "";
 }
 
@@ -61,7 +64,8 @@ const Version<Arguments>& find_version(const Versions<Arguments>& versions, std:
   for (const auto& version : versions)
     if (version.idea == idea) return version;
   std::string known;
-  for (const auto& version : versions) known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
+  for (const auto& version : versions)
+    known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
   fail("{} has no version '{}'. Known: {}", versions.name(), idea, known);
 }
 
@@ -88,12 +92,14 @@ class UnsupportedProblem : public Error {
 template <class Arguments>
 void require_supported(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
   const std::string reason = version.why_not(arguments);
-  if (!reason.empty()) throw UnsupportedProblem(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
+  if (!reason.empty())
+    throw UnsupportedProblem(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
 }
 
 /// Checks that the version supports the problem, then launches it.
 template <class Arguments>
-void launch(const Version<Arguments>& version, const char* operation, const Arguments& arguments, void* workspace, Stream stream) {
+void launch(const Version<Arguments>& version, const char* operation, const Arguments& arguments, void* workspace,
+            Stream stream) {
   require_supported(version, operation, arguments);
   version.launch(arguments, workspace, stream);
 }

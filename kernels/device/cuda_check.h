@@ -12,16 +12,18 @@ namespace skewbench::device {
 }  // namespace skewbench::device
 
 /// CUDA_CALL(cudaMemcpy(...)): the expression is evaluated once.
-#define CUDA_CALL(...)                                                                                                         \
-  do {                                                                                                                         \
-    const cudaError_t cuda_call_error_ = (__VA_ARGS__);                                                                        \
-    if (cuda_call_error_ != cudaSuccess) ::skewbench::device::cuda_failed(#__VA_ARGS__, cuda_call_error_, __FILE__, __LINE__); \
+#define CUDA_CALL(...)                                                                      \
+  do {                                                                                      \
+    const cudaError_t cuda_call_error_ = (__VA_ARGS__);                                     \
+    if (cuda_call_error_ != cudaSuccess)                                                    \
+      ::skewbench::device::cuda_failed(#__VA_ARGS__, cuda_call_error_, __FILE__, __LINE__); \
   } while (0)
 
 /// Use after <<<>>> to detect launch errors (invalid grid, too much shared memory, no code for the device). Errors during execution surface
 /// at the next wait.
-#define CUDA_LAUNCHED(kernel)                                                                                                              \
-  do {                                                                                                                                     \
-    const cudaError_t cuda_launch_error_ = cudaGetLastError();                                                                             \
-    if (cuda_launch_error_ != cudaSuccess) ::skewbench::device::cuda_failed("launch of " #kernel, cuda_launch_error_, __FILE__, __LINE__); \
+#define CUDA_LAUNCHED(kernel)                                                                         \
+  do {                                                                                                \
+    const cudaError_t cuda_launch_error_ = cudaGetLastError();                                        \
+    if (cuda_launch_error_ != cudaSuccess)                                                            \
+      ::skewbench::device::cuda_failed("launch of " #kernel, cuda_launch_error_, __FILE__, __LINE__); \
   } while (0)

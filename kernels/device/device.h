@@ -111,7 +111,8 @@ template <class T>
 class Array {
  public:
   Array() = default;
-  explicit Array(int64_t size) : data_(static_cast<T*>(allocate(size * static_cast<int64_t>(sizeof(T))))), size_(size) {}
+  explicit Array(int64_t size)
+      : data_(static_cast<T*>(allocate(size * static_cast<int64_t>(sizeof(T))))), size_(size) {}
   ~Array() { release(data_); }
   Array(Array&& other) noexcept : data_(std::exchange(other.data_, nullptr)), size_(std::exchange(other.size_, 0)) {}
   Array& operator=(Array&& other) noexcept {

@@ -54,8 +54,8 @@ StreamCounters& stream_counters() {
 void cuda_failed(const char* call, cudaError_t error, const char* file, int line) {
   (void)cudaGetLastError();  // clear a non-sticky error so that the next check does not see it
   const std::string& context = error_context();
-  fail("{} failed: {} ({}) at {}:{}{}{}", call, cudaGetErrorString(error), cudaGetErrorName(error), file, line, context.empty() ? "" : ", ",
-       context);
+  fail("{} failed: {} ({}) at {}:{}{}{}", call, cudaGetErrorString(error), cudaGetErrorName(error), file, line,
+       context.empty() ? "" : ", ", context);
 }
 
 std::string why_unusable() {
@@ -68,18 +68,21 @@ std::string why_unusable() {
     (void)cudaRuntimeGetVersion(&runtime);
     const auto version = [](int number) { return fmt::format("{}.{}", number / 1000, number % 1000 / 10); };
     if (driver == 0) return "there is no CUDA device: no NVIDIA driver is installed";
-    return fmt::format("the NVIDIA driver supports CUDA {}, older than the toolkit's CUDA {}", version(driver), version(runtime));
+    return fmt::format("the NVIDIA driver supports CUDA {}, older than the toolkit's CUDA {}", version(driver),
+                       version(runtime));
   }
   if (error == cudaErrorNoDevice || (error == cudaSuccess && devices == 0)) return "there is no CUDA device";
-  if (error != cudaSuccess) return fmt::format("CUDA failed to initialise: {} ({})", cudaGetErrorString(error), cudaGetErrorName(error));
+  if (error != cudaSuccess)
+    return fmt::format("CUDA failed to initialise: {} ({})", cudaGetErrorString(error), cudaGetErrorName(error));
   for (int i = 0; i < devices; ++i) {
     int major = 0, minor = 0;
     CUDA_CALL(cudaDeviceGetAttribute(&major, cudaDevAttrComputeCapabilityMajor, i));
     CUDA_CALL(cudaDeviceGetAttribute(&minor, cudaDevAttrComputeCapabilityMinor, i));
     if (major < 8)
       return fmt::format(
-          "CUDA device {} has compute capability {}.{}, but the kernels need 8.0 (Ampere); hide it with CUDA_VISIBLE_DEVICES", i, major,
-          minor);
+          "CUDA device {} has compute capability {}.{}, but the kernels need 8.0 (Ampere); hide it with "
+          "CUDA_VISIBLE_DEVICES",
+          i, major, minor);
   }
   return "";
 }
@@ -117,8 +120,8 @@ void* allocate(int64_t bytes) {
   const cudaError_t error = cudaMalloc(&pointer, static_cast<std::size_t>(bytes));
   if (error == cudaErrorMemoryAllocation) {
     (void)cudaGetLastError();
-    fail("not enough device memory: {} bytes requested, {} of {} are free{}{}", bytes, free_bytes(), properties().memory_bytes,
-         error_context().empty() ? "" : ", ", error_context());
+    fail("not enough device memory: {} bytes requested, {} of {} are free{}{}", bytes, free_bytes(),
+         properties().memory_bytes, error_context().empty() ? "" : ", ", error_context());
   }
   if (error != cudaSuccess) cuda_failed("cudaMalloc", error, __FILE__, __LINE__);
   const std::lock_guard lock(allocations().mutex);
@@ -145,7 +148,8 @@ int64_t free_bytes() {
 IpcAddress export_memory(const void* pointer) {
   const std::lock_guard lock(allocations().mutex);
   const auto at = allocations().entries.lower_bound(pointer);
-  const int64_t offset = at == allocations().entries.end() ? -1 : static_cast<const char*>(pointer) - static_cast<const char*>(at->first);
+  const int64_t offset =
+      at == allocations().entries.end() ? -1 : static_cast<const char*>(pointer) - static_cast<const char*>(at->first);
   REQUIRE(offset >= 0 && offset < at->second.bytes, "address {} is not in device memory", pointer);
   if (cudaIpcMemHandle_t handle; !at->second.exported) {
     CUDA_CALL(cudaIpcGetMemHandle(&handle, const_cast<void*>(at->first)));
@@ -166,14 +170,17 @@ void release_pinned(void* pointer) noexcept { (void)cudaFreeHost(pointer); }
 
 // Empty copies are skipped, so their pointers may be invalid.
 void copy_to_device(void* device, const void* host, int64_t bytes, Stream stream) {
-  if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(device, host, static_cast<std::size_t>(bytes), cudaMemcpyHostToDevice, stream));
+  if (bytes > 0)
+    CUDA_CALL(cudaMemcpyAsync(device, host, static_cast<std::size_t>(bytes), cudaMemcpyHostToDevice, stream));
 }
 void copy_to_host(void* host, const void* device, int64_t bytes, Stream stream) {
   const HostWait waiting;
-  if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(host, device, static_cast<std::size_t>(bytes), cudaMemcpyDeviceToHost, stream));
+  if (bytes > 0)
+    CUDA_CALL(cudaMemcpyAsync(host, device, static_cast<std::size_t>(bytes), cudaMemcpyDeviceToHost, stream));
 }
 void copy_on_device(void* to, const void* from, int64_t bytes, Stream stream) {
-  if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(to, from, static_cast<std::size_t>(bytes), cudaMemcpyDeviceToDevice, stream));
+  if (bytes > 0)
+    CUDA_CALL(cudaMemcpyAsync(to, from, static_cast<std::size_t>(bytes), cudaMemcpyDeviceToDevice, stream));
 }
 void fill_bytes(void* device, int value, int64_t bytes, Stream stream) {
   if (bytes > 0) CUDA_CALL(cudaMemsetAsync(device, value, static_cast<std::size_t>(bytes), stream));
@@ -199,7 +206,8 @@ unsigned* counters(Stream stream) {
   const std::lock_guard lock(all.mutex);
   if (!stream && !all.of.contains(stream)) all.add(stream);
   const auto found = all.of.find(stream);
-  REQUIRE(found != all.of.end(), "stream {} is neither an OwnedStream nor the default stream", static_cast<void*>(stream));
+  REQUIRE(found != all.of.end(), "stream {} is neither an OwnedStream nor the default stream",
+          static_cast<void*>(stream));
   return found->second.data();
 }
 
@@ -213,8 +221,10 @@ void Event::wait() {
 }
 bool Event::has_completed() {
   const cudaError_t state = cudaEventQuery(event_);
-  if (state == cudaErrorNotReady) (void)cudaGetLastError();  // the check of the next launch must not see it
-  else if (state != cudaSuccess) cuda_failed("cudaEventQuery", state, __FILE__, __LINE__);
+  if (state == cudaErrorNotReady)
+    (void)cudaGetLastError();  // the check of the next launch must not see it
+  else if (state != cudaSuccess)
+    cuda_failed("cudaEventQuery", state, __FILE__, __LINE__);
   return state == cudaSuccess;
 }
 double Event::seconds_since(Event& start) {
@@ -228,7 +238,8 @@ Graph::~Graph() {
 }
 
 void Graph::capture(Stream stream, const std::function<void()>& work) {
-  CUDA_CALL(cudaStreamBeginCapture(stream, cudaStreamCaptureModeThreadLocal));  // threads of NCCL and MPI may call CUDA meanwhile
+  CUDA_CALL(cudaStreamBeginCapture(
+      stream, cudaStreamCaptureModeThreadLocal));  // threads of NCCL and MPI may call CUDA meanwhile
   cudaGraph_t graph = nullptr;
   try {
     work();

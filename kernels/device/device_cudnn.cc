@@ -12,8 +12,8 @@ void cudnn_failed(const char* call, cudnnStatus_t status, const char* file, int 
   char message[512] = "";
   cudnnGetLastErrorString(message, sizeof message);
   const std::string& context = error_context();
-  fail("{} failed: {} (status {}{}{}) at {}:{}{}{}", call, cudnnGetErrorString(status), static_cast<int>(status), *message ? ": " : "",
-       message, file, line, context.empty() ? "" : ", ", context);
+  fail("{} failed: {} (status {}{}{}) at {}:{}{}{}", call, cudnnGetErrorString(status), static_cast<int>(status),
+       *message ? ": " : "", message, file, line, context.empty() ? "" : ", ", context);
 }
 
 namespace {
@@ -57,8 +57,8 @@ TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c) {
   REQUIRE(n <= kMost && h <= kMost && w <= kMost && c <= kMost && double(h) * double(w) * double(c) <= double(kMost),
           "cuDNN does not support the tensor n={} h={} w={} c={}: extents and strides must be below 2^31", n, h, w, c);
   TensorDescriptor result;
-  CUDNN_CALL(cudnnSetTensor4dDescriptor(result.get(), CUDNN_TENSOR_NHWC, CUDNN_DATA_FLOAT, static_cast<int>(n), static_cast<int>(c),
-                                        static_cast<int>(h), static_cast<int>(w)));
+  CUDNN_CALL(cudnnSetTensor4dDescriptor(result.get(), CUDNN_TENSOR_NHWC, CUDNN_DATA_FLOAT, static_cast<int>(n),
+                                        static_cast<int>(c), static_cast<int>(h), static_cast<int>(w)));
   return result;
 }
 

@@ -38,21 +38,24 @@ __device__ inline Pack<N> load_part(const float* from) {
                  : "=f"(value.of[0]), "=f"(value.of[1]), "=f"(value.of[2]), "=f"(value.of[3])
                  : "l"(__cvta_generic_to_global(from))
                  : "memory");
-  else asm volatile("ld.global.cg.f32 %0, [%1];" : "=f"(value.of[0]) : "l"(__cvta_generic_to_global(from)) : "memory");
+  else
+    asm volatile("ld.global.cg.f32 %0, [%1];" : "=f"(value.of[0]) : "l"(__cvta_generic_to_global(from)) : "memory");
   return value;
 }
 
 /// Ends the backward pass of a per-sample norm. The grid's last block adds `parts` [2, n, c] over the samples, in order, into `first` and
 /// `second` [c], which need no alignment. c is a multiple of N. Does nothing if `parts` is null. All threads of the grid must call it.
 template <int N>
-__device__ inline void sum_over_samples(unsigned* counter, const float* parts, int64_t n, int64_t c, float* first, float* second) {
+__device__ inline void sum_over_samples(unsigned* counter, const float* parts, int64_t n, int64_t c, float* first,
+                                        float* second) {
   if (!parts || !is_last_block(counter, gridDim.x * gridDim.y)) return;
 #pragma unroll 1
   for (int64_t i = threadIdx.x * N; i < 2 * c; i += blockDim.x * N) {
     const float* const from = i < c ? parts + i : parts + n * c + (i - c);
     Pack<N> sum{};
 #pragma unroll 4  // lets the loads overlap
-    for (int64_t sample = 0; sample < n; ++sample) sum = each([](float a, float b) { return a + b; }, sum, load_part<N>(from + sample * c));
+    for (int64_t sample = 0; sample < n; ++sample)
+      sum = each([](float a, float b) { return a + b; }, sum, load_part<N>(from + sample * c));
     float* const to = i < c ? first + i : second + (i - c);
 #pragma unroll
     for (int j = 0; j < N; ++j) to[j] = sum.of[j];

@@ -28,6 +28,8 @@ inline unsigned grid_stride_blocks(int64_t work, int64_t block) {
 }
 
 /// Whether `pointer` is aligned, by default for 16-byte accesses.
-inline bool is_aligned(const void* pointer, uintptr_t bytes = 16) { return reinterpret_cast<uintptr_t>(pointer) % bytes == 0; }
+inline bool is_aligned(const void* pointer, uintptr_t bytes = 16) {
+  return reinterpret_cast<uintptr_t>(pointer) % bytes == 0;
+}
 
 }  // namespace skewbench::device

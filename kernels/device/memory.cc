@@ -12,18 +12,24 @@
 namespace skewbench {
 
 void Memory::copy(void* to, const void* from, int64_t bytes) const {
-  if (queue_) device::copy_on_device(to, from, bytes, queue_->stream());
-  else if (bytes > 0) std::memcpy(to, from, static_cast<std::size_t>(bytes));
+  if (queue_)
+    device::copy_on_device(to, from, bytes, queue_->stream());
+  else if (bytes > 0)
+    std::memcpy(to, from, static_cast<std::size_t>(bytes));
 }
 
 void Memory::zero(void* to, int64_t bytes) const {
-  if (queue_) device::fill_bytes(to, 0, bytes, queue_->stream());
-  else if (bytes > 0) std::memset(to, 0, static_cast<std::size_t>(bytes));
+  if (queue_)
+    device::fill_bytes(to, 0, bytes, queue_->stream());
+  else if (bytes > 0)
+    std::memset(to, 0, static_cast<std::size_t>(bytes));
 }
 
 void Memory::upload(void* to, const void* host, int64_t bytes) const {
-  if (queue_) queue_->upload(to, host, bytes);
-  else copy(to, host, bytes);
+  if (queue_)
+    queue_->upload(to, host, bytes);
+  else
+    copy(to, host, bytes);
 }
 
 void Memory::download(void* host, const void* from, int64_t bytes) const {
@@ -41,15 +47,19 @@ Block::Block(Memory memory, int64_t bytes) : memory_(memory), bytes_(bytes) {
   if (bytes == 0) return;
   if (memory.arena()) data_ = memory.arena()->allocate(bytes);
   if (data_) return;  // already zeroed
-  data_ = memory.on_device() ? device::allocate(bytes) : ::operator new(static_cast<std::size_t>(bytes), std::align_val_t(kAlignment));
+  data_ = memory.on_device() ? device::allocate(bytes)
+                             : ::operator new(static_cast<std::size_t>(bytes), std::align_val_t(kAlignment));
   memory.zero(data_, bytes);
 }
 
 Block::~Block() {
   if (!data_) return;
-  if (memory_.on_device()) device::release(data_);
-  else if (memory_.arena() && memory_.arena()->holds(data_)) memory_.arena()->release(data_, bytes_);
-  else ::operator delete(data_, std::align_val_t(kAlignment));
+  if (memory_.on_device())
+    device::release(data_);
+  else if (memory_.arena() && memory_.arena()->holds(data_))
+    memory_.arena()->release(data_, bytes_);
+  else
+    ::operator delete(data_, std::align_val_t(kAlignment));
 }
 
 }  // namespace skewbench

@@ -96,7 +96,8 @@ std::string any(const Number&) { return ""; }
 std::string even(const Number& a) { return a.value % 2 == 0 ? "" : "an odd number"; }
 int64_t memory_of_even(const Number& a) { return a.value % 2 == 0 ? 0 : int64_t{1} << 60; }
 
-const device::Version<Number> kVersions[] = {{1, "any", any, device::no_workspace, write<1>}, {2, "even", even, memory_of_even, write<2>}};
+const device::Version<Number> kVersions[] = {{1, "any", any, device::no_workspace, write<1>},
+                                             {2, "even", even, memory_of_even, write<2>}};
 const device::Version<Number> kVendor = {0, "vendor", any, device::no_workspace, write<3>};
 const device::Version<Number> kEvenVendor = {0, "vendor", even, device::no_workspace, write<3>};
 
@@ -120,7 +121,8 @@ TEST(QueueCuda, ChoosesTheVersion) {
   EXPECT_EQ(written({.ideas = {{"other", "any"}}}, 4), 2);
   EXPECT_EQ(written({.vendor = true}, 4), 2) << "there is no vendor version";
   EXPECT_EQ(written({.vendor = true}, 4, numbers("number", &kVendor)), 3);
-  EXPECT_EQ(written({.vendor = true}, 5, numbers("number", &kEvenVendor)), 1) << "falls back if the vendor version rejects it";
+  EXPECT_EQ(written({.vendor = true}, 5, numbers("number", &kEvenVendor)), 1)
+      << "falls back if the vendor version rejects it";
   EXPECT_EQ(written({.vendor = true, .ideas = {{"number", "even"}}}, 4, numbers("number", &kVendor)), 2);
 }
 
@@ -137,7 +139,8 @@ TEST(QueueCuda, AVersionThatWasNamedDoesNotFallBack) {
   NEEDS_DEVICE();
   EXPECT_EQ(refusal([] { written({.ideas = {{"number", "even"}}}, 5); }), "number v2 even: an odd number");
   EXPECT_THROW(written({.ideas = {{"number", "even"}}}, 5), device::UnsupportedProblem);
-  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }), "number has no version 'odd'. Known: v1 any, v2 even");
+  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }),
+            "number has no version 'odd'. Known: v1 any, v2 even");
 }
 
 TEST(RoutinesCuda, ChooseOncePerSizeAndAlignment) {

@@ -24,10 +24,11 @@ __device__ inline Pack<N> load(const float* from) {
 template <int N>
 __device__ inline void store(float* to, const Pack<N>& value) {
   if constexpr (N == 4)
-    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(__cvta_generic_to_global(to)), "f"(value.of[0]), "f"(value.of[1]),
-                 "f"(value.of[2]), "f"(value.of[3])
+    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(__cvta_generic_to_global(to)), "f"(value.of[0]),
+                 "f"(value.of[1]), "f"(value.of[2]), "f"(value.of[3])
                  : "memory");
-  else *to = value.of[0];
+  else
+    *to = value.of[0];
 }
 
 /// Applies `compute` elementwise to the packs.

@@ -11,9 +11,11 @@ namespace skewbench::device {
 constexpr int kPassThreads = 256;
 
 // `residual` may be null. `least` is 0 with a ReLU and -inf without.
-static __global__ void __launch_bounds__(kPassThreads) add_relu_kernel(int64_t count, float* y, const float* residual, float least) {
+static __global__ void __launch_bounds__(kPassThreads)
+    add_relu_kernel(int64_t count, float* y, const float* residual, float least) {
 #pragma unroll 1
-  for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count; i += int64_t{gridDim.x} * kPassThreads) {
+  for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count;
+       i += int64_t{gridDim.x} * kPassThreads) {
     float value = y[i];
     if (residual) value += residual[i];
     y[i] = value < least ? least : value;  // not fmaxf, which would drop a NaN
@@ -21,7 +23,8 @@ static __global__ void __launch_bounds__(kPassThreads) add_relu_kernel(int64_t c
 }
 
 // y: null without a ReLU
-static __global__ void __launch_bounds__(kPassThreads) masked_gradient_kernel(int64_t count, const float* y, const float* dy, float* g) {
+static __global__ void __launch_bounds__(kPassThreads)
+    masked_gradient_kernel(int64_t count, const float* y, const float* dy, float* g) {
 #pragma unroll 1
   for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count; i += int64_t{gridDim.x} * kPassThreads)
     g[i] = !y || y[i] > 0 ? dy[i] : 0.0f;
@@ -37,7 +40,8 @@ inline void add_and_relu(int64_t count, float* y, const float* residual, bool re
 
 /// Returns dy masked by the ReLU (y is null without a ReLU). The result is stored in dresidual if that is not null, and otherwise in dx. If
 /// both y and dresidual are null, returns dy itself.
-inline const float* masked_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx, Stream stream) {
+inline const float* masked_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx,
+                                    Stream stream) {
   if (!y && !dresidual) return dy;
   float* const g = dresidual ? dresidual : dx;
   masked_gradient_kernel<<<grid_stride_blocks(count, kPassThreads), kPassThreads, 0, stream>>>(count, y, dy, g);

@@ -54,7 +54,8 @@ void Queue::remember(Selected selected) {
 
 void Queue::upload(void* to, const void* host, int64_t bytes) {
   if (bytes == 0) return;
-  REQUIRE(!is_capturing_, "an upload of {} bytes cannot be part of a graph, because its staging buffer is reused", bytes);
+  REQUIRE(!is_capturing_, "an upload of {} bytes cannot be part of a graph, because its staging buffer is reused",
+          bytes);
   PerStream& own = streams_[turn_];
   Upload& upload = own.uploads[own.uploaded % kUploads];
   if (own.uploaded >= kUploads) upload.done.wait();

@@ -33,9 +33,9 @@ class PinnedBuffer {
 
 /// Selects the version of each operation.
 struct Choice {
-  bool vendor = false;                         ///< use the vendor library where possible; fallbacks() lists the exceptions
+  bool vendor = false;  ///< use the vendor library where possible; fallbacks() lists the exceptions
   std::map<std::string, std::string> ideas{};  ///< forced version, by operation name
-  std::string precision = "fp32";              ///< "3xtf32" or "tf32" selects the version of that name in operations that have one
+  std::string precision = "fp32";  ///< "3xtf32" or "tf32" selects the version of that name in operations that have one
 };
 
 class Queue {
@@ -43,7 +43,7 @@ class Queue {
   explicit Queue(Choice choice = {}) : choice_(std::move(choice)), streams_(1) {}
 
   Stream stream() const { return streams_[turn_].stream.get(); }  ///< the stream that receives work now
-  std::size_t turn() const { return turn_; }                      ///< its index, by which callers select their own scratch memory
+  std::size_t turn() const { return turn_; }  ///< its index, by which callers select their own scratch memory
   std::size_t streams() const { return streams_.size(); }
   void add_stream() { streams_.emplace_back(); }
 
@@ -101,7 +101,8 @@ class Queue {
   struct Selected {
     const void *table, *version;
   };
-  const void* recall(const void* table, const char* operation);  // the running routine's next version, or null if it has none yet
+  const void* recall(const void* table,
+                     const char* operation);  // the running routine's next version, or null if it has none yet
   void remember(Selected selected);
   void* scratch(int64_t bytes);
 
@@ -134,11 +135,15 @@ void take_turns(Memory memory, int first, int last, const std::function<void(int
 template <class Arguments>
 void run(Memory memory, const Arguments& arguments) {
   if (memory.on_device()) {
-    if constexpr (requires { versions_of(arguments); }) return memory.queue().launch(versions_of(arguments), arguments);
-    else fail("this operation supports double precision only on the host");
+    if constexpr (requires { versions_of(arguments); })
+      return memory.queue().launch(versions_of(arguments), arguments);
+    else
+      fail("this operation supports double precision only on the host");
   }
-  if constexpr (requires { run_host(arguments); }) run_host(arguments);
-  else run_ref(arguments);
+  if constexpr (requires { run_host(arguments); })
+    run_host(arguments);
+  else
+    run_ref(arguments);
 }
 
 }  // namespace skewbench::device

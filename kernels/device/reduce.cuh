@@ -45,7 +45,9 @@ struct Moments {
     mean = fmaf(delta, share, mean);
     squares += fmaf(delta * delta, before * share, other.squares);
   }
-  __device__ Moments down(int offset) const { return {lane_above(count, offset), lane_above(mean, offset), lane_above(squares, offset)}; }
+  __device__ Moments down(int offset) const {
+    return {lane_above(count, offset), lane_above(mean, offset), lane_above(squares, offset)};
+  }
 };
 
 /// Reduces the first kLanes lanes of a warp, grouped by lane index modulo kClasses (both powers of two). Lane i gets the result of class i.

@@ -5,7 +5,8 @@ namespace skewbench::device {
 Routines::Routine& Routines::find(const Queue& queue, const RoutineKey& key) {
   constexpr std::size_t kWidestAccess = 16;
   std::vector<std::size_t> place{queue.turn()};  // a graph contains its stream's scratch memory
-  for (const void* array : key.arrays) place.push_back(array ? reinterpret_cast<uintptr_t>(array) % kWidestAccess : kWidestAccess);
+  for (const void* array : key.arrays)
+    place.push_back(array ? reinterpret_cast<uintptr_t>(array) % kWidestAccess : kWidestAccess);
   return routines_[{key.sizes, std::move(place)}];
 }
 

@@ -13,9 +13,10 @@ namespace skewbench::device {
 
 /// Everything that may differ between two runs, apart from the contents of memory and the addresses of buffers that have grown.
 struct RoutineKey {
-  std::vector<int64_t> sizes;       ///< whatever decides the operations and their shapes; identifies the routine
-  std::vector<const void*> arrays;  ///< each combination has its own graph; may be null, and must overlap alike in every run
-  std::vector<int64_t> values{};    ///< other kernel arguments; a change captures the graph again
+  std::vector<int64_t> sizes;  ///< whatever decides the operations and their shapes; identifies the routine
+  std::vector<const void*>
+      arrays;  ///< each combination has its own graph; may be null, and must overlap alike in every run
+  std::vector<int64_t> values{};  ///< other kernel arguments; a change captures the graph again
 };
 
 /// The routines of one caller. Their buffers may grow between runs, but never shrink. Runs cannot be nested.
@@ -45,7 +46,8 @@ class Routines {
   Routine& find(const Queue& queue, const RoutineKey& key);
   static void call(Queue& queue, Routine& routine, const std::function<void()>& work, bool is_captured);
 
-  std::map<std::pair<std::vector<int64_t>, std::vector<std::size_t>>, Routine> routines_;  // by sizes, then stream and alignments
+  std::map<std::pair<std::vector<int64_t>, std::vector<std::size_t>>, Routine>
+      routines_;  // by sizes, then stream and alignments
   std::size_t graphs_ = 0;
 };
 

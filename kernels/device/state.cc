@@ -8,9 +8,12 @@ namespace skewbench {
 
 const char* to_string(Scope scope) {
   switch (scope) {
-    case Scope::worker: return "worker";
-    case Scope::edge: return "edge";
-    case Scope::global: return "global";
+    case Scope::worker:
+      return "worker";
+    case Scope::edge:
+      return "edge";
+    case Scope::global:
+      return "global";
   }
   return "?";
 }
@@ -23,7 +26,8 @@ int StateTable::add(Array array) {
   REQUIRE(array.length > 0, "state {} has length {}; it must be positive", array.name, array.length);
   for (const Array& other : arrays_) REQUIRE(other.name != array.name, "state {} is declared twice", array.name);
   for (std::size_t i = 0; i < array.owners.size(); ++i)
-    array.memory.emplace_back(array.location == Location::compute ? memory_ : Memory(), array.length * bytes_of(array.type));
+    array.memory.emplace_back(array.location == Location::compute ? memory_ : Memory(),
+                              array.length * bytes_of(array.type));
   arrays_.push_back(std::move(array));
   return static_cast<int>(arrays_.size()) - 1;
 }
@@ -38,7 +42,8 @@ int StateTable::declare_global(std::string name, ScalarType type, int64_t length
   return add({std::move(name), Scope::global, type, length, {{-1, -1}}, location, Keep::kept, {}});
 }
 
-int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Location location) {
+int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
+                              Location location) {
   std::erase_if(edges, [this](const Owner& edge) { return edge.first < first_ || edge.first >= last_; });
   std::sort(edges.begin(), edges.end());
   return add({std::move(name), Scope::edge, type, length, std::move(edges), location, Keep::kept, {}});

@@ -24,7 +24,8 @@ enum class ScalarType { f32, f64, i32, i64 };
 
 template <class T>
 constexpr ScalarType scalar_type() {
-  static_assert(std::is_signed_v<T> && (sizeof(T) == 4 || sizeof(T) == 8), "state must be float, double, int32_t or int64_t");
+  static_assert(std::is_signed_v<T> && (sizeof(T) == 4 || sizeof(T) == 8),
+                "state must be float, double, int32_t or int64_t");
   if (std::is_floating_point_v<T>) return sizeof(T) == 4 ? ScalarType::f32 : ScalarType::f64;
   return sizeof(T) == 4 ? ScalarType::i32 : ScalarType::i64;
 }
@@ -51,10 +52,12 @@ class StateTable {
   StateTable(int first, int last, Memory memory = {}) : first_(first), last_(last), memory_(memory) {}
 
   /// Declares a zero-initialised array and returns its handle. Names must be unique.
-  int declare_worker(std::string name, ScalarType type, int64_t length, Location location = Location::compute, Keep keep = Keep::kept);
+  int declare_worker(std::string name, ScalarType type, int64_t length, Location location = Location::compute,
+                     Keep keep = Keep::kept);
   int declare_global(std::string name, ScalarType type, int64_t length, Location location = Location::compute);
   /// `edges` lists (from, to) for the whole topology. Only edges whose sender is on this rank are allocated.
-  int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Location location = Location::compute);
+  int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
+                    Location location = Location::compute);
 
   /// State that grows during a run and so has no fixed length. Callbacks save and restore it per worker.
   struct Growing {
@@ -91,7 +94,8 @@ class StateTable {
   std::span<T> view(int handle, std::size_t position) {
     Array& array = arrays_[static_cast<std::size_t>(handle)];
     REQUIRE(array.type == scalar_type<T>() && position < array.memory.size(),
-            "state {} is accessed with the wrong type, or its {} is on another rank", array.name, to_string(array.scope));
+            "state {} is accessed with the wrong type, or its {} is on another rank", array.name,
+            to_string(array.scope));
     return {static_cast<T*>(array.memory[position].data()), static_cast<std::size_t>(array.length)};
   }
   std::size_t edge_position(int handle, int from, int to) const;

@@ -73,7 +73,8 @@ TEST(State, RejectsDuplicatesEmptyArraysAndWrongTypes) {
   StateTable state(0, 1);
   const int x = state.declare_worker("x", ScalarType::f32, 4);
   EXPECT_EQ(refusal([&] { state.declare_global("x", ScalarType::f64, 1); }), "state x is declared twice");
-  EXPECT_EQ(refusal([&] { state.declare_worker("y", ScalarType::f32, 0); }), "state y has length 0; it must be positive");
+  EXPECT_EQ(refusal([&] { state.declare_worker("y", ScalarType::f32, 0); }),
+            "state y has length 0; it must be positive");
   EXPECT_THROW(state.worker<double>(x, 0), Error) << "four floats read as doubles";
   EXPECT_EQ(state.arrays().size(), 1u) << "rejected arrays are not added";
 }

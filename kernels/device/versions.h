@@ -73,7 +73,8 @@ class Versions {
   using const_iterator = const value_type*;
 
   template <std::size_t count>
-  constexpr Versions(const char* name, const value_type (&table)[count], Preferred preferred, const value_type* vendor = nullptr)
+  constexpr Versions(const char* name, const value_type (&table)[count], Preferred preferred,
+                     const value_type* vendor = nullptr)
       : name_(name), begin_(table), end_(table + count), preferred_(preferred), vendor_(vendor) {}
   constexpr const char* name() const { return name_; }
   constexpr const_iterator begin() const { return begin_; }

@@ -29,7 +29,9 @@ __device__ void apply(int64_t count, float* out, Compute compute, const Pointers
   } else {
     const int64_t quads = count / 4;
     for (int64_t i = thread; i < quads; i += step) {
-      const auto of = [&](auto... v) { return float4{compute(v.x...), compute(v.y...), compute(v.z...), compute(v.w...)}; };
+      const auto of = [&](auto... v) {
+        return float4{compute(v.x...), compute(v.y...), compute(v.z...), compute(v.w...)};
+      };
       reinterpret_cast<float4*>(out)[i] = of(reinterpret_cast<const float4*>(in)[i]...);
     }
     const int64_t tail = 4 * quads + thread;  // < count for at most three threads
@@ -52,8 +54,8 @@ __global__ void add_kernel(int64_t count, const float* a, const float* b, float*
   apply<version>(count, out, [](float of_a, float of_b) { return of_a + of_b; }, a, b);
 }
 
-__global__ void image_to_real_v1_kernel(int64_t count, int64_t channels, const uint8_t* images, const float* mean, const float* scale,
-                                        float* out) {
+__global__ void image_to_real_v1_kernel(int64_t count, int64_t channels, const uint8_t* images, const float* mean,
+                                        const float* scale, float* out) {
   const int64_t step = int64_t{gridDim.x} * kBlock;
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += step) {
     const int64_t c = i % channels;
@@ -68,8 +70,8 @@ __device__ float real(unsigned char value, const float* mean, const float* scale
   return result;
 }
 
-__global__ void image_to_real_v2_kernel(int64_t count, unsigned channels, const uint8_t* images, const float* mean, const float* scale,
-                                        float* out) {
+__global__ void image_to_real_v2_kernel(int64_t count, unsigned channels, const uint8_t* images, const float* mean,
+                                        const float* scale, float* out) {
   const int64_t i = 4 * (int64_t{blockIdx.x} * kBlock + threadIdx.x);
   // i % channels. The product is below 65535 * 1024.
   unsigned c = (blockIdx.x % channels * (4 * kBlock % channels) + 4 * threadIdx.x) % channels;
@@ -99,7 +101,8 @@ __global__ void dropout_kernel(Mask mask, const float* x, float* y) {
     if (e < left) y[first + e] = x[first + e] * (mask.drops(numbers.word(e)) ? 0.0f : scale);
 }
 
-__global__ void copy_channels_kernel(int64_t pixels, int64_t channels, const float* x, int64_t x_stride, float* y, int64_t y_stride) {
+__global__ void copy_channels_kernel(int64_t pixels, int64_t channels, const float* x, int64_t x_stride, float* y,
+                                     int64_t y_stride) {
   constexpr int kWarps = kBlock / device::kWarp;
   const int lane = threadIdx.x % device::kWarp, warp = threadIdx.x / device::kWarp;
   for (int64_t p = int64_t{blockIdx.x} * kWarps + warp; p < pixels; p += int64_t{gridDim.x} * kWarps)
@@ -162,8 +165,8 @@ void launch<1>(const Dropout& a, void*, device::Stream stream) {
 }
 template <>
 void launch<1>(const CopyChannels& a, void*, device::Stream stream) {
-  copy_channels_kernel<<<device::grid_stride_blocks(device::kWarp * a.pixels, kBlock), kBlock, 0, stream>>>(a.pixels, a.channels, a.x,
-                                                                                                            a.x_stride, a.y, a.y_stride);
+  copy_channels_kernel<<<device::grid_stride_blocks(device::kWarp * a.pixels, kBlock), kBlock, 0, stream>>>(
+      a.pixels, a.channels, a.x, a.x_stride, a.y, a.y_stride);
   CUDA_LAUNCHED(copy_channels_kernel);
 }
 template <>

@@ -18,7 +18,8 @@ struct Mask {
 
   /// The drop probability is in [0, 1).
   Mask(int64_t sample_size, double probability, const Draws& first_draws)
-      : size(sample_size), scale(1 / (1 - probability)), dropped(static_cast<uint32_t>(probability * 0x1p32)), draws(first_draws) {}
+      : size(sample_size), scale(1 / (1 - probability)), dropped(static_cast<uint32_t>(probability * 0x1p32)),
+        draws(first_draws) {}
 
   SKEWBENCH_HOST_DEVICE Draws of_sample(int64_t i) const {
     Draws of = draws;

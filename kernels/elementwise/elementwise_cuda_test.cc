@@ -10,7 +10,8 @@ namespace {
 using namespace test_arrays;
 
 constexpr int64_t kCounts[] = {1, 3, 4, 5, 31, 255, 256, 257, 1023, 1024, 1025, 4099};
-constexpr int64_t kIterations[] = {1, 2, 5, 6, 7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
+constexpr int64_t kIterations[] = {1, 2, 5, 6,
+                                   7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
 
 /// Calls check(count, shift) with a normal grid, and with a single block that needs several iterations.
 template <class Check>
@@ -57,7 +58,8 @@ void expect_reference(const device::Versions<Arguments>& versions, Make argument
 
 TEST(ElementwiseCuda, ReluForward) {
   NEEDS_DEVICE();
-  expect_reference(relu_forward_versions(), [](int64_t count, auto x, auto, auto y) { return ReluForward{count, x, y}; });
+  expect_reference(relu_forward_versions(),
+                   [](int64_t count, auto x, auto, auto y) { return ReluForward{count, x, y}; });
 }
 
 TEST(ElementwiseCuda, ReluBackward) {
@@ -82,7 +84,8 @@ TEST(ElementwiseCuda, ImageToReal) {
     const DeviceArray<uint8_t> in{std::span<const uint8_t>(images)};
     const DeviceArray<float> in_mean(mean), in_scale(scale);
     DeviceArray<float> out(count);
-    run_version(version, "image_to_real", ImageToReal{pixels, channels, in.data(), in_mean.data(), in_scale.data(), out.data()});
+    run_version(version, "image_to_real",
+                ImageToReal{pixels, channels, in.data(), in_mean.data(), in_scale.data(), out.data()});
     EXPECT_TRUE(same_bytes(out.download(), want)) << version.idea << ", " << pixels << " pixels";
     EXPECT_TRUE(in.intact() && in_mean.intact() && in_scale.intact() && out.intact());
   };
@@ -91,7 +94,8 @@ TEST(ElementwiseCuda, ImageToReal) {
       for (const int64_t channels : {1, 2, 3, 4, 5, 7}) check(version, pixels, channels);
     const FewBlocks one(1);
     for (const int64_t turns : kIterations)
-      for (const int64_t elements : {256, 1024}) check(version, turns * elements - 3, 1), check(version, turns * elements / 3, 3);
+      for (const int64_t elements : {256, 1024})
+        check(version, turns * elements - 3, 1), check(version, turns * elements / 3, 3);
   }
 }
 
@@ -121,7 +125,8 @@ TEST(ElementwiseCuda, CopyChannels) {
     DeviceArray<float> out(pixels * y_stride);
     device::copy_to_device(out.data(), before.data(), 4 * pixels * y_stride, nullptr);
     device::wait(nullptr);
-    run_version(copy_channels_versions()[0], "copy_channels", CopyChannels{pixels, channels, in.data(), x_stride, out.data(), y_stride});
+    run_version(copy_channels_versions()[0], "copy_channels",
+                CopyChannels{pixels, channels, in.data(), x_stride, out.data(), y_stride});
     EXPECT_TRUE(same_bytes(out.download(), want)) << pixels << " pixels of " << channels << " channels";
     EXPECT_TRUE(in.intact() && out.intact());
   };
@@ -157,10 +162,12 @@ TEST(ElementwiseCuda, RejectsInvalidArguments) {
   };
   EXPECT_EQ(refused(add_versions()[0], Add{0, out.data(), out.data(), out.data()}),
             "add v1 grid_stride: 0 elements: there must be at least one");
-  EXPECT_NE(refused(add_versions()[1], Add{4, out.data(), out.data() + 1, out.data()}).find("is not a multiple of 16"), std::string::npos);
+  EXPECT_NE(refused(add_versions()[1], Add{4, out.data(), out.data() + 1, out.data()}).find("is not a multiple of 16"),
+            std::string::npos);
   DeviceArray<uint8_t> bytes(8);
   const auto images = [&](int64_t channels, int64_t shift) {
-    return refused(image_to_real_versions()[1], ImageToReal{1, channels, bytes.data() + shift, out.data(), out.data(), out.data()});
+    return refused(image_to_real_versions()[1],
+                   ImageToReal{1, channels, bytes.data() + shift, out.data(), out.data(), out.data()});
   };
   EXPECT_EQ(images(65536, 0), "add v2 four_at_once: 65536 channels: the limit is 65535");
   EXPECT_NE(images(3, 1).find("are not at a multiple of 4"), std::string::npos);

@@ -24,7 +24,8 @@ template <class T>
 void run_ref(const BasicImageToReal<T>& a) {
   const auto [pixels, channels, images, mean, scale, out] = a;
   for (int64_t p = 0; p < pixels; ++p)
-    for (int64_t c = 0; c < channels; ++c) out[p * channels + c] = (static_cast<T>(images[p * channels + c]) - mean[c]) * scale[c];
+    for (int64_t c = 0; c < channels; ++c)
+      out[p * channels + c] = (static_cast<T>(images[p * channels + c]) - mean[c]) * scale[c];
 }
 
 template <class T>
@@ -32,7 +33,8 @@ void run_ref(const BasicDropout<T>& a) {
   const auto [mask, n, x, y] = a;
   for (int64_t i = 0; i < n; ++i)
     for (int64_t e = 0; e < mask.size; ++e)
-      y[i * mask.size + e] = x[i * mask.size + e] * (mask.drops(mask.of_sample(i).of(e)) ? T(0) : static_cast<T>(mask.scale));
+      y[i * mask.size + e] =
+          x[i * mask.size + e] * (mask.drops(mask.of_sample(i).of(e)) ? T(0) : static_cast<T>(mask.scale));
 }
 
 template <class T>

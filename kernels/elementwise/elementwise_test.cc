@@ -127,7 +127,8 @@ TEST(Elementwise, ChannelsAreCopiedBetweenStrides) {
 }
 
 TEST(Elementwise, EachMatrixIsTransposed) {
-  const std::vector<float> x = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}, want = {1, 4, 2, 5, 3, 6, 7, 10, 8, 11, 9, 12, kGuard};
+  const std::vector<float> x = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12},
+                           want = {1, 4, 2, 5, 3, 6, 7, 10, 8, 11, 9, 12, kGuard};
   for (auto* version : kOnCpu<Transpose>) {
     std::vector<float> got(want.size(), kGuard);
     version({2, 2, 3, x.data(), got.data()});

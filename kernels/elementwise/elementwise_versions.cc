@@ -8,7 +8,9 @@
 namespace skewbench::elementwise {
 namespace {
 
-std::string check_count(int64_t count) { return count < 1 ? fmt::format("{} elements: there must be at least one", count) : ""; }
+std::string check_count(int64_t count) {
+  return count < 1 ? fmt::format("{} elements: there must be at least one", count) : "";
+}
 
 template <class Arguments>
 std::string any(const Arguments& a) {
@@ -27,26 +29,30 @@ std::string aligned(const ImageToReal& a) {
   if (std::string reason = any(a); !reason.empty()) return reason;
   if (a.channels > kMostChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMostChannels);
   const int64_t count = product({a.pixels, a.channels});
-  if (count < 0 || count > kMostElements) return fmt::format("{} pixels of {} channels: too many for a grid", a.pixels, a.channels);
+  if (count < 0 || count > kMostElements)
+    return fmt::format("{} pixels of {} channels: too many for a grid", a.pixels, a.channels);
   if (!device::is_aligned(a.images, 4))
     return fmt::format("the images at {} are not at a multiple of 4", static_cast<const void*>(a.images));
   return device::why_not_aligned({a.out});
 }
 
 std::string whole_samples(const Dropout& a) {
-  if (a.n < 1 || a.mask.size < 1) return fmt::format("{} samples of {} elements: there must be at least one", a.n, a.mask.size);
+  if (a.n < 1 || a.mask.size < 1)
+    return fmt::format("{} samples of {} elements: there must be at least one", a.n, a.mask.size);
   if (a.n > device::kMaxBlocks || a.mask.size > 1024 * device::kMaxBlocksY)
     return fmt::format("{} samples of {} elements: too many for a grid", a.n, a.mask.size);
   if (a.mask.draws.first < 0 || a.mask.draws.first % 4 != 0 || a.mask.draws.first + a.mask.size > Draws::kLongest)
-    return fmt::format("random stream offset {} must be a multiple of 4, and the stream has only {} elements", a.mask.draws.first,
-                       Draws::kLongest);
+    return fmt::format("random stream offset {} must be a multiple of 4, and the stream has only {} elements",
+                       a.mask.draws.first, Draws::kLongest);
   return "";
 }
 
 std::string within_rows(const CopyChannels& a) {
-  if (a.pixels < 1 || a.channels < 1) return fmt::format("{} pixels of {} channels: there must be at least one", a.pixels, a.channels);
+  if (a.pixels < 1 || a.channels < 1)
+    return fmt::format("{} pixels of {} channels: there must be at least one", a.pixels, a.channels);
   if (a.channels > std::min(a.x_stride, a.y_stride))
-    return fmt::format("{} channels of pixels that are {} and {} floats apart: they overlap", a.channels, a.x_stride, a.y_stride);
+    return fmt::format("{} channels of pixels that are {} and {} floats apart: they overlap", a.channels, a.x_stride,
+                       a.y_stride);
   return "";
 }
 
@@ -58,9 +64,11 @@ std::string whole_matrices(const Transpose& a) {
   return "";
 }
 
-const device::Version<Transpose> kTranspose[] = {{1, "block_per_matrix", whole_matrices, device::no_workspace, launch<1>}};
+const device::Version<Transpose> kTranspose[] = {
+    {1, "block_per_matrix", whole_matrices, device::no_workspace, launch<1>}};
 const device::Version<Dropout> kDropout[] = {{1, "quad_per_thread", whole_samples, device::no_workspace, launch<1>}};
-const device::Version<CopyChannels> kCopyChannels[] = {{1, "warp_per_pixel", within_rows, device::no_workspace, launch<1>}};
+const device::Version<CopyChannels> kCopyChannels[] = {
+    {1, "warp_per_pixel", within_rows, device::no_workspace, launch<1>}};
 
 template <class Arguments>
 const device::Version<Arguments> kVersions[] = {{1, "grid_stride", any, device::no_workspace, launch<1>},
@@ -70,14 +78,19 @@ constexpr device::Preferred kPreferred{{"four_at_once", "grid_stride"}};
 }  // namespace
 
 device::Versions<ReluForward> relu_forward_versions() { return {"relu_forward", kVersions<ReluForward>, kPreferred}; }
-device::Versions<ReluBackward> relu_backward_versions() { return {"relu_backward", kVersions<ReluBackward>, kPreferred}; }
+device::Versions<ReluBackward> relu_backward_versions() {
+  return {"relu_backward", kVersions<ReluBackward>, kPreferred};
+}
 device::Versions<Add> add_versions() { return {"add", kVersions<Add>, kPreferred}; }
 device::Versions<ImageToReal> image_to_real_versions() { return {"image_to_real", kVersions<ImageToReal>, kPreferred}; }
 device::Versions<Dropout> dropout_versions() { return {"dropout", kDropout, {{"quad_per_thread"}}}; }
-device::Versions<CopyChannels> copy_channels_versions() { return {"copy_channels", kCopyChannels, {{"warp_per_pixel"}}}; }
+device::Versions<CopyChannels> copy_channels_versions() {
+  return {"copy_channels", kCopyChannels, {{"warp_per_pixel"}}};
+}
 device::Versions<Transpose> transpose_versions() { return {"transpose", kTranspose, {{"block_per_matrix"}}}; }
 
-const device::Registered kRegistered(relu_forward_versions(), relu_backward_versions(), add_versions(), image_to_real_versions(),
-                                     dropout_versions(), copy_channels_versions(), transpose_versions());
+const device::Registered kRegistered(relu_forward_versions(), relu_backward_versions(), add_versions(),
+                                     image_to_real_versions(), dropout_versions(), copy_channels_versions(),
+                                     transpose_versions());
 
 }  // namespace skewbench::elementwise

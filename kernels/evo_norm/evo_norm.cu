@@ -29,7 +29,9 @@ using device::Sums;
 constexpr int kMaxThreads = kMaxWarps * kWarp;  // per block
 
 // Rounds `items` up to whole warps, at most kMaxThreads.
-int threads_for(int items) { return items < kMaxThreads ? static_cast<int>(ceil_div(items, kWarp)) * kWarp : kMaxThreads; }
+int threads_for(int items) {
+  return items < kMaxThreads ? static_cast<int>(ceil_div(items, kWarp)) * kWarp : kMaxThreads;
+}
 
 // 1 / (1 + e^-x) with one special function unit exponential. The error is |x| roundings. Returns 0 for very negative x.
 __device__ float sigmoid(float x) { return 1.0f / (1.0f + exp2f(x * -1.44269504f)); }  // -log2(e)
@@ -53,7 +55,8 @@ __device__ float slope_of(float rstd, float freedom, float sum) { return rstd * 
 struct Group {
   explicit Group(const Problem& problem)
       : k(static_cast<int>(problem.c / problem.groups)), pixels(static_cast<int>(problem.pixels)),
-        size(static_cast<int>(problem.group_size())), groups(static_cast<unsigned>(problem.groups)), c(problem.c), eps(problem.eps) {}
+        size(static_cast<int>(problem.group_size())), groups(static_cast<unsigned>(problem.groups)), c(problem.c),
+        eps(problem.eps) {}
   int threads() const { return threads_for(size); }
   __device__ int64_t sample() const { return blockIdx.x / groups; }
   __device__ int64_t channel() const { return int64_t{blockIdx.x % groups} * k; }  // first channel
@@ -99,11 +102,14 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_v1_kernel(Forwar
   __syncthreads();  // rstd is ready
 
   const float rstd = shared_rstd;
-  group.for_elements([&](int64_t at, int64_t channel) { a.y[at] = fmaf(activation(a.x[at]), a.gamma[channel] * rstd, a.beta[channel]); });
+  group.for_elements([&](int64_t at, int64_t channel) {
+    a.y[at] = fmaf(activation(a.x[at]), a.gamma[channel] * rstd, a.beta[channel]);
+  });
 }
 
 // partial: [2, n, c], or null.
-__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_v1_kernel(Backward a, Group group, float* partial, unsigned* counter) {
+__global__ void __launch_bounds__(kMaxThreads)
+    evo_norm_backward_v1_kernel(Backward a, Group group, float* partial, unsigned* counter) {
   __shared__ Sums<2> slots[kMaxWarps];
   __shared__ float shared_slope;
   const float mean = a.mean[blockIdx.x], rstd = a.rstd[blockIdx.x];
@@ -171,7 +177,9 @@ struct Place {
         first(sample * (slab.items >> slab.log2_quads) * slab.c) {}
   __device__ int64_t offset(const Slab& slab, int e) const { return first + (e >> slab.log2_quads) * slab.c + channel; }
   // Index in [n, groups] of the group that contains channel + j.
-  __device__ int64_t group(const Slab& slab, int j) const { return sample * (slab.c >> slab.log2_k) + ((channel + j) >> slab.log2_k); }
+  __device__ int64_t group(const Slab& slab, int j) const {
+    return sample * (slab.c >> slab.log2_k) + ((channel + j) >> slab.log2_k);
+  }
 
   int64_t sample, first_channel, channel;  // first channel of the slab, and of the thread's quads
   int64_t first;                           // offset of the sample
@@ -207,7 +215,8 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   __shared__ Pack<4> shared_mean, shared_rstd;
   const Pack<4> pivot = of_group(slab, device::load<4>(a.x + at.first + at.first_channel));
   Sums<4> sum{};
-  for_items(slab, [&](int e) { sum.merge(summands(device::each([](float x, float p) { return x - p; }, get(e), pivot))); });
+  for_items(slab,
+            [&](int e) { sum.merge(summands(device::each([](float x, float p) { return x - p; }, get(e), pivot))); });
   device::reduce_block(sum, slots);
   if (threadIdx.x == 0) shared_mean = device::each([&](float s) { return s / slab.size; }, joined(slab, sum));
   __syncthreads();  // the means are ready and the slots are free
@@ -220,7 +229,8 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   });
   device::reduce_block(squares, slots);
   if (threadIdx.x == 0) {
-    const Pack<4> rstd = device::each([&](float s) { return rstd_of(s, slab.freedom, slab.eps); }, joined(slab, squares));
+    const Pack<4> rstd =
+        device::each([&](float s) { return rstd_of(s, slab.freedom, slab.eps); }, joined(slab, squares));
 #pragma unroll
     for (int j = 0; j < 4; ++j) {  // channels of one group write the same value
       a.mean[at.group(slab, j)] = pivot.of[j] + mean.of[j];
@@ -230,18 +240,21 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   }
   __syncthreads();  // rstd is ready
 
-  const Pack<4> scale = device::each([](float gamma, float r) { return gamma * r; }, device::load<4>(a.gamma + at.channel), shared_rstd);
+  const Pack<4> scale =
+      device::each([](float gamma, float r) { return gamma * r; }, device::load<4>(a.gamma + at.channel), shared_rstd);
   const Pack<4> beta = device::load<4>(a.beta + at.channel);
   for_items(slab, [&](int e) {
-    device::store(a.y + at.offset(slab, e),
-                  device::each([](float x, float f, float b) { return fmaf(activation(x), f, b); }, get(e), scale, beta));
+    device::store(
+        a.y + at.offset(slab, e),
+        device::each([](float x, float f, float b) { return fmaf(activation(x), f, b); }, get(e), scale, beta));
   });
 }
 
 // Computes dx of a slab. Unless `partial` [2, n, c] is null, stores the sample's sums for dgamma and dbeta in it. get_x(e) and get_dy(e)
 // are called twice per item.
 template <class GetX, class GetDy>
-__device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x, GetDy get_dy) {
+__device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x,
+                              GetDy get_dy) {
   __shared__ Sums<8> slots[kMaxThreads];
   __shared__ Pack<4> shared_slope;
   const int quads = 1 << slab.log2_quads;
@@ -260,7 +273,8 @@ __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& 
   device::reduce_block_classes(sums, quads, slots);
   Sums<4> of_group{};  // gamma * dy * s
   if (static_cast<int>(threadIdx.x) < quads) {
-    const Pack<4> dy_s{sums.of[0], sums.of[1], sums.of[2], sums.of[3]}, dy{sums.of[4], sums.of[5], sums.of[6], sums.of[7]};
+    const Pack<4> dy_s{sums.of[0], sums.of[1], sums.of[2], sums.of[3]},
+        dy{sums.of[4], sums.of[5], sums.of[6], sums.of[7]};
     of_group = summands(device::each([](float g, float s) { return g * s; }, gamma, dy_s));
     if (partial) {
       float* const to = partial + at.sample * slab.c + at.channel;
@@ -270,12 +284,15 @@ __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& 
   }
   if (threadIdx.x < kWarp) device::reduce_lanes(of_group);  // all columns are in warp 0; its other lanes hold zeros
   if (threadIdx.x == 0)
-    shared_slope = device::each([&](float r, float s) { return slope_of(r, slab.freedom, s); }, rstd, joined(slab, of_group));
+    shared_slope =
+        device::each([&](float r, float s) { return slope_of(r, slab.freedom, s); }, rstd, joined(slab, of_group));
   __syncthreads();  // the slopes are ready
 
   const Pack<4> slope = shared_slope, factor = device::each([](float g, float r) { return g * r; }, gamma, rstd);
   for_items(slab, [&](int e) {
-    const auto gradient = [](float x, float dy, float f, float m, float s) { return fmaf(dy * f, slope_of_activation(x), -((x - m) * s)); };
+    const auto gradient = [](float x, float dy, float f, float m, float s) {
+      return fmaf(dy * f, slope_of_activation(x), -((x - m) * s));
+    };
     device::store(a.dx + at.offset(slab, e), device::each(gradient, get_x(e), get_dy(e), factor, mean, slope));
   });
 }
@@ -285,9 +302,12 @@ template <int version>
 struct Items {
   __device__ Items(float4* slots_, const float* from_, const Slab& slab_, const Place& at_)
       : slots(slots_), from(from_), slab(slab_), at(at_) {
-    if constexpr (version == 3) for_items(slab, [&](int e) { slots[e] = *reinterpret_cast<const float4*>(from + at.offset(slab, e)); });
+    if constexpr (version == 3)
+      for_items(slab, [&](int e) { slots[e] = *reinterpret_cast<const float4*>(from + at.offset(slab, e)); });
   }
-  __device__ Pack<4> operator()(int e) const { return device::load<4>(version == 3 ? &slots[e].x : from + at.offset(slab, e)); }
+  __device__ Pack<4> operator()(int e) const {
+    return device::load<4>(version == 3 ? &slots[e].x : from + at.offset(slab, e));
+  }
   float4* slots;
   const float* from;
   const Slab& slab;
@@ -302,17 +322,20 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_slab_kernel(Forw
 }
 
 template <int version>
-__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial, unsigned* counter) {
+__global__ void __launch_bounds__(kMaxThreads)
+    evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial, unsigned* counter) {
   extern __shared__ float4 slots[];
   const Place at(slab);
-  backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at), Items<version>(slots + slab.items, a.dy, slab, at));
+  backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at),
+                Items<version>(slots + slab.items, a.dy, slab, at));
   device::sum_over_samples<4>(counter, partial, a.n, a.problem.c, a.dgamma, a.dbeta);
 }
 
 // Returns the shared memory size for `arrays` arrays of a slab, and raises the kernel's limit to allow it.
 template <int version, class Kernel>
 int shared_bytes(Kernel kernel, const Slab& slab, int arrays) {
-  if constexpr (version == 3) CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
+  if constexpr (version == 3)
+    CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
   return version == 3 ? slab.items * arrays * static_cast<int>(sizeof(float4)) : 0;
 }
 
@@ -334,7 +357,8 @@ void launch(const Backward& a, void* workspace, device::Stream stream) {
   const Slab slab(a.problem);
   auto* const kernel = evo_norm_backward_slab_kernel<version>;
   float* const partial = partial_sums(a, workspace);
-  kernel<<<slab.blocks(a.n), slab.threads(), shared_bytes<version>(kernel, slab, 2), stream>>>(a, slab, partial, device::counters(stream));
+  kernel<<<slab.blocks(a.n), slab.threads(), shared_bytes<version>(kernel, slab, 2), stream>>>(
+      a, slab, partial, device::counters(stream));
   CUDA_LAUNCHED(evo_norm_backward_slab_kernel);
 }
 
@@ -354,7 +378,8 @@ template <>
 void launch<1>(const Backward& a, void* workspace, device::Stream stream) {
   const Group group(a.problem);
   float* const partial = partial_sums(a, workspace);
-  evo_norm_backward_v1_kernel<<<blocks(a.problem, a.n), group.threads(), 0, stream>>>(a, group, partial, device::counters(stream));
+  evo_norm_backward_v1_kernel<<<blocks(a.problem, a.n), group.threads(), 0, stream>>>(a, group, partial,
+                                                                                      device::counters(stream));
   CUDA_LAUNCHED(evo_norm_backward_v1_kernel);
 }
 

@@ -31,8 +31,9 @@ std::vector<Case> all_cases() {
   list.push_back({{49, 8, 2}, 2, 1e3, 1});
   list.push_back({{49, 8, 8}, 2, -20, 1});
   list.push_back({{49, 8, 4}, 2, 0, 40});
-  for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
-  list.push_back({{64, 8, 2}, 1, 0, 1e-3});                                                   // variance comparable to eps
+  for (const int64_t groups : {2, 4, 8})
+    list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
+  list.push_back({{64, 8, 2}, 1, 0, 1e-3});              // variance comparable to eps
   for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
     Draw draw(drawn);
     const int64_t groups = draw.from(1, 6), k = draw.from(0, 1) ? int64_t{1} << draw.from(0, 5) : draw.from(1, 20);
@@ -47,7 +48,14 @@ VERSION_SUITE(EvoNormCudaForward, forward_versions());
 
 struct ForwardOnDevice : OnDevice {
   ForwardOnDevice(const Case& at, const Expected& e)
-      : a{at.problem, at.n, in(e.x), in(e.gamma), in(e.beta), out(at.size()), out(std::ssize(e.mean)), out(std::ssize(e.mean))} {}
+      : a{at.problem,
+          at.n,
+          in(e.x),
+          in(e.gamma),
+          in(e.beta),
+          out(at.size()),
+          out(std::ssize(e.mean)),
+          out(std::ssize(e.mean))} {}
   void run(const device::Version<Forward>& version) const { run_version(version, "evo_norm forward", a); }
   Forward a;
 };
@@ -64,7 +72,8 @@ bool expect_forward(const device::Version<Forward>& version, const Case& at) {
   if (at.n < 3) return true;
   const ForwardOnDevice again(at, e);
   again.run(version);
-  for (const auto output : {&Forward::y, &Forward::rstd}) EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
+  for (const auto output : {&Forward::y, &Forward::rstd})
+    EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
   return true;
 }
 
@@ -107,7 +116,8 @@ VERSION_SUITE(EvoNormCudaBackward, backward_versions());
 
 struct BackwardOnDevice : OnDevice {
   BackwardOnDevice(const Case& at, const Expected& e)
-      : a{at.problem, at.n, in(e.x), in(e.dy), in(e.gamma), in(e.mean), in(e.rstd), out(at.size()), out(at.problem.c), out(at.problem.c)} {}
+      : a{at.problem, at.n,       in(e.x),        in(e.dy),          in(e.gamma),
+          in(e.mean), in(e.rstd), out(at.size()), out(at.problem.c), out(at.problem.c)} {}
   void run(const device::Version<Backward>& version) const { run_version(version, "evo_norm backward", a); }
   Backward a;
 };
@@ -123,7 +133,8 @@ bool expect_backward(const device::Version<Backward>& version, const Case& at) {
   if (at.n < 3) return true;
   const BackwardOnDevice again(at, e);
   again.run(version);
-  for (const auto output : {&Backward::dx, &Backward::dgamma}) EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
+  for (const auto output : {&Backward::dx, &Backward::dgamma})
+    EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
   return true;
 }
 
@@ -169,10 +180,12 @@ TEST(EvoNormCuda, TheLargestSlabThatFitsIntoSharedMemory) {
 TEST(EvoNormCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const auto forward = [](std::size_t version, const Problem& p, int64_t n, uintptr_t x = 0) {
-    return forward_versions()[version].why_not({p, n, reinterpret_cast<const float*>(x), nullptr, nullptr, nullptr, nullptr, nullptr});
+    return forward_versions()[version].why_not(
+        {p, n, reinterpret_cast<const float*>(x), nullptr, nullptr, nullptr, nullptr, nullptr});
   };
   const auto backward = [](std::size_t version, const Problem& p, uintptr_t dgamma = 0) {
-    return backward_versions()[version].why_not({p, 1, {}, {}, {}, {}, {}, {}, reinterpret_cast<float*>(dgamma), nullptr});
+    return backward_versions()[version].why_not(
+        {p, 1, {}, {}, {}, {}, {}, {}, reinterpret_cast<float*>(dgamma), nullptr});
   };
   for (std::size_t version = 0; version < 3; ++version) {
     EXPECT_EQ(forward(version, {4, 8, 2}, 1), "");
@@ -187,10 +200,13 @@ TEST(EvoNormCuda, RejectsInvalidArguments) {
   for (std::size_t version = 1; version < 3; ++version) {
     EXPECT_EQ(forward(version, {4, 6, 6}, 1), "6 channels are not a multiple of 4");
     EXPECT_EQ(forward(version, {4, 12, 4}, 1), "3 channels per group: this version supports powers of two up to 128");
-    EXPECT_EQ(forward(version, {4, 256, 1}, 1), "256 channels per group: this version supports powers of two up to 128");
-    EXPECT_EQ(forward(version, {4, 8, 2}, 1, 20), "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
+    EXPECT_EQ(forward(version, {4, 256, 1}, 1),
+              "256 channels per group: this version supports powers of two up to 128");
+    EXPECT_EQ(forward(version, {4, 8, 2}, 1, 20),
+              "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
   }
-  EXPECT_EQ(forward(2, {5633, 4, 4}, 1), "5633 pixels of 4 channels take 90128 bytes of shared memory, more than 90112");
+  EXPECT_EQ(forward(2, {5633, 4, 4}, 1),
+            "5633 pixels of 4 channels take 90128 bytes of shared memory, more than 90112");
   EXPECT_EQ(backward(2, {2817, 8, 2}), "2817 pixels of 4 channels take 90144 bytes of shared memory, more than 90112");
 }
 

@@ -59,8 +59,9 @@ SKEWBENCH_INLINE void sum_pixels(int64_t pixels, const Term& term, Float<N>* tot
 // Intermediate results between a sample's passes: per channel, and per group in double.
 struct Scratch {
   explicit Scratch(const Problem& problem)
-      : k(problem.c / problem.groups), sums(static_cast<std::size_t>(2 * problem.c)), centre(static_cast<std::size_t>(problem.c)),
-        scale(centre.size()), slope(centre.size()), groups(static_cast<std::size_t>(2 * problem.groups)) {}
+      : k(problem.c / problem.groups), sums(static_cast<std::size_t>(2 * problem.c)),
+        centre(static_cast<std::size_t>(problem.c)), scale(centre.size()), slope(centre.size()),
+        groups(static_cast<std::size_t>(2 * problem.groups)) {}
 
   // Clears the group sums, then calls value(channel, the two sums of its group) for every channel.
   template <class Value>
@@ -84,7 +85,8 @@ void sum_channels(const Problem& problem, Scratch& scratch, const Term& term) {
   lanes::for_each_block(c, [&](int64_t first, auto width) {
     Float<width> total[kTerms];
     sum_pixels<kTerms, width>(
-        problem.pixels, [&](int64_t p, Float<width>* sums) __attribute__((always_inline)) { term(width, p * c + first, sums, first); },
+        problem.pixels,
+        [&](int64_t p, Float<width>* sums) __attribute__((always_inline)) { term(width, p * c + first, sums, first); },
         total);
     for (int t = 0; t < kTerms; ++t) store(scratch.sums.data() + t * c + first, total[t]);
   });
@@ -105,14 +107,16 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
   for (int64_t g = 0; g < problem.groups; ++g) mean[g] = static_cast<float>(scratch.group(g, 0) / size);
   for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.centre, c) = mean[c / scratch.k];
 
-  sum_channels<2>(problem, scratch, [&, x](auto width, int64_t at, auto* sums, int64_t first) __attribute__((always_inline)) {
-    const auto centred = load<Float<width>>(x + at) - load<Float<width>>(scratch.centre.data() + first);
-    sums[0] += centred;
-    sums[1] += centred * centred;
-  });
+  sum_channels<2>(problem, scratch,
+                  [&, x](auto width, int64_t at, auto* sums, int64_t first) __attribute__((always_inline)) {
+                    const auto centred = load<Float<width>>(x + at) - load<Float<width>>(scratch.centre.data() + first);
+                    sums[0] += centred;
+                    sums[1] += centred * centred;
+                  });
   scratch.join(problem, add_sums);
   for (int64_t g = 0; g < problem.groups; ++g) {
-    const double offset = scratch.group(g, 0) / size, variance = (scratch.group(g, 1) - offset * offset * size) / (size - 1);
+    const double offset = scratch.group(g, 0) / size,
+                 variance = (scratch.group(g, 1) - offset * offset * size) / (size - 1);
     mean[g] = static_cast<float>(mean[g] + offset);
     // Rounding can make a zero variance negative. Clamp it, but preserve NaN.
     rstd[g] = static_cast<float>(1 / std::sqrt((variance < 0 ? 0 : variance) + problem.eps));
@@ -138,8 +142,8 @@ void run_host(const Forward& a) {
   float* rstd = a.rstd;
   check(problem);
   Scratch scratch(problem);
-  for (int64_t i = 0; i < a.n;
-       ++i, x += problem.pixels * problem.c, y += problem.pixels * problem.c, mean += problem.groups, rstd += problem.groups) {
+  for (int64_t i = 0; i < a.n; ++i, x += problem.pixels * problem.c, y += problem.pixels * problem.c,
+               mean += problem.groups, rstd += problem.groups) {
     statistics(problem, scratch, x, mean, rstd);
     for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.scale, c) = a.gamma[c] * rstd[c / scratch.k];
     for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
@@ -164,15 +168,18 @@ void run_host(const Backward& a) {
     std::fill_n(a.dgamma, problem.c, 0.0f);
     std::fill_n(a.dbeta, problem.c, 0.0f);
   }
-  for (int64_t i = 0; i < a.n; ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
+  for (int64_t i = 0; i < a.n;
+       ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
     // Sum dy and dy * s over the pixels.
-    sum_channels<2>(problem, scratch, [x, dy](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
-      const auto value = load<Float<width>>(x + at), gradient = load<Float<width>>(dy + at);
-      sums[0] += gradient;
-      sums[1] += gradient * (value * sigmoid<width>(value));
-    });
+    sum_channels<2>(problem, scratch,
+                    [x, dy](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
+                      const auto value = load<Float<width>>(x + at), gradient = load<Float<width>>(dy + at);
+                      sums[0] += gradient;
+                      sums[1] += gradient * (value * sigmoid<width>(value));
+                    });
     scratch.join(problem, [&](int64_t c, double* group) {
-      const float dbeta_c = scratch.sums[static_cast<std::size_t>(c)], sum = scratch.sums[static_cast<std::size_t>(problem.c + c)];
+      const float dbeta_c = scratch.sums[static_cast<std::size_t>(c)],
+                  sum = scratch.sums[static_cast<std::size_t>(problem.c + c)];
       group[0] += static_cast<double>(a.gamma[c]) * sum;
       if (!a.dgamma) return;
       a.dgamma[c] += sum * rstd[c / scratch.k];

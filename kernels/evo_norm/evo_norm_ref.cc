@@ -6,11 +6,13 @@
 namespace skewbench::evo_norm {
 
 void check(const Problem& problem) {
-  REQUIRE(problem.pixels > 0 && problem.c > 0 && problem.groups > 0, "EvoNorm of {} pixels, {} channels, {} groups: sizes must be positive",
+  REQUIRE(problem.pixels > 0 && problem.c > 0 && problem.groups > 0,
+          "EvoNorm of {} pixels, {} channels, {} groups: sizes must be positive", problem.pixels, problem.c,
+          problem.groups);
+  REQUIRE(problem.c % problem.groups == 0, "EvoNorm: {} channels are not divisible by {} groups", problem.c,
+          problem.groups);
+  REQUIRE(problem.group_size() > 1, "EvoNorm: {} pixels of {} channels in {} groups: one element has no variance",
           problem.pixels, problem.c, problem.groups);
-  REQUIRE(problem.c % problem.groups == 0, "EvoNorm: {} channels are not divisible by {} groups", problem.c, problem.groups);
-  REQUIRE(problem.group_size() > 1, "EvoNorm: {} pixels of {} channels in {} groups: one element has no variance", problem.pixels,
-          problem.c, problem.groups);
   REQUIRE(problem.eps > 0, "EvoNorm: eps is {}, it must be positive", problem.eps);
 }
 
@@ -23,7 +25,8 @@ template <class Visit>
 void for_group(const Problem& problem, int64_t i, int64_t g, Visit visit) {
   const int64_t k = problem.c / problem.groups;
   for (int64_t p = 0; p < problem.pixels; ++p)
-    for (int64_t channel = g * k; channel < (g + 1) * k; ++channel) visit((i * problem.pixels + p) * problem.c + channel, channel);
+    for (int64_t channel = g * k; channel < (g + 1) * k; ++channel)
+      visit((i * problem.pixels + p) * problem.c + channel, channel);
 }
 
 }  // namespace

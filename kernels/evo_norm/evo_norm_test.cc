@@ -26,15 +26,15 @@ TEST(EvoNormRef, GradientsMatchCentralDifferences) {
     const int64_t n = 2, size = n * p.pixels * p.c;
     auto x = normals<double>(size, 1), gamma = normals<double>(p.c, 2), beta = normals<double>(p.c, 3);
     const auto dy = normals<double>(size, 4);
-    Doubles y(x.size()), mean(static_cast<std::size_t>(n * p.groups)), rstd(mean.size()), dx(x.size()), dgamma(gamma.size()),
-        dbeta(gamma.size());
+    Doubles y(x.size()), mean(static_cast<std::size_t>(n * p.groups)), rstd(mean.size()), dx(x.size()),
+        dgamma(gamma.size()), dbeta(gamma.size());
     const auto loss = [&] {
       run_ref(BasicForward<double>{p, n, x.data(), gamma.data(), beta.data(), y.data(), mean.data(), rstd.data()});
       return dot(y, dy);
     };
     loss();
-    run_ref(
-        BasicBackward<double>{p, n, x.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dgamma.data(), dbeta.data()});
+    run_ref(BasicBackward<double>{p, n, x.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(),
+                                  dgamma.data(), dbeta.data()});
     EXPECT_TRUE(gradient_matches(loss, x, dx));
     EXPECT_TRUE(gradient_matches(loss, gamma, dgamma));
     EXPECT_TRUE(gradient_matches(loss, beta, dbeta));
@@ -43,13 +43,15 @@ TEST(EvoNormRef, GradientsMatchCentralDifferences) {
 
 struct OnHost {
   OnHost(const Case& at, const Expected& e)
-      : y(at.size(), 1), mean(at.n * at.problem.groups), rstd(at.n * at.problem.groups), dx(at.size(), 1), dgamma(at.problem.c),
-        dbeta(at.problem.c) {
+      : y(at.size(), 1), mean(at.n * at.problem.groups), rstd(at.n * at.problem.groups), dx(at.size(), 1),
+        dgamma(at.problem.c), dbeta(at.problem.c) {
     const Floats x = e.x, dy = e.dy;
     run_host(Forward{at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), y.data(), mean.data(), rstd.data()});
-    run_host(Backward{at.problem, at.n, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(), dgamma.data(),
-                      dbeta.data()});
-    const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
+    run_host(Backward{at.problem, at.n, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(),
+                      dx.data(), dgamma.data(), dbeta.data()});
+    const auto same = [](const Floats& a, const Floats& b) {
+      return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0;
+    };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
     for (const auto* output : {&y, &mean, &rstd, &dx, &dgamma, &dbeta}) EXPECT_TRUE(output->guards_intact());
   }
@@ -114,22 +116,24 @@ TEST(EvoNormHost, DxMayAliasDy) {
   Expected e(at);
   const OnHost whole(at, e);
   Floats gradient = e.dy, dgamma(20), dbeta(20);
-  run_host(Backward{at.problem, 4, e.x.data(), gradient.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(),
-                    dgamma.data(), dbeta.data()});
+  run_host(Backward{at.problem, 4, e.x.data(), gradient.data(), e.gamma.data(), e.mean.data(), e.rstd.data(),
+                    gradient.data(), dgamma.data(), dbeta.data()});
   EXPECT_TRUE(same_bits(gradient, whole.dx.span()));
   EXPECT_TRUE(same_bits(dgamma, whole.dgamma.span()) && same_bits(dbeta, whole.dbeta.span()));
-  run_host(
-      Backward{at.problem, 4, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(), nullptr, nullptr});
+  run_host(Backward{at.problem, 4, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(),
+                    gradient.data(), nullptr, nullptr});
   EXPECT_TRUE(same_bits(gradient, whole.dx.span())) << "without the parameters' gradients";
 }
 
 TEST(EvoNorm, RejectsInvalidArguments) {
   EXPECT_EQ(refusal([] { check({.pixels = 0, .c = 4, .groups = 2}); }),
             "EvoNorm of 0 pixels, 4 channels, 2 groups: sizes must be positive");
-  EXPECT_EQ(refusal([] { check({.pixels = 4, .c = 5, .groups = 2}); }), "EvoNorm: 5 channels are not divisible by 2 groups");
+  EXPECT_EQ(refusal([] { check({.pixels = 4, .c = 5, .groups = 2}); }),
+            "EvoNorm: 5 channels are not divisible by 2 groups");
   EXPECT_EQ(refusal([] { check({.pixels = 1, .c = 4, .groups = 4}); }),
             "EvoNorm: 1 pixels of 4 channels in 4 groups: one element has no variance");
-  EXPECT_EQ(refusal([] { check({.pixels = 4, .c = 4, .groups = 2, .eps = 0}); }), "EvoNorm: eps is 0, it must be positive");
+  EXPECT_EQ(refusal([] { check({.pixels = 4, .c = 4, .groups = 2, .eps = 0}); }),
+            "EvoNorm: eps is 0, it must be positive");
   EXPECT_EQ(default_groups(16), 16);
   EXPECT_EQ(default_groups(48), 16);
 }

@@ -16,9 +16,11 @@ std::string any(const Arguments& a) {
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (product({4, a.n, p.pixels, p.c}) < 0)
     return fmt::format("{} samples of {} pixels and {} channels: the size overflows 64 bits", a.n, p.pixels, p.c);
-  if (p.group_size() > kMostInGroup) return fmt::format("groups of {} elements: the limit is {}", p.group_size(), kMostInGroup);
+  if (p.group_size() > kMostInGroup)
+    return fmt::format("groups of {} elements: the limit is {}", p.group_size(), kMostInGroup);
   const int64_t blocks = product({a.n, p.groups});
-  if (blocks < 0 || blocks > device::kMaxBlocks) return fmt::format("{} samples of {} groups: too many for a grid", a.n, p.groups);
+  if (blocks < 0 || blocks > device::kMaxBlocks)
+    return fmt::format("{} samples of {} groups: too many for a grid", a.n, p.groups);
   return "";
 }
 
@@ -41,7 +43,9 @@ std::string fits(const Problem& p, int64_t arrays) {
 }
 
 std::string pairs(const Forward&) { return ""; }
-std::string pairs(const Backward& a) { return !a.dgamma == !a.dbeta ? "" : "dgamma and dbeta must both be set or both be null"; }
+std::string pairs(const Backward& a) {
+  return !a.dgamma == !a.dbeta ? "" : "dgamma and dbeta must both be set or both be null";
+}
 
 template <class Arguments>
 std::string two_pass(const Arguments& a) {

@@ -38,7 +38,8 @@ void add_and_relu(const Forward& a, device::Stream stream) {
   device::add_and_relu(a.size(), a.y, a.problem.add ? a.residual : nullptr, a.problem.relu, stream);
 }
 const float* masked_gradient(const Backward& a, device::Stream stream) {
-  return device::masked_gradient(a.size(), a.problem.relu ? a.y : nullptr, a.dy, a.wants_residual() ? a.dresidual : nullptr, a.dx, stream);
+  return device::masked_gradient(a.size(), a.problem.relu ? a.y : nullptr, a.dy,
+                                 a.wants_residual() ? a.dresidual : nullptr, a.dx, stream);
 }
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
@@ -49,8 +50,8 @@ struct Rows {
   int columns, rows, column, row;  // row may be `rows`: such a thread has no elements
   __device__ explicit Rows(const Shape& shape)
       : k(shape.packs), channel(blockIdx.x * k), base(blockIdx.y * shape.pixels * shape.c + channel),
-        columns(static_cast<int>(min(k, int64_t{kMaxThreads}))), rows(kMaxThreads / columns), column(threadIdx.x % columns),
-        row(threadIdx.x / columns) {}
+        columns(static_cast<int>(min(k, int64_t{kMaxThreads}))), rows(kMaxThreads / columns),
+        column(threadIdx.x % columns), row(threadIdx.x / columns) {}
 };
 
 // Calls visit(j) for the channels of this thread's column.
@@ -130,8 +131,8 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v1_kernel(Forw
 
 // Sums g and g * (x - mean) over the pixels, per channel. The thread in row 0 that owns channel j calls visit(j, sums).
 template <class Visit>
-__device__ void for_channel_sums(const Backward& a, const Shape& shape, const Rows& at, const float* g, float mean, Sums<2>* tree,
-                                 Visit visit) {
+__device__ void for_channel_sums(const Backward& a, const Shape& shape, const Rows& at, const float* g, float mean,
+                                 Sums<2>* tree, Visit visit) {
   int64_t first = 0;
 #pragma unroll 1
   do {
@@ -198,8 +199,8 @@ struct MomentsScratch {
 
 // Reduces per-thread moments of x - pivot. All threads get the statistics.
 template <int N>
-__device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape, const Place<N>& at, float pivot, Moments moments,
-                                            MomentsScratch& scratch) {
+__device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape, const Place<N>& at, float pivot,
+                                            Moments moments, MomentsScratch& scratch) {
   device::reduce_block(moments, scratch.slots);
   if (threadIdx.x == 0) {
     scratch.result = statistics_from(pivot, moments.mean, moments.squares / moments.count, shape.eps);
@@ -217,7 +218,8 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
     for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
       const int64_t i = at.offset(shape, p, q);
       Pack<N> y = normalise(x(p, q));
-      if (is_fused && a.residual) y = device::each([](float of_y, float of_r) { return of_y + of_r; }, y, device::load<N>(a.residual + i));
+      if (is_fused && a.residual)
+        y = device::each([](float of_y, float of_r) { return of_y + of_r; }, y, device::load<N>(a.residual + i));
       if (is_fused && a.problem.relu) y = device::each([](float of_y) { return of_y < 0 ? 0.0f : of_y; }, y);
       device::store(a.y + i, y);
     }
@@ -226,8 +228,8 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
 
 // Stores dx of the group. element(p, q) returns x and the masked gradient.
 template <int N, class Load>
-__device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd, const GradientMeans& means,
-                         Load element) {
+__device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd,
+                         const GradientMeans& means, Load element) {
   for (int64_t q = at.column; q < shape.packs; q += shape.columns) {
     const InputGradient<N> gradient(mean, rstd, means, a.gamma, at.channel + q * N);
     for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
@@ -239,8 +241,8 @@ __device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& 
 
 // Backward pass for a group in global memory.
 template <int N>
-__device__ void backward_in_memory(const Backward& a, const Shape& shape, const Place<N>& at, const float* g, float* partial,
-                                   GradientScratch<N>& scratch) {
+__device__ void backward_in_memory(const Backward& a, const Shape& shape, const Place<N>& at, const float* g,
+                                   float* partial, GradientScratch<N>& scratch) {
   const float mean = a.mean[at.group], rstd = a.rstd[at.group];
   const auto load = [&](int64_t p, int64_t q) {
     const int64_t i = at.offset(shape, p, q);
@@ -257,7 +259,8 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v2_kernel(Forw
   for (int64_t q = at.column; q < shape.packs; q += shape.columns)
     for (int64_t p = at.row; p < shape.pixels; p += at.rows) moments.add(a.x[at.offset(shape, p, q)] - pivot);
   const Statistics statistics = statistics_of_moments(a, shape, at, pivot, moments, scratch);
-  store_y(a, shape, at, statistics, [&](int64_t p, int64_t q) { return device::load<1>(a.x + at.offset(shape, p, q)); });
+  store_y(a, shape, at, statistics,
+          [&](int64_t p, int64_t q) { return device::load<1>(a.x + at.offset(shape, p, q)); });
 }
 
 __global__ void __launch_bounds__(kMaxThreads)
@@ -307,8 +310,8 @@ struct StatisticsScratch {
 };
 
 // Computes the group's mean and rstd in two passes relative to `pivot`. All threads get the result.
-__device__ Statistics statistics_of_slots(const Forward& a, const float4* group, float pivot, const Shape& shape, const Place<4>& at,
-                                          StatisticsScratch& scratch) {
+__device__ Statistics statistics_of_slots(const Forward& a, const float4* group, float pivot, const Shape& shape,
+                                          const Place<4>& at, StatisticsScratch& scratch) {
   const auto sum_of = [&](auto term) {  // result in thread 0
     Sums<1> sum{};
     for (int64_t q = at.column; q < shape.packs; q += shape.columns)
@@ -342,7 +345,8 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_kept_kernel(Fo
   const float pivot = a.x[at.base];
   wait_for_copies();
   const Statistics statistics = statistics_of_slots(a, group, pivot, shape, at, scratch);
-  store_y<4, version == 5>(a, shape, at, statistics, [&](int64_t p, int64_t q) { return in_slot(group, slot_of(shape, p, q)); });
+  store_y<4, version == 5>(a, shape, at, statistics,
+                           [&](int64_t p, int64_t q) { return in_slot(group, slot_of(shape, p, q)); });
 }
 
 // v5: g is dy.
@@ -366,7 +370,8 @@ __global__ void __launch_bounds__(kMaxThreads)
     if constexpr (version == 5) {
       const int64_t i = at.offset(shape, p, q);
       if (a.y) {
-        element.g = device::each([](float of_g, float y) { return y > 0 ? of_g : 0.0f; }, element.g, device::load<4>(a.y + i));
+        element.g =
+            device::each([](float of_g, float y) { return y > 0 ? of_g : 0.0f; }, element.g, device::load<4>(a.y + i));
         group_g[slot_of(shape, p, q)] = {element.g.of[0], element.g.of[1], element.g.of[2], element.g.of[3]};
       }
       if (a.dresidual) device::store(a.dresidual + i, element.g);
@@ -383,11 +388,12 @@ constexpr int64_t kBlocks = 8 * 108;  // v3: eight per SM on an A100, slightly f
 
 // Launches `kernel`. v4 and v5 get shared memory for `arrays` arrays of a group.
 template <int version, class... Parameters>
-void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, int arrays, const Shape& shape, device::Stream stream,
-             const Parameters&... parameters) {
+void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, int arrays, const Shape& shape,
+             device::Stream stream, const Parameters&... parameters) {
   dim3 grid(static_cast<unsigned>(problem.groups), static_cast<unsigned>(n));
   int bytes = 0;
-  if constexpr (version == 3) grid = dim3(static_cast<unsigned>(min(min(n * problem.groups, kBlocks), device::max_grid_stride_blocks)));
+  if constexpr (version == 3)
+    grid = dim3(static_cast<unsigned>(min(min(n * problem.groups, kBlocks), device::max_grid_stride_blocks)));
   if constexpr (version >= 4) {
     bytes = static_cast<int>(shape.pixels * shape.packs * arrays * static_cast<int64_t>(sizeof(float4)));
     CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
@@ -396,11 +402,12 @@ void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, i
   CUDA_LAUNCHED(group_norm_kernel);
 }
 
-constexpr void (*kForward[])(Forward, Shape) = {group_norm_forward_v1_kernel, group_norm_forward_v2_kernel, group_norm_forward_v3_kernel,
-                                                group_norm_forward_kept_kernel<4>, group_norm_forward_kept_kernel<5>};
+constexpr void (*kForward[])(Forward, Shape) = {group_norm_forward_v1_kernel, group_norm_forward_v2_kernel,
+                                                group_norm_forward_v3_kernel, group_norm_forward_kept_kernel<4>,
+                                                group_norm_forward_kept_kernel<5>};
 constexpr void (*kBackward[])(Backward, Shape, const float*, float*, unsigned*) = {
-    group_norm_backward_v1_kernel, group_norm_backward_v2_kernel, group_norm_backward_v3_kernel, group_norm_backward_kept_kernel<4>,
-    group_norm_backward_kept_kernel<5>};
+    group_norm_backward_v1_kernel, group_norm_backward_v2_kernel, group_norm_backward_v3_kernel,
+    group_norm_backward_kept_kernel<4>, group_norm_backward_kept_kernel<5>};
 
 }  // namespace
 
@@ -418,7 +425,8 @@ void launch(const Backward& arguments, void* workspace, device::Stream stream) {
   const Shape shape = shape_of(a.problem, version < 3 ? 1 : 4);
   const float* const g = version < 5 ? masked_gradient(a, stream) : a.dy;
   float* const partial = a.dgamma ? static_cast<float*>(workspace) : nullptr;  // the samples' sums, [2, n, c]
-  enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial, device::counters(stream));
+  enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial,
+                   device::counters(stream));
 }
 
 template void launch<1>(const Forward&, void*, device::Stream);

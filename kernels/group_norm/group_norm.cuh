@@ -15,7 +15,8 @@ using device::Moments;
 using device::Pack;
 using device::Sums;
 
-inline constexpr int kMaxThreads = kMaxWarps * kWarp;  // per block; eight blocks fill an SM and are expected to hide each other's barriers
+inline constexpr int kMaxThreads =
+    kMaxWarps * kWarp;  // per block; eight blocks fill an SM and are expected to hide each other's barriers
 
 /// Nulls the pointers that the problem's flags disable, since kernels test only the pointers.
 inline Forward without_unused(Forward a) {
@@ -65,8 +66,8 @@ struct Place {
   int column, row, rows;         // column in [0, shape.columns), row in [0, rows)
   __device__ Place(const Shape& shape, int64_t groups, int64_t sample, int64_t g)
       : group(sample * groups + g), channel(g * shape.packs * N), base(sample * shape.pixels * shape.c + channel),
-        channel_of_sample(sample * shape.c + channel), column(threadIdx.x & (shape.columns - 1)), row(threadIdx.x >> shape.log2_columns),
-        rows(blockDim.x >> shape.log2_columns) {}
+        channel_of_sample(sample * shape.c + channel), column(threadIdx.x & (shape.columns - 1)),
+        row(threadIdx.x >> shape.log2_columns), rows(blockDim.x >> shape.log2_columns) {}
   __device__ int64_t offset(const Shape& shape, int64_t p, int64_t q) const { return base + p * shape.c + q * N; }
 };
 
@@ -152,8 +153,8 @@ struct GradientScratch {
 /// Takes pack q's sums of g and g * (x - mean) over all pixels and returns their contribution to the group's sums. Also stores them in
 /// partial [2, n, c], if given, for sum_over_samples().
 template <int N>
-__device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at, int64_t q, const Sums<2 * N>& sums, float rstd,
-                                          float* partial) {
+__device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at, int64_t q, const Sums<2 * N>& sums,
+                                          float rstd, float* partial) {
   Sums<2> group{};
   const Pack<N> scale = a.gamma ? device::load<N>(a.gamma + at.channel + q * N) : pack_of<N>(1);
   Pack<N> g, gx;
@@ -174,8 +175,8 @@ __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at,
 /// Computes a group's gradient means for all threads. load(p, q) returns the Element of pixel p and pack q and is called once for each.
 /// Thread columns sum over the pixels, `columns` packs at a time, and are then added up.
 template <int N, class Load>
-__device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd,
-                                               float* partial, GradientScratch<N>& scratch, Load load) {
+__device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const Place<N>& at, float mean,
+                                               float rstd, float* partial, GradientScratch<N>& scratch, Load load) {
   Sums<2> group{};
   int64_t first = 0;
 #pragma unroll 1
@@ -228,7 +229,9 @@ struct FourMoments {
 
 /// Index into a group's [pixels, packs] in shared memory, four channels per slot. Each thread copies and reads the elements of its own
 /// Place. Slots are dense, so adjacent threads use adjacent slots.
-__device__ inline int slot_of(const Shape& shape, int64_t p, int64_t q) { return static_cast<int>(p * shape.packs + q); }
+__device__ inline int slot_of(const Shape& shape, int64_t p, int64_t q) {
+  return static_cast<int>(p * shape.packs + q);
+}
 __device__ inline Pack<4> in_slot(const float4* group, int slot) { return device::load<4>(&group[slot].x); }
 
 /// Starts copying this thread's elements of the group.

@@ -63,8 +63,12 @@ struct BasicBackward {
   int64_t size() const { return n * problem.pixels * problem.c; }
   bool wants_residual() const { return problem.add && dresidual; }
   bool wants_parameters() const { return problem.affine && dgamma; }
-  int64_t bytes_read() const { return 4 * (size() * (problem.relu ? 3 : 2) + 2 * n * problem.groups + (problem.affine ? problem.c : 0)); }
-  int64_t bytes_written() const { return 4 * (size() * (wants_residual() ? 2 : 1) + (wants_parameters() ? 2 * problem.c : 0)); }
+  int64_t bytes_read() const {
+    return 4 * (size() * (problem.relu ? 3 : 2) + 2 * n * problem.groups + (problem.affine ? problem.c : 0));
+  }
+  int64_t bytes_written() const {
+    return 4 * (size() * (wants_residual() ? 2 : 1) + (wants_parameters() ? 2 * problem.c : 0));
+  }
 };
 SKEWBENCH_OPERATION(Backward, backward_versions);
 

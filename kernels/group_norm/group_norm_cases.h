@@ -10,7 +10,12 @@ using namespace norm_tests;
 
 /// The bits of `flags` are affine, relu and add.
 inline Problem problem(int64_t pixels, int64_t c, int64_t groups, int flags = 1) {
-  return {.pixels = pixels, .c = c, .groups = groups, .affine = (flags & 1) != 0, .relu = (flags & 2) != 0, .add = (flags & 4) != 0};
+  return {.pixels = pixels,
+          .c = c,
+          .groups = groups,
+          .affine = (flags & 1) != 0,
+          .relu = (flags & 2) != 0,
+          .add = (flags & 4) != 0};
 }
 
 struct Case {
@@ -20,8 +25,8 @@ struct Case {
   int64_t size() const { return n * problem.pixels * problem.c; }
   int64_t groups() const { return n * problem.groups; }
   std::string text() const {
-    return fmt::format("n {} pixels {} c {} groups {} affine {} relu {} add {} mean {} spread {}", n, problem.pixels, problem.c,
-                       problem.groups, problem.affine, problem.relu, problem.add, mean, spread);
+    return fmt::format("n {} pixels {} c {} groups {} affine {} relu {} add {} mean {} spread {}", n, problem.pixels,
+                       problem.c, problem.groups, problem.affine, problem.relu, problem.add, mean, spread);
   }
 };
 
@@ -37,13 +42,13 @@ struct Expected {
     const auto& p = at.problem;
     Doubles of_y(x.size()), of_dx(x.size()), of_dresidual(x.size()), of_mean(static_cast<std::size_t>(at.groups())),
         of_rstd(of_mean.size());
-    run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(), to_double(residual).data(),
-                                 of_y.data(), of_mean.data(), of_rstd.data()});
+    run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(),
+                                 to_double(residual).data(), of_y.data(), of_mean.data(), of_rstd.data()});
     y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);  // backward uses these rounded values
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
-    run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(), to_double(gamma).data(),
-                                  to_double(mean).data(), to_double(rstd).data(), of_dx.data(), of_dresidual.data(), of_dgamma.data(),
-                                  of_dbeta.data()});
+    run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(),
+                                  to_double(gamma).data(), to_double(mean).data(), to_double(rstd).data(), of_dx.data(),
+                                  of_dresidual.data(), of_dgamma.data(), of_dbeta.data()});
     dx = to_float(of_dx), dresidual = to_float(of_dresidual), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta);
     magnitudes(at);
   }
@@ -52,7 +57,8 @@ struct Expected {
   void magnitudes(const Case& at) {
     const auto& p = at.problem;
     const int64_t k = p.c / p.groups;
-    y_size.assign(x.size(), 0), dx_size.assign(x.size(), 0), dgamma_size.assign(gamma.size(), 0), dbeta_size.assign(gamma.size(), 0);
+    y_size.assign(x.size(), 0), dx_size.assign(x.size(), 0), dgamma_size.assign(gamma.size(), 0),
+        dbeta_size.assign(gamma.size(), 0);
     std::vector<double> group_g(mean.size()), group_gx(mean.size());
     const auto visit = [&](auto body) {
       for (int64_t i = 0; i < at.size(); ++i) {
@@ -70,12 +76,13 @@ struct Expected {
     });
     const double size = static_cast<double>(p.pixels * k);
     visit([&](std::size_t i, std::size_t, std::size_t group, double xhat, double g, double scale) {
-      dx_size[i] = static_cast<float>((scale * g + group_g[group] / size + xhat * group_gx[group] / size) * double(rstd[group]));
+      dx_size[i] =
+          static_cast<float>((scale * g + group_g[group] / size + xhat * group_gx[group] / size) * double(rstd[group]));
     });
   }
 
-  void expect_forward(const Case& at, std::span<const float> got_y, std::span<const float> got_mean, std::span<const float> got_rstd,
-                      double roundings = 8) const {
+  void expect_forward(const Case& at, std::span<const float> got_y, std::span<const float> got_mean,
+                      std::span<const float> got_rstd, double roundings = 8) const {
     EXPECT_TRUE(test_arrays::within(got_y, y, y_size, roundings));
     // The mean's error is its own rounding plus a few roundings of the spread. rstd's comes from the sum of squares and the root.
     EXPECT_TRUE(compare(got_mean, mean, 8 * kEpsilon * at.spread, kEpsilon).ok);

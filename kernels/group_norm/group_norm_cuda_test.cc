@@ -14,10 +14,11 @@ std::vector<Case> all_cases() {
   int i = 0;
   for (const int64_t pixels : {1, 2, 3, 5, 9, 17, 33, 65, 129, 255, 256, 257, 600})
     for (const int64_t k : {1, 4}) all.push_back({problem(pixels, 2 * k, 2, ++i % 8)});
-  const Problem awkward[] = {problem(100, 6, 3),  problem(35, 6, 2),  problem(300, 3, 1), problem(49, 16, 2), problem(50, 24, 2),
-                             problem(17, 64, 2),  problem(33, 34, 2), problem(9, 66, 2),  problem(40, 33, 1), problem(5, 132, 1),
-                             problem(70, 132, 1), problem(3, 264, 2), problem(37, 88, 2), problem(9, 100, 1), problem(9, 75, 1),
-                             problem(2, 257, 1),  problem(1, 300, 1), problem(3, 300, 1), problem(2, 516, 1), problem(13, 20, 5),
+  const Problem awkward[] = {problem(100, 6, 3),  problem(35, 6, 2),  problem(300, 3, 1),  problem(49, 16, 2),
+                             problem(50, 24, 2),  problem(17, 64, 2), problem(33, 34, 2),  problem(9, 66, 2),
+                             problem(40, 33, 1),  problem(5, 132, 1), problem(70, 132, 1), problem(3, 264, 2),
+                             problem(37, 88, 2),  problem(9, 100, 1), problem(9, 75, 1),   problem(2, 257, 1),
+                             problem(1, 300, 1),  problem(3, 300, 1), problem(2, 516, 1),  problem(13, 20, 5),
                              problem(1024, 8, 1), problem(1, 8, 8),   problem(1, 32, 4)};
   for (const Problem& p : awkward)
     for (const int flags : {++i % 8, 7 - i % 8})  // one of them with gamma and beta, one without
@@ -39,7 +40,8 @@ std::vector<Case> all_cases() {
   for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
     Draw draw(drawn);
     const int64_t groups = draw.from(1, 5), k = draw.from(0, 1) ? 4 * draw.from(1, 40) : draw.from(1, 150);
-    all.push_back({problem(draw.from(1, 300 / groups), groups * k, groups, static_cast<int>(draw.from(0, 7))), draw.from(1, 3)});
+    all.push_back(
+        {problem(draw.from(1, 300 / groups), groups * k, groups, static_cast<int>(draw.from(0, 7))), draw.from(1, 3)});
   }
   return all;
 }
@@ -50,7 +52,8 @@ VERSION_SUITE(GroupNormCudaForward, forward_versions());
 
 struct ForwardOnDevice : OnDevice {
   ForwardOnDevice(const Case& at, const Expected& e)
-      : a{at.problem, at.n, in(e.x), in(e.gamma), in(e.beta), in(e.residual), out(at.size()), out(at.groups()), out(at.groups())} {}
+      : a{at.problem,     at.n,           in(e.x),          in(e.gamma),     in(e.beta),
+          in(e.residual), out(at.size()), out(at.groups()), out(at.groups())} {}
   void run(const device::Version<Forward>& version) const { run_version(version, "group_norm forward", a); }
   Forward a;
 };
@@ -124,7 +127,8 @@ TEST_P(GroupNormCudaForward, InPlaceAndDeterministic) {
   EXPECT_TRUE(same_bits(over_x.get(over_x.a.rstd), apart.get(apart.a.rstd)));
   over_residual.a.y = over(over_residual.a.residual);
   if (GetParam().number < 5) {
-    EXPECT_EQ(GetParam().why_not(over_residual.a), "y is the residual, which this version overwrites before it is added");
+    EXPECT_EQ(GetParam().why_not(over_residual.a),
+              "y is the residual, which this version overwrites before it is added");
     over_residual.a.problem.add = false;
     EXPECT_EQ(GetParam().why_not(over_residual.a), "");
     return;
@@ -216,7 +220,8 @@ TEST_P(GroupNormCudaBackward, NanStaysInItsGroup) {
   on.run(GetParam());
   const auto dx = on.get(on.a.dx), dgamma = on.get(on.a.dgamma), dbeta = on.get(on.a.dbeta);
   for (std::size_t i = 0; i < dx.size(); ++i) ASSERT_EQ(std::isnan(dx[i]), i % 32 < 16) << i;
-  for (std::size_t c = 0; c < 32; ++c) EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 4) && std::isnan(dbeta[c]) == (c == 4)) << c;
+  for (std::size_t c = 0; c < 32; ++c)
+    EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 4) && std::isnan(dbeta[c]) == (c == 4)) << c;
 }
 
 // --- grid-stride loops, limits, rejected problems ------------------------------------------------------------------
@@ -253,12 +258,15 @@ TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
     return forward_versions()[static_cast<std::size_t>(version - 1)].why_not({p, n, {}, {}, {}, {}, {}, {}, {}});
   };
   const auto backward = [](int version, const Problem& p, int64_t n = 2) {
-    return backward_versions()[static_cast<std::size_t>(version - 1)].why_not({p, n, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}});
+    return backward_versions()[static_cast<std::size_t>(version - 1)].why_not(
+        {p, n, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}});
   };
   for (int version = 1; version <= 5; ++version) {
     EXPECT_EQ(forward(version, problem(4, 8, 2)), "");
-    EXPECT_EQ(forward(version, problem(0, 8, 2)), "2 samples of 0 pixels, 8 channels, 2 groups: sizes must be positive");
-    EXPECT_EQ(forward(version, problem(4, 8, 2), 0), "0 samples of 4 pixels, 8 channels, 2 groups: sizes must be positive");
+    EXPECT_EQ(forward(version, problem(0, 8, 2)),
+              "2 samples of 0 pixels, 8 channels, 2 groups: sizes must be positive");
+    EXPECT_EQ(forward(version, problem(4, 8, 2), 0),
+              "0 samples of 4 pixels, 8 channels, 2 groups: sizes must be positive");
     EXPECT_EQ(forward(version, problem(4, 8, 3)), "8 channels are not divisible by 3 groups");
     EXPECT_EQ(backward(version, problem(4, 8, 3)), "8 channels are not divisible by 3 groups");
     EXPECT_EQ(forward(version, {.pixels = 4, .c = 8, .groups = 2, .eps = 0}), "eps is 0, it must be positive");
@@ -271,7 +279,8 @@ TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
     EXPECT_EQ(backward(version, problem(4, 8, 2), 65536), "65536 samples are more than a grid's 65535 rows of blocks");
   }
   EXPECT_EQ(forward(3, problem(4, 8, 2), 65536), "");
-  EXPECT_EQ(forward(3, problem(4, 8, 2), int64_t{1} << 31), "2147483648 samples of 2 groups are more than 2147483647 groups in all");
+  EXPECT_EQ(forward(3, problem(4, 8, 2), int64_t{1} << 31),
+            "2147483648 samples of 2 groups are more than 2147483647 groups in all");
   for (const int version : {3, 4, 5}) {
     const char why[] = "6 channels in 2 groups: 16-byte accesses need a multiple of 4 in each";
     EXPECT_EQ(forward(version, problem(4, 6, 2)), why);
@@ -287,7 +296,8 @@ TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
   }
   EXPECT_EQ(forward_versions()[2].why_not({problem(4, 8, 2), 1, {}, {}, {}, {}, reinterpret_cast<float*>(20), {}, {}}),
             "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
-  EXPECT_EQ(backward_versions()[0].why_not({problem(4, 8, 2), 1, {}, {}, {}, {}, {}, {}, {}, {}, reinterpret_cast<float*>(16), {}}),
+  EXPECT_EQ(backward_versions()[0].why_not(
+                {problem(4, 8, 2), 1, {}, {}, {}, {}, {}, {}, {}, {}, reinterpret_cast<float*>(16), {}}),
             "dgamma and dbeta must both be set or both be null");
 }
 

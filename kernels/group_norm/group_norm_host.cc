@@ -79,22 +79,24 @@ void sum_rows(const Rows& rows, int64_t first, const Term& term, float* out) {
 template <int K, class Body>
 void for_rows(const Rows& rows, int64_t first, const Body& body) {
   const int64_t width = rows.width, last = rows.count * width;
-  for (int64_t row = 0; row < last; row += width) lanes::unrolled<K>([&](auto k) { body(row + (first + k) * kLanes, k); });
+  for (int64_t row = 0; row < last; row += width)
+    lanes::unrolled<K>([&](auto k) { body(row + (first + k) * kLanes, k); });
 }
 
 // Loads K registers of per-lane values, starting at block `first`.
 template <int K>
 std::array<Lanes, K> load_blocks(const AlignedVector<float>& lanes, int64_t first) {
   std::array<Lanes, K> blocks;
-  for (std::size_t k = 0; k < K; ++k) blocks[k] = load<Lanes>(lanes.data() + (first + static_cast<int64_t>(k)) * kLanes);
+  for (std::size_t k = 0; k < K; ++k)
+    blocks[k] = load<Lanes>(lanes.data() + (first + static_cast<int64_t>(k)) * kLanes);
   return blocks;
 }
 
 // Intermediate results between a sample's passes, per lane and per group.
 struct Scratch {
   Scratch(const Rows& rows, int64_t groups)
-      : sums(static_cast<std::size_t>(2 * rows.width)), mean(static_cast<std::size_t>(rows.width)), factor(mean.size()), shift(mean.size()),
-        slope(mean.size()), group_sums(static_cast<std::size_t>(2 * groups)) {}
+      : sums(static_cast<std::size_t>(2 * rows.width)), mean(static_cast<std::size_t>(rows.width)), factor(mean.size()),
+        shift(mean.size()), slope(mean.size()), group_sums(static_cast<std::size_t>(2 * groups)) {}
   AlignedVector<float> sums, mean, factor, shift, slope;
   AlignedVector<double> group_sums;
 };
@@ -111,10 +113,12 @@ void reduce_to_groups(const Rows& rows, int64_t groups, Scratch& scratch, Tail t
   double* sums = scratch.group_sums.data();
   std::fill(sums, sums + kTerms * groups, 0.0);
   for (int t = 0; t < kTerms; ++t)
-    for (int64_t i = 0; i < rows.width; ++i) sums[t * groups + rows.group(i)] += scratch.sums[static_cast<std::size_t>(t * rows.width + i)];
+    for (int64_t i = 0; i < rows.width; ++i)
+      sums[t * groups + rows.group(i)] += scratch.sums[static_cast<std::size_t>(t * rows.width + i)];
   for (int64_t i = rows.tail(); i < rows.elements; ++i) {
     const std::array<double, kTerms> terms = tail(i);
-    for (int t = 0; t < kTerms; ++t) sums[t * groups + rows.group(i - rows.tail())] += terms[static_cast<std::size_t>(t)];
+    for (int t = 0; t < kTerms; ++t)
+      sums[t * groups + rows.group(i - rows.tail())] += terms[static_cast<std::size_t>(t)];
   }
 }
 
@@ -122,10 +126,13 @@ void reduce_to_groups(const Rows& rows, int64_t groups, Scratch& scratch, Tail t
 void statistics(const Problem& problem, const Rows& rows, Scratch& scratch, const float* x, float* mean, float* rstd) {
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
   for_blocks(rows, [&](auto k, int64_t first) {
-    sum_rows<1, k>(rows, first, [x](int64_t at, std::size_t, Lanes* sums) { sums[0] += load<Lanes>(x + at); }, scratch.sums.data());
+    sum_rows<1, k>(
+        rows, first, [x](int64_t at, std::size_t, Lanes* sums) { sums[0] += load<Lanes>(x + at); },
+        scratch.sums.data());
   });
   reduce_to_groups<1>(rows, problem.groups, scratch, [x](int64_t i) { return std::array<double, 1>{x[i]}; });
-  for (int64_t g = 0; g < problem.groups; ++g) mean[g] = static_cast<float>(scratch.group_sums[static_cast<std::size_t>(g)] / size);
+  for (int64_t g = 0; g < problem.groups; ++g)
+    mean[g] = static_cast<float>(scratch.group_sums[static_cast<std::size_t>(g)] / size);
 
   fill_lanes(rows, scratch.mean, [&](int64_t i) { return mean[rows.group(i)]; });
   for_blocks(rows, [&](auto k, int64_t first) {
@@ -205,7 +212,8 @@ void sum_gradients(const Rows& rows, Scratch& scratch, const float* x, const flo
 
 // Second pass: dx = g * factor - (x - mean) * slope - shift.
 template <bool kRelu>
-void input_gradient(const Rows& rows, const Scratch& scratch, const float* x, const float* y, const float* dy, float* dx) {
+void input_gradient(const Rows& rows, const Scratch& scratch, const float* x, const float* y, const float* dy,
+                    float* dx) {
   for_blocks(rows, [&](auto k, int64_t first) {
     const auto mean = load_blocks<k>(scratch.mean, first), factor = load_blocks<k>(scratch.factor, first);
     const auto slope = load_blocks<k>(scratch.slope, first), shift = load_blocks<k>(scratch.shift, first);
@@ -215,7 +223,8 @@ void input_gradient(const Rows& rows, const Scratch& scratch, const float* x, co
   });
   for (int64_t i = rows.tail(); i < rows.elements; ++i) {
     const auto lane = static_cast<std::size_t>(i - rows.tail());
-    dx[i] = passed_one<kRelu>(y, dy, i) * scratch.factor[lane] - (x[i] - scratch.mean[lane]) * scratch.slope[lane] - scratch.shift[lane];
+    dx[i] = passed_one<kRelu>(y, dy, i) * scratch.factor[lane] - (x[i] - scratch.mean[lane]) * scratch.slope[lane] -
+            scratch.shift[lane];
   }
 }
 
@@ -281,7 +290,8 @@ void run_host(const Backward& a) {
     }
     for (int64_t g = 0; g < 2 * problem.groups; ++g) sums[g] /= size;
     fill_lanes(rows, scratch.factor, [&](int64_t lane) { return scale(lane) * r[rows.group(lane)]; });
-    fill_lanes(rows, scratch.shift, [&](int64_t lane) { return static_cast<float>(r[rows.group(lane)] * sums[rows.group(lane)]); });
+    fill_lanes(rows, scratch.shift,
+               [&](int64_t lane) { return static_cast<float>(r[rows.group(lane)] * sums[rows.group(lane)]); });
     fill_lanes(rows, scratch.slope, [&](int64_t lane) {
       const int64_t g = rows.group(lane);
       return static_cast<float>(static_cast<double>(r[g]) * r[g] * sums[problem.groups + g]);

@@ -7,8 +7,10 @@ namespace skewbench::group_norm {
 
 void check(const Problem& problem) {
   REQUIRE(problem.pixels > 0 && problem.c > 0 && problem.groups > 0,
-          "group norm of {} pixels, {} channels, {} groups: sizes must be positive", problem.pixels, problem.c, problem.groups);
-  REQUIRE(problem.c % problem.groups == 0, "group norm: {} channels are not divisible by {} groups", problem.c, problem.groups);
+          "group norm of {} pixels, {} channels, {} groups: sizes must be positive", problem.pixels, problem.c,
+          problem.groups);
+  REQUIRE(problem.c % problem.groups == 0, "group norm: {} channels are not divisible by {} groups", problem.c,
+          problem.groups);
   REQUIRE(problem.eps > 0, "group norm: eps is {}, it must be positive", problem.eps);
 }
 

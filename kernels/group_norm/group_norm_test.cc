@@ -23,16 +23,18 @@ TEST(GroupNorm, HandComputed) {
 TEST(GroupNorm, GradientsMatchCentralDifferences) {
   for (int flags = 0; flags < 8; ++flags) {
     const Problem p = problem(3, 6, 2, flags);
-    auto x = normals<double>(36, 1), residual = normals<double>(36, 2), gamma = normals<double>(6, 3), beta = normals<double>(6, 4);
+    auto x = normals<double>(36, 1), residual = normals<double>(36, 2), gamma = normals<double>(6, 3),
+         beta = normals<double>(6, 4);
     const auto dy = normals<double>(36, 5);
     Doubles y(36), mean(4), rstd(4), dx(36), dresidual(36), dgamma(6), dbeta(6);
     const auto loss = [&] {
-      run_ref(BasicForward<double>{p, 2, x.data(), gamma.data(), beta.data(), residual.data(), y.data(), mean.data(), rstd.data()});
+      run_ref(BasicForward<double>{p, 2, x.data(), gamma.data(), beta.data(), residual.data(), y.data(), mean.data(),
+                                   rstd.data()});
       return dot(y, dy);
     };
     loss();
-    run_ref(BasicBackward<double>{p, 2, x.data(), y.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dresidual.data(),
-                                  dgamma.data(), dbeta.data()});
+    run_ref(BasicBackward<double>{p, 2, x.data(), y.data(), dy.data(), gamma.data(), mean.data(), rstd.data(),
+                                  dx.data(), dresidual.data(), dgamma.data(), dbeta.data()});
     EXPECT_TRUE(gradient_matches(loss, x, dx)) << flags;
     EXPECT_TRUE(!p.add || gradient_matches(loss, residual, dresidual)) << flags;
     EXPECT_TRUE(!p.affine || gradient_matches(loss, gamma, dgamma)) << flags;
@@ -42,15 +44,19 @@ TEST(GroupNorm, GradientsMatchCentralDifferences) {
 
 struct OnHost {
   OnHost(const Case& at, const Expected& e)
-      : y(at.size(), 1), mean(at.groups()), rstd(at.groups()), dx(at.size(), 1), dresidual(at.size()), dgamma(at.problem.c),
-        dbeta(at.problem.c) {
+      : y(at.size(), 1), mean(at.groups()), rstd(at.groups()), dx(at.size(), 1), dresidual(at.size()),
+        dgamma(at.problem.c), dbeta(at.problem.c) {
     const Floats x = e.x, dy = e.dy;
-    run_host(Forward{at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), y.data(), mean.data(), rstd.data()});
-    run_host(Backward{at.problem, at.n, e.x.data(), e.y.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(),
-                      dresidual.data(), dgamma.data(), dbeta.data()});
-    const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
+    run_host(Forward{at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), y.data(),
+                     mean.data(), rstd.data()});
+    run_host(Backward{at.problem, at.n, e.x.data(), e.y.data(), e.dy.data(), e.gamma.data(), e.mean.data(),
+                      e.rstd.data(), dx.data(), dresidual.data(), dgamma.data(), dbeta.data()});
+    const auto same = [](const Floats& a, const Floats& b) {
+      return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0;
+    };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
-    for (const auto* output : {&y, &mean, &rstd, &dx, &dresidual, &dgamma, &dbeta}) EXPECT_TRUE(output->guards_intact());
+    for (const auto* output : {&y, &mean, &rstd, &dx, &dresidual, &dgamma, &dbeta})
+      EXPECT_TRUE(output->guards_intact());
   }
   Guarded<float> y, mean, rstd, dx, dresidual, dgamma, dbeta;
 };
@@ -65,10 +71,11 @@ void expect_host(const Case& at) {
 }
 
 // c / groups of 1, 8, 16, 17 and 32; rows that fill registers, and tails of every kind.
-const Problem kShapes[] = {problem(1024, 16, 2), problem(256, 32, 2), problem(64, 64, 2), problem(49, 64, 2), problem(196, 32, 2),
-                           problem(7, 16, 1),    problem(1, 16, 2),   problem(16, 1, 1),  problem(35, 3, 3),  problem(64, 8, 1),
-                           problem(33, 34, 2),   problem(17, 17, 1),  problem(5, 96, 3),  problem(13, 5, 5),  problem(9, 112, 7),
-                           problem(3, 20, 2),    problem(100, 48, 3)};
+const Problem kShapes[] = {problem(1024, 16, 2), problem(256, 32, 2), problem(64, 64, 2), problem(49, 64, 2),
+                           problem(196, 32, 2),  problem(7, 16, 1),   problem(1, 16, 2),  problem(16, 1, 1),
+                           problem(35, 3, 3),    problem(64, 8, 1),   problem(33, 34, 2), problem(17, 17, 1),
+                           problem(5, 96, 3),    problem(13, 5, 5),   problem(9, 112, 7), problem(3, 20, 2),
+                           problem(100, 48, 3)};
 
 TEST(GroupNorm, HostAgainstReference) {
   for (const Problem& p : kShapes)
@@ -104,15 +111,18 @@ TEST(GroupNorm, OutputsMayOverwriteInputs) {
   for (const Case& at : {Case{problem(49, 32, 2, 7), 2}, Case{problem(35, 3, 3, 7), 2}}) {
     const Expected e(at);
     const OnHost apart(at, e);
-    Floats mean = e.mean, rstd = e.rstd, dgamma = e.dgamma, dbeta = e.dbeta, x = e.x, residual = e.residual, dy = e.dy, other(x.size());
-    run_host(Forward{at.problem, 2, x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), x.data(), mean.data(), rstd.data()});
+    Floats mean = e.mean, rstd = e.rstd, dgamma = e.dgamma, dbeta = e.dbeta, x = e.x, residual = e.residual, dy = e.dy,
+           other(x.size());
+    run_host(Forward{at.problem, 2, x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), x.data(), mean.data(),
+                     rstd.data()});
     EXPECT_TRUE(same_bits(x, apart.y.span()));
-    run_host(Forward{at.problem, 2, e.x.data(), e.gamma.data(), e.beta.data(), residual.data(), residual.data(), mean.data(), rstd.data()});
+    run_host(Forward{at.problem, 2, e.x.data(), e.gamma.data(), e.beta.data(), residual.data(), residual.data(),
+                     mean.data(), rstd.data()});
     EXPECT_TRUE(same_bits(residual, apart.y.span()));
     const auto backward = [&](float* dx, float* dresidual) {
       dy = e.dy;
-      run_host(Backward{at.problem, 2, e.x.data(), e.y.data(), dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx, dresidual,
-                        dgamma.data(), dbeta.data()});
+      run_host(Backward{at.problem, 2, e.x.data(), e.y.data(), dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(),
+                        dx, dresidual, dgamma.data(), dbeta.data()});
     };
     backward(dy.data(), other.data());
     EXPECT_TRUE(same_bits(dy, apart.dx.span())) << "dx aliases dy";
@@ -125,7 +135,8 @@ TEST(GroupNorm, SameInputSameBits) {
   const Case at{problem(49, 64, 2, 7), 3};
   const Expected e(at);
   const OnHost a(at, e), b(at, e);
-  EXPECT_TRUE(same_bits(a.y.span(), b.y.span()) && same_bits(a.dx.span(), b.dx.span()) && same_bits(a.dgamma.span(), b.dgamma.span()));
+  EXPECT_TRUE(same_bits(a.y.span(), b.y.span()) && same_bits(a.dx.span(), b.dx.span()) &&
+              same_bits(a.dgamma.span(), b.dgamma.span()));
 }
 
 TEST(GroupNorm, RejectsChannelsThatDoNotDivide) {

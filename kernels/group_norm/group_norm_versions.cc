@@ -10,7 +10,8 @@ using device::kMaxBlocksY;
 
 std::string check_sizes(const Problem& p, int64_t n) {
   if (n < 1 || p.pixels < 1 || p.c < 1 || p.groups < 1)
-    return fmt::format("{} samples of {} pixels, {} channels, {} groups: sizes must be positive", n, p.pixels, p.c, p.groups);
+    return fmt::format("{} samples of {} pixels, {} channels, {} groups: sizes must be positive", n, p.pixels, p.c,
+                       p.groups);
   if (p.c % p.groups != 0) return fmt::format("{} channels are not divisible by {} groups", p.c, p.groups);
   if (!(p.eps > 0)) return fmt::format("eps is {}, it must be positive", p.eps);
   if (product({n, p.pixels, p.c, 8}) < 0)
@@ -20,7 +21,8 @@ std::string check_sizes(const Problem& p, int64_t n) {
 
 std::string check_blocks(const Problem& p, int64_t n) {
   if (n > kMaxBlocksY) return fmt::format("{} samples are more than a grid's {} rows of blocks", n, kMaxBlocksY);
-  if (p.groups > kMaxBlocks) return fmt::format("{} groups are more than the {} blocks of a grid's row", p.groups, kMaxBlocks);
+  if (p.groups > kMaxBlocks)
+    return fmt::format("{} groups are more than the {} blocks of a grid's row", p.groups, kMaxBlocks);
   return "";
 }
 
@@ -31,15 +33,16 @@ std::string check_items(const Problem& p, int64_t n) {
 }
 
 std::string check_quads(const Problem& p, std::initializer_list<const void*> pointers) {
-  if (p.c / p.groups % 4 != 0) return fmt::format("{} channels in {} groups: 16-byte accesses need a multiple of 4 in each", p.c, p.groups);
+  if (p.c / p.groups % 4 != 0)
+    return fmt::format("{} channels in {} groups: 16-byte accesses need a multiple of 4 in each", p.c, p.groups);
   return device::why_not_aligned(pointers);
 }
 
 std::string check_fits(const Problem& p, int64_t arrays) {
   const int64_t bytes = product({p.pixels, p.c / p.groups, arrays, 4});
   if (bytes <= kMostSharedBytes) return "";
-  return fmt::format("a group of {} pixels and {} channels takes {} bytes of shared memory, more than {}", p.pixels, p.c / p.groups, bytes,
-                     kMostSharedBytes);
+  return fmt::format("a group of {} pixels and {} channels takes {} bytes of shared memory, more than {}", p.pixels,
+                     p.c / p.groups, bytes, kMostSharedBytes);
 }
 
 std::string check_quads(const Forward& a) {
@@ -70,7 +73,8 @@ std::string why_not(const Arguments& a) {
   const Problem& p = a.problem;
   return device::first_of([&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? "" : check_blocks(p, a.n); },
                           [&] { return check_items(p, a.n); }, [&] { return version >= 3 ? check_quads(a) : ""; },
-                          [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; }, [&] { return check_use(a, version == 5); });
+                          [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; },
+                          [&] { return check_use(a, version == 5); });
 }
 
 // Scratch memory for the per-sample sums of dgamma and dbeta.

@@ -15,8 +15,9 @@ struct Case {
 };
 // Each extent is the depth of one direction. The cases cover 1, just below and above one step of 16, and split depths (256 or more). They
 // also cover remainders 1, 2 and 3 mod 4, and n mod 16 > 8.
-const Case kCases[] = {{1, 1, 1},    {45, 38, 43}, {5, 3, 7},   {17, 16, 15}, {8, 64, 10}, {64, 12, 64}, {68, 20, 65}, {66, 67, 21},
-                       {21, 68, 66}, {4, 260, 8},  {4, 8, 260}, {260, 8, 4},  {3, 259, 5}, {5, 3, 259},  {259, 5, 3}};
+const Case kCases[] = {{1, 1, 1},    {45, 38, 43}, {5, 3, 7},    {17, 16, 15}, {8, 64, 10},
+                       {64, 12, 64}, {68, 20, 65}, {66, 67, 21}, {21, 68, 66}, {4, 260, 8},
+                       {4, 8, 260},  {260, 8, 4},  {3, 259, 5},  {5, 3, 259},  {259, 5, 3}};
 
 std::vector<Case> cases() {
   std::vector<Case> list(std::begin(kCases), std::end(kCases));
@@ -36,18 +37,24 @@ const Shapes<Case> kShapes{.all = cases(),
                            .unpadded = {{34, 9, 3}},  // with rows in the second half of a tile
                            .quads = {68, 20, 60},
                            .turns = {17, 18, 19}};
-const bool kAdded[] = {add_tests("LinearForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
-                       add_tests("LinearBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy, &Inputs::filter}),
-                       add_tests("LinearBackwardWeights", backward_weights_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
+const bool kAdded[] = {
+    add_tests("LinearForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
+    add_tests("LinearBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy, &Inputs::filter}),
+    add_tests("LinearBackwardWeights", backward_weights_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
 
 TEST(LinearCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{64, 10}, 8, &x, &x, nullptr, &y}).idea, "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{{64, 10}, 8, &x, &x, &y}).idea, "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_weights_versions(), BackwardWeights{{64, 10}, 8, &x, &x, &y, nullptr}).idea,
+  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{64, 10}, 8, &x, &x, nullptr, &y}).idea,
                "async_copies");
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{1, 1}, int64_t{1} << 40, &x, &x, nullptr, &y}).idea, "direct");
+  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{{64, 10}, 8, &x, &x, &y}).idea,
+               "async_copies");
+  EXPECT_STREQ(
+      device::preferred_version(backward_weights_versions(), BackwardWeights{{64, 10}, 8, &x, &x, &y, nullptr}).idea,
+      "async_copies");
+  EXPECT_STREQ(
+      device::preferred_version(forward_versions(), Forward{{1, 1}, int64_t{1} << 40, &x, &x, nullptr, &y}).idea,
+      "direct");
 }
 
 TEST(LinearCuda, RejectsInvalidArguments) {
@@ -60,11 +67,14 @@ TEST(LinearCuda, RejectsInvalidArguments) {
   EXPECT_EQ(why_not({0, 3}, 1), "linear: c=0 and k=3 must be positive and below 2^31");
   EXPECT_EQ(why_not({64, 10}, 0), "batch size 0 must be positive");
   EXPECT_EQ(why_not({16, 1}, int64_t{1} << 47), "n=140737488355328 c=16 k=1: the bytes of an array exceed 64 bits");
-  EXPECT_EQ(why_not({1, 1}, int64_t{1} << 37), "n=137438953472 c=1 k=1: 2147483648 blocks, a grid has 2147483647 at most");
+  EXPECT_EQ(why_not({1, 1}, int64_t{1} << 37),
+            "n=137438953472 c=1 k=1: 2147483648 blocks, a grid has 2147483647 at most");
   EXPECT_EQ(why_not({1, 1}, (int64_t{1} << 37) - 64), "");
   EXPECT_EQ(why_not({1, 1}, int64_t{1} << 37, "direct"), "");
-  EXPECT_EQ(backward_input_versions()[0].why_not({{64, 10}, 1, nullptr, &x, &y}), "dy is 0x0, not a valid float pointer");
-  EXPECT_EQ(backward_weights_versions()[1].why_not({{64, 10}, 1, &x, &x, nullptr, nullptr}), "dweights is 0x0, not a valid float pointer");
+  EXPECT_EQ(backward_input_versions()[0].why_not({{64, 10}, 1, nullptr, &x, &y}),
+            "dy is 0x0, not a valid float pointer");
+  EXPECT_EQ(backward_weights_versions()[1].why_not({{64, 10}, 1, &x, &x, nullptr, nullptr}),
+            "dweights is 0x0, not a valid float pointer");
 }
 
 }  // namespace

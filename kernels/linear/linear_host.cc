@@ -6,11 +6,14 @@ namespace skewbench::linear {
 namespace {
 
 /// c [m,n] = a * b + beta * c with a [m,k], or [k,m] if 'T', and b [k,n], or [n,k] if 'T'; all row-major and dense.
-void multiply(char a_transposed, char b_transposed, int64_t m, int64_t n, int64_t k, const float* a, const float* b, float beta, float* c) {
+void multiply(char a_transposed, char b_transposed, int64_t m, int64_t n, int64_t k, const float* a, const float* b,
+              float beta, float* c) {
   const int64_t a_columns = a_transposed == 'T' ? m : k, b_columns = b_transposed == 'T' ? k : n;
   dnnl_support::engine();  // limits OpenMP to this thread
-  const dnnl_status_t status = dnnl_sgemm(a_transposed, b_transposed, m, n, k, 1.0f, a, a_columns, b, b_columns, beta, c, n);
-  REQUIRE(status == dnnl_success, "oneDNN: a {}x{}x{} matrix product failed (status {})", m, n, k, static_cast<int>(status));
+  const dnnl_status_t status =
+      dnnl_sgemm(a_transposed, b_transposed, m, n, k, 1.0f, a, a_columns, b, b_columns, beta, c, n);
+  REQUIRE(status == dnnl_success, "oneDNN: a {}x{}x{} matrix product failed (status {})", m, n, k,
+          static_cast<int>(status));
 }
 
 void check(const Problem& problem, int64_t n) {

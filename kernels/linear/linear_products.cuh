@@ -22,11 +22,14 @@ struct Product {
 template <class A, class B, class Finish, class Loop>
 __device__ void on_block(const Product<Finish>& product, const gemm::Grid& grid, gemm::TileSize tile, Loop loop) {
   const gemm::Place place(grid);
-  const int64_t row = place.row_tile * tile.rows, column = place.column_tile * tile.columns, k = int64_t{place.split} * grid.split_depth;
+  const int64_t row = place.row_tile * tile.rows, column = place.column_tile * tile.columns,
+                k = int64_t{place.split} * grid.split_depth;
   const int64_t end = k + grid.split_depth < product.depth ? k + grid.split_depth : product.depth;
   const A a(product.a, A::kAlongDepth ? product.depth : product.rows, row, product.rows, k, end, product.a_by_four);
-  const B b(product.b, B::kAlongDepth ? product.depth : product.columns, column, product.columns, k, end, product.b_by_four);
-  const gemm::Target target(product.out, grid, gemm::DenseRows(row, product.rows, product.columns), place.split, column, product.columns);
+  const B b(product.b, B::kAlongDepth ? product.depth : product.columns, column, product.columns, k, end,
+            product.b_by_four);
+  const gemm::Target target(product.out, grid, gemm::DenseRows(row, product.rows, product.columns), place.split, column,
+                            product.columns);
   loop(a, b, static_cast<int>(end - k), target);
 }
 

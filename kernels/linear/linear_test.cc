@@ -11,7 +11,8 @@ using Array = AlignedVector<T>;
 
 TEST(LinearRef, HandComputed) {
   const Problem problem{2, 3};
-  const float x[] = {1, 2, 3, 4}, weights[] = {1, 0, 0, 1, 10, 100}, bias[] = {0.5f, 0.25f, 0}, dy[] = {1, 2, 3, 0, 0, 1};
+  const float x[] = {1, 2, 3, 4}, weights[] = {1, 0, 0, 1, 10, 100}, bias[] = {0.5f, 0.25f, 0},
+              dy[] = {1, 2, 3, 0, 0, 1};
   float y[6], dx[4], dweights[6], dbias[3];
   run_ref(Forward{problem, 2, x, weights, bias, y});
   run_ref(BackwardInput{problem, 2, dy, weights, dx});
@@ -51,9 +52,10 @@ std::string name_of(const ::testing::TestParamInfo<Case>& info) {
   return fmt::format("n{}c{}k{}", info.param.n, info.param.c, info.param.k);
 }
 INSTANTIATE_TEST_SUITE_P(Shapes, LinearHost,
-                         ::testing::Values(Case{1, 1, 1}, Case{1, 7, 1}, Case{1, 1, 7}, Case{3, 1, 10}, Case{8, 16, 16}, Case{32, 64, 10},
-                                           Case{7, 63, 11}, Case{31, 65, 9}, Case{1, 576, 64}, Case{32, 576, 64}, Case{8, 1024, 64},
-                                           Case{33, 17, 33}, Case{5, 257, 129}, Case{32, 784, 200}, Case{2, 15, 48}, Case{128, 64, 100}),
+                         ::testing::Values(Case{1, 1, 1}, Case{1, 7, 1}, Case{1, 1, 7}, Case{3, 1, 10}, Case{8, 16, 16},
+                                           Case{32, 64, 10}, Case{7, 63, 11}, Case{31, 65, 9}, Case{1, 576, 64},
+                                           Case{32, 576, 64}, Case{8, 1024, 64}, Case{33, 17, 33}, Case{5, 257, 129},
+                                           Case{32, 784, 200}, Case{2, 15, 48}, Case{128, 64, 100}),
                          name_of);
 
 struct Inputs {
@@ -87,8 +89,8 @@ Outputs reference_outputs(const Case& at, const Inputs& in) {
 
 TEST_P(LinearHost, ExactOnIntegers) {
   const Case at = GetParam();
-  const Inputs in{small_integers<float>(at.n * at.c, 5, 0), small_integers<float>(at.c * at.k, 5, 1), small_integers<float>(at.k, 5, 2),
-                  small_integers<float>(at.n * at.k, 5, 3)};
+  const Inputs in{small_integers<float>(at.n * at.c, 5, 0), small_integers<float>(at.c * at.k, 5, 1),
+                  small_integers<float>(at.k, 5, 2), small_integers<float>(at.n * at.k, 5, 3)};
   const Outputs got = host_outputs(at, in, 1), want = reference_outputs(at, in);
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dweights, &Outputs::dbias})
     EXPECT_TRUE(same_numbers((got.*member).span(), (want.*member).span()));
@@ -96,7 +98,8 @@ TEST_P(LinearHost, ExactOnIntegers) {
 
 TEST_P(LinearHost, WithinBoundAndDeterministic) {
   const Case at = GetParam();
-  const Inputs in{normals<float>(at.n * at.c, 0), normals<float>(at.c * at.k, 1), normals<float>(at.k, 2), normals<float>(at.n * at.k, 3)};
+  const Inputs in{normals<float>(at.n * at.c, 0), normals<float>(at.c * at.k, 1), normals<float>(at.k, 2),
+                  normals<float>(at.n * at.k, 3)};
   const Inputs absolute{magnitudes(in.x), magnitudes(in.weights), magnitudes(in.bias), magnitudes(in.dy)};
   const Outputs got = host_outputs(at, in, 0), again = host_outputs(at, in, 0), want = reference_outputs(at, in),
                 magnitude = reference_outputs(at, absolute);
@@ -108,8 +111,8 @@ TEST_P(LinearHost, WithinBoundAndDeterministic) {
 
 TEST_P(LinearHost, ReluAndNoBias) {
   const Case at = GetParam();
-  const Inputs in{small_integers<float>(at.n * at.c, 5, 4), small_integers<float>(at.c * at.k, 5, 5), Array<float>(std::size_t(at.k)),
-                  small_integers<float>(at.n * at.k, 5, 6)};
+  const Inputs in{small_integers<float>(at.n * at.c, 5, 4), small_integers<float>(at.c * at.k, 5, 5),
+                  Array<float>(std::size_t(at.k)), small_integers<float>(at.n * at.k, 5, 6)};
   Outputs want = reference_outputs(at, in);
   for (int64_t i = 0; i < at.n * at.k; ++i) want.y.data()[i] = std::max(want.y.data()[i], 0.0f);
   Outputs got(at);
@@ -130,7 +133,8 @@ TEST(LinearRefusals, MessagesGiveTheReason) {
   float values[4] = {};
   EXPECT_EQ(refusal([&] { run_host(Forward{{0, 3}, 1, values, values, values, values}); }),
             "linear: c=0 and k=3 must be positive and below 2^31");
-  EXPECT_EQ(refusal([&] { run_host(Forward{{2, 2}, -2, values, values, values, values}); }), "linear: batch size -2 must be positive");
+  EXPECT_EQ(refusal([&] { run_host(Forward{{2, 2}, -2, values, values, values, values}); }),
+            "linear: batch size -2 must be positive");
 }
 
 }  // namespace

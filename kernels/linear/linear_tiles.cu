@@ -45,8 +45,8 @@ __global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlock
 template <int version, class A, class B, class Arguments>
 void run(const Arguments& a, void* workspace, device::Stream stream) {
   const gemm::Plan cut = plan(a);
-  linear_tiles_kernel<version, A, B>
-      <<<static_cast<unsigned>(cut.blocks()), Loop<version>::kThreads, 0, stream>>>(product_of(a), cut.grid(workspace, stream));
+  linear_tiles_kernel<version, A, B><<<static_cast<unsigned>(cut.blocks()), Loop<version>::kThreads, 0, stream>>>(
+      product_of(a), cut.grid(workspace, stream));
   CUDA_LAUNCHED(linear_tiles_kernel);
   if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
 }

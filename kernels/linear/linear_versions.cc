@@ -16,16 +16,20 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
 }
 
 std::string direct(const Forward& a) { return check(a.problem, a.n, {{"x", a.x}, {"weights", a.weights}, {"y", a.y}}); }
-std::string direct(const BackwardInput& a) { return check(a.problem, a.n, {{"dy", a.dy}, {"weights", a.weights}, {"dx", a.dx}}); }
-std::string direct(const BackwardWeights& a) { return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dweights", a.dweights}}); }
+std::string direct(const BackwardInput& a) {
+  return check(a.problem, a.n, {{"dy", a.dy}, {"weights", a.weights}, {"dx", a.dx}});
+}
+std::string direct(const BackwardWeights& a) {
+  return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dweights", a.dweights}});
+}
 
 template <class Arguments>
 std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
   const gemm::Plan cut = plan(a);
-  return cut.blocks() > cut.most_blocks() ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.c, a.problem.k,
-                                                        cut.blocks(), cut.most_blocks())
+  return cut.blocks() > cut.most_blocks() ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n,
+                                                        a.problem.c, a.problem.k, cut.blocks(), cut.most_blocks())
                                           : "";
 }
 
@@ -68,13 +72,17 @@ device::Versions<Forward> forward_versions() {
   return {"linear_forward", kVersions<Forward>, kPreferred, device::cudnn_version<Forward, direct, by_cudnn>()};
 }
 device::Versions<BackwardInput> backward_input_versions() {
-  return {"linear_backward_input", kVersions<BackwardInput>, kPreferred, device::cudnn_version<BackwardInput, direct, by_cudnn>()};
+  return {"linear_backward_input", kVersions<BackwardInput>, kPreferred,
+          device::cudnn_version<BackwardInput, direct, by_cudnn>()};
 }
 device::Versions<BackwardWeights> backward_weights_versions() {
-  return {"linear_backward_weights", kVersions<BackwardWeights>, kPreferred, device::cudnn_version<BackwardWeights, direct, by_cudnn>()};
+  return {"linear_backward_weights", kVersions<BackwardWeights>, kPreferred,
+          device::cudnn_version<BackwardWeights, direct, by_cudnn>()};
 }
 
-const device::Version<Forward>* tf32_vendor_of(const Forward&) { return device::cudnn_version<Forward, direct, by_cudnn, true>(); }
+const device::Version<Forward>* tf32_vendor_of(const Forward&) {
+  return device::cudnn_version<Forward, direct, by_cudnn, true>();
+}
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
   return device::cudnn_version<BackwardInput, direct, by_cudnn, true>();
 }

@@ -28,7 +28,8 @@ constexpr int kBlock = 128;
 struct Geometry {
   explicit Geometry(const Problem& problem)
       : h(static_cast<int>(problem.h)), w(static_cast<int>(problem.w)), c(static_cast<int>(problem.c)),
-        reach(static_cast<int>((problem.size - 1) / 2)), is_within(problem.form == Form::within_channel), beta(problem.beta) {
+        reach(static_cast<int>((problem.size - 1) / 2)), is_within(problem.form == Form::within_channel),
+        beta(problem.beta) {
     const auto size = static_cast<double>(problem.size);
     const double per_element = static_cast<double>(problem.alpha) / (is_within ? size * size : size);
     alpha = static_cast<float>(per_element);
@@ -67,14 +68,16 @@ struct Place {
 template <int N, class Value>
 __device__ Pack<N> window_sum(const Geometry& g, const Place<N>& at, Value value) {
   const int row = static_cast<int>(blockIdx.x) % g.h;
-  const Span rows = around(row, g.is_within ? g.reach : 0, g.h), columns = around(at.item / at.packs, g.is_within ? g.reach : 0, g.w),
+  const Span rows = around(row, g.is_within ? g.reach : 0, g.h),
+             columns = around(at.item / at.packs, g.is_within ? g.reach : 0, g.w),
              channels = around(at.item % at.packs, g.is_within ? 0 : g.reach, at.packs);
   Pack<N> sum{};
   for (int r = rows.begin; r < rows.end; ++r)
     for (int s = columns.begin; s < columns.end; ++s)
 #pragma unroll 1
       for (int k = channels.begin; k < channels.end; ++k)
-        sum = each([](float a, float b) { return a + b; }, sum, value(at.begin + int64_t{r - row} * (g.w * g.c) + s * g.c + N * k));
+        sum = each([](float a, float b) { return a + b; }, sum,
+                   value(at.begin + int64_t{r - row} * (g.w * g.c) + s * g.c + N * k));
   return sum;
 }
 
@@ -83,7 +86,8 @@ template <int kReach, class Value>
 __device__ Pack<4> sums_across(const Place<4>& at, Value value) {
   const int quad = at.item % at.packs;
   const Pack<4> own = value(at.offset()), none{};
-  const Pack<4> before = quad > 0 ? value(at.offset() - 4) : none, behind = quad < at.packs - 1 ? value(at.offset() + 4) : none;
+  const Pack<4> before = quad > 0 ? value(at.offset() - 4) : none,
+                behind = quad < at.packs - 1 ? value(at.offset() + 4) : none;
   const float all[12] = {before.of[0], before.of[1], before.of[2], before.of[3], own.of[0],    own.of[1],
                          own.of[2],    own.of[3],    behind.of[0], behind.of[1], behind.of[2], behind.of[3]};
   Pack<4> sum;
@@ -106,20 +110,22 @@ __device__ void forward(const Geometry& g, int64_t at, const float* x, float* y,
   const Pack<N> s = each([&](float v) { return fmaf(g.alpha, v, 1.0f); },
                          sum([x](int64_t i) { return each([](float v) { return v * v; }, device::load<N>(x + i)); }));
   device::store(scale + at, s);
-  device::store(y + at, each([&](float of_x, float of_s) { return of_x * to_minus_beta(of_s, g.beta); }, device::load<N>(x + at), s));
+  device::store(y + at, each([&](float of_x, float of_s) { return of_x * to_minus_beta(of_s, g.beta); },
+                             device::load<N>(x + at), s));
 }
 
 template <int N, class Sum>
-__device__ void backward(const Geometry& g, int64_t at, const float* x, const float* y, const float* scale, const float* dy, float* dx,
-                         Sum sum) {
+__device__ void backward(const Geometry& g, int64_t at, const float* x, const float* y, const float* scale,
+                         const float* dy, float* dx, Sum sum) {
   const Pack<N> ratios = sum([=](int64_t i) {
-    return each([](float of_dy, float of_y, float s) { return of_dy * of_y / s; }, device::load<N>(dy + i), device::load<N>(y + i),
-                device::load<N>(scale + i));
+    return each([](float of_dy, float of_y, float s) { return of_dy * of_y / s; }, device::load<N>(dy + i),
+                device::load<N>(y + i), device::load<N>(scale + i));
   });
   const auto gradient = [&](float of_x, float of_dy, float s, float of_sum) {
     return fmaf(of_dy, to_minus_beta(s, g.beta), -(g.factor * of_x * of_sum));
   };
-  device::store(dx + at, each(gradient, device::load<N>(x + at), device::load<N>(dy + at), device::load<N>(scale + at), ratios));
+  device::store(dx + at,
+                each(gradient, device::load<N>(x + at), device::load<N>(dy + at), device::load<N>(scale + at), ratios));
 }
 
 template <int N>
@@ -130,25 +136,29 @@ __global__ void local_response_norm_forward_kernel(Geometry g, const float* __re
 }
 
 template <int N>
-__global__ void local_response_norm_backward_kernel(Geometry g, const float* __restrict__ x, const float* __restrict__ y,
-                                                    const float* __restrict__ scale, const float* __restrict__ dy, float* __restrict__ dx) {
+__global__ void local_response_norm_backward_kernel(Geometry g, const float* __restrict__ x,
+                                                    const float* __restrict__ y, const float* __restrict__ scale,
+                                                    const float* __restrict__ dy, float* __restrict__ dx) {
   const Place<N> at(g);
-  if (at.is_inside(g)) backward<N>(g, at.offset(), x, y, scale, dy, dx, [&](auto value) { return window_sum(g, at, value); });
+  if (at.is_inside(g))
+    backward<N>(g, at.offset(), x, y, scale, dy, dx, [&](auto value) { return window_sum(g, at, value); });
 }
 
 template <int kReach>
-__global__ void local_response_norm_forward_across_kernel(Geometry g, const float* __restrict__ x, float* __restrict__ y,
-                                                          float* __restrict__ scale) {
+__global__ void local_response_norm_forward_across_kernel(Geometry g, const float* __restrict__ x,
+                                                          float* __restrict__ y, float* __restrict__ scale) {
   const Place<4> at(g);
-  if (at.is_inside(g)) forward<4>(g, at.offset(), x, y, scale, [&](auto value) { return sums_across<kReach>(at, value); });
+  if (at.is_inside(g))
+    forward<4>(g, at.offset(), x, y, scale, [&](auto value) { return sums_across<kReach>(at, value); });
 }
 
 template <int kReach>
-__global__ void local_response_norm_backward_across_kernel(Geometry g, const float* __restrict__ x, const float* __restrict__ y,
-                                                           const float* __restrict__ scale, const float* __restrict__ dy,
-                                                           float* __restrict__ dx) {
+__global__ void local_response_norm_backward_across_kernel(Geometry g, const float* __restrict__ x,
+                                                           const float* __restrict__ y, const float* __restrict__ scale,
+                                                           const float* __restrict__ dy, float* __restrict__ dx) {
   const Place<4> at(g);
-  if (at.is_inside(g)) backward<4>(g, at.offset(), x, y, scale, dy, dx, [&](auto value) { return sums_across<kReach>(at, value); });
+  if (at.is_inside(g))
+    backward<4>(g, at.offset(), x, y, scale, dy, dx, [&](auto value) { return sums_across<kReach>(at, value); });
 }
 
 dim3 grid(const Geometry& g, int64_t n, int channels_of_thread) {

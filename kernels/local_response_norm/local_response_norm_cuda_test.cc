@@ -17,22 +17,31 @@ std::vector<Problem> problems() {
     int64_t h, w, c;
   };
   std::vector<Problem> list;
-  for (const auto& [h, w, c] :
-       {Image{1, 1, 1}, {1, 2, 2}, {2, 1, 4}, {3, 4, 5}, {4, 3, 8}, {7, 6, 12}, {1, 32, 16}, {2, 33, 16}, {1, 43, 3}, {1, 16, 8}})
+  for (const auto& [h, w, c] : {Image{1, 1, 1},
+                                {1, 2, 2},
+                                {2, 1, 4},
+                                {3, 4, 5},
+                                {4, 3, 8},
+                                {7, 6, 12},
+                                {1, 32, 16},
+                                {2, 33, 16},
+                                {1, 43, 3},
+                                {1, 16, 8}})
     for (const int64_t size : {1, 3, 5, 7})
       for (const Form form : {kAcross, kWithin}) list.push_back({h, w, c, size, 0.7f, 0.75f, form});
   for (const float beta : {0.5f, 1.0f, 2.0f})
     for (const Form form : {kAcross, kWithin}) list.push_back({3, 3, 8, 3, 0.7f, beta, form});
   for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
     Draw draw(i);
-    list.push_back(
-        {draw.from(1, 9), draw.from(1, 9), draw.from(1, 24), 2 * draw.from(0, 4) + 1, 0.9f, 0.75f, draw.from(0, 1) ? kAcross : kWithin});
+    list.push_back({draw.from(1, 9), draw.from(1, 9), draw.from(1, 24), 2 * draw.from(0, 4) + 1, 0.9f, 0.75f,
+                    draw.from(0, 1) ? kAcross : kWithin});
   }
   return list;
 }
 
 std::string text(const Problem& p) {
-  return fmt::format("h={} w={} c={} size={} beta={} {}", p.h, p.w, p.c, p.size, p.beta, p.form == kAcross ? "across" : "within");
+  return fmt::format("h={} w={} c={} size={} beta={} {}", p.h, p.w, p.c, p.size, p.beta,
+                     p.form == kAcross ? "across" : "within");
 }
 
 constexpr int64_t kBatch = 2;
@@ -59,8 +68,8 @@ bool run(const device::Version<Forward>& version, const Problem& p, const Floats
   return true;
 }
 
-bool run(const device::Version<Backward>& version, const Problem& p, const Floats& x, const Result& forward, const Floats& dy,
-         Floats& result) {
+bool run(const device::Version<Backward>& version, const Problem& p, const Floats& x, const Result& forward,
+         const Floats& dy, Floats& result) {
   const DeviceArray<float> in_x(x), in_y(forward.y), in_scale(forward.scale), in_dy(dy);
   DeviceArray<float> dx(size_of(p));
   const Backward arguments{p, kBatch, in_x.data(), in_y.data(), in_scale.data(), in_dy.data(), dx.data()};
@@ -107,8 +116,9 @@ TEST_P(ResponseNormCudaForward, EqualsTheReference) {
 
 // alpha per element is 1: scales are integers.
 TEST_P(ResponseNormCudaForward, ScalesOfIntegersAreExact) {
-  for (const Problem& p :
-       {Problem{3, 4, 8, 3, 3.0f, 0.75f, kAcross}, {3, 4, 8, 3, 9.0f, 0.75f, kWithin}, {2, 3, 8, 5, 5.0f, 0.75f, kAcross}}) {
+  for (const Problem& p : {Problem{3, 4, 8, 3, 3.0f, 0.75f, kAcross},
+                           {3, 4, 8, 3, 9.0f, 0.75f, kWithin},
+                           {2, 3, 8, 5, 5.0f, 0.75f, kAcross}}) {
     const auto x = small_integers<float>(size_of(p), 9, 2);
     Result got;
     ASSERT_TRUE(run(GetParam(), p, x, got));
@@ -142,7 +152,9 @@ TEST(ResponseNormCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
   const auto refused = [&](std::size_t version, const Problem& p, int64_t n, const float* x) {
-    return refusal([&] { device::launch(forward_versions()[version], "norm", Forward{p, n, x, a.data(), a.data()}, nullptr, nullptr); });
+    return refusal([&] {
+      device::launch(forward_versions()[version], "norm", Forward{p, n, x, a.data(), a.data()}, nullptr, nullptr);
+    });
   };
   EXPECT_EQ(refused(0, {2, 2, 4, 2}, 1, a.data()),
             "norm v1 output_per_thread: local response norm over 2: the size must be odd and positive");
@@ -151,9 +163,11 @@ TEST(ResponseNormCuda, RejectsInvalidArguments) {
             "norm v1 output_per_thread: rows of 1048576 x 16 floats: the limit is 8388480 per row");
   EXPECT_EQ(refused(0, {2, 2, 4, 3}, int64_t{1} << 30, a.data()),
             "norm v1 output_per_thread: 1073741824 images of 2 rows of 8 floats: too many for a grid");
-  EXPECT_EQ(refused(0, {2, 2, 4, (1 << 21) + 1}, 1, a.data()), "norm v1 output_per_thread: a window of 2097153: it may be at most 1048576");
+  EXPECT_EQ(refused(0, {2, 2, 4, (1 << 21) + 1}, 1, a.data()),
+            "norm v1 output_per_thread: a window of 2097153: it may be at most 1048576");
   EXPECT_EQ(refused(1, {2, 2, 6, 3}, 1, a.data()), "norm v2 four_channels: 6 channels are not a multiple of 4");
-  EXPECT_EQ(refused(1, {2, 2, 4, 7}, 1, a.data()), "norm v2 four_channels: a window of 7 channels: this version supports 3 and 5");
+  EXPECT_EQ(refused(1, {2, 2, 4, 7}, 1, a.data()),
+            "norm v2 four_channels: a window of 7 channels: this version supports 3 and 5");
   EXPECT_NE(refused(1, {2, 2, 4, 3}, 1, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 

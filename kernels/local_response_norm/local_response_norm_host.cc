@@ -27,7 +27,8 @@ class WindowSums {
  public:
   explicit WindowSums(const Problem& problem)
       : problem_(problem), within_(problem.form == Form::within_channel), step_(within_ ? problem.c : 1),
-        row_(within_ ? problem.w * problem.c : problem.c), padded_(static_cast<std::size_t>(row_ + (problem.size - 1) * step_)) {}
+        row_(within_ ? problem.w * problem.c : problem.c),
+        padded_(static_cast<std::size_t>(row_ + (problem.size - 1) * step_)) {}
 
   void operator()(const float* values, float* sums) {
     const int64_t reach = (problem_.size - 1) / 2;
@@ -64,7 +65,8 @@ void with_power(float beta, Body body) {
       const float root = std::sqrt(1 / s);
       return root * std::sqrt(root);
     });
-  else body([beta](float s) { return std::pow(s, -beta); });
+  else
+    body([beta](float s) { return std::pow(s, -beta); });
 }
 
 }  // namespace
@@ -110,7 +112,8 @@ void run_host(const Backward& a) {
     window_sums(ratio, to);
     with_power(problem.beta, [=](auto power) {
 #pragma omp simd
-      for (int64_t e = 0; e < sample; ++e) to[e] = std::fma(dy[begin + e], power(scale[begin + e]), -(factor * x[begin + e] * to[e]));
+      for (int64_t e = 0; e < sample; ++e)
+        to[e] = std::fma(dy[begin + e], power(scale[begin + e]), -(factor * x[begin + e] * to[e]));
     });
   }
 }

@@ -59,12 +59,15 @@ void expect_host_matches(const Problem& problem, int64_t n) {
   run_host(Forward{problem, n, x.data(), y.data(), scale.data()});
   run_host(Backward{problem, n, x.data(), y.data(), scale.data(), dy.data(), dx.data()});
   run_ref(BasicForward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data()});
-  run_ref(BasicBackward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(), want_dx.data()});
+  run_ref(BasicBackward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(),
+                                want_dx.data()});
   // The sum of size^2 positive terms, the power and the product each add a few roundings. The gradient subtracts two terms of that size
   // (|x| < 15, and each ratio in the window is below 15 / scale).
   const double relative = (static_cast<double>(problem.size * problem.size) + 12) * 0x1p-24;
-  const auto expect_close = [&](const Guarded<float>& got, const AlignedVector<double>& want, double absolute, const char* what) {
-    const Comparison comparison = compare(AlignedVector<double>(got.span().begin(), got.span().end()), want, absolute, relative);
+  const auto expect_close = [&](const Guarded<float>& got, const AlignedVector<double>& want, double absolute,
+                                const char* what) {
+    const Comparison comparison =
+        compare(AlignedVector<double>(got.span().begin(), got.span().end()), want, absolute, relative);
     EXPECT_TRUE(comparison.ok && got.guards_intact()) << what << ": " << comparison.summary;
   };
   expect_close(y, want_y, 0, "y");
@@ -78,7 +81,8 @@ TEST(LocalResponseNorm, HostAgainstReference) {
       for (int64_t size : {1, 3, 5, 7})
         for (int64_t c : {1, 2, 5, 16, 17, 32})
           for (int64_t h : {1, 2, 7})
-            expect_host_matches({.h = h, .w = h + 2, .c = c, .size = size, .alpha = 0.7f, .beta = beta, .form = form}, 2);
+            expect_host_matches({.h = h, .w = h + 2, .c = c, .size = size, .alpha = 0.7f, .beta = beta, .form = form},
+                                2);
 }
 
 TEST(LocalResponseNorm, RejectsAnEvenSize) {

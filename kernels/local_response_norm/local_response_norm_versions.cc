@@ -13,7 +13,8 @@ std::string any(const Arguments& a) {
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (problem.size > kLargest) return fmt::format("a window of {}: it may be at most {}", problem.size, kLargest);
   const int64_t row = product({problem.w, problem.c}), rows = product({a.n, problem.h});
-  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: the limit is {} per row", problem.w, problem.c, kMostInRow);
+  if (row < 0 || row > kMostInRow)
+    return fmt::format("rows of {} x {} floats: the limit is {} per row", problem.w, problem.c, kMostInRow);
   if (rows < 0 || rows > device::kMaxBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", a.n, problem.h, row);
   return "";
@@ -39,7 +40,9 @@ constexpr device::Preferred kPreferred{{"four_channels", "output_per_thread"}};
 }  // namespace
 
 device::Versions<Forward> forward_versions() { return {"local_response_norm_forward", kVersions<Forward>, kPreferred}; }
-device::Versions<Backward> backward_versions() { return {"local_response_norm_backward", kVersions<Backward>, kPreferred}; }
+device::Versions<Backward> backward_versions() {
+  return {"local_response_norm_backward", kVersions<Backward>, kPreferred};
+}
 
 const device::Registered kRegistered(forward_versions(), backward_versions());
 

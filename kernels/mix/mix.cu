@@ -54,7 +54,9 @@ struct Pack<float> {
   __device__ static Pack all(float value) { return {{value, value, value, value}}; }
   __device__ static Pack load(const float* from) { return {*reinterpret_cast<const float4*>(from)}; }
   __device__ void store(float* to) const { *reinterpret_cast<float4*>(to) = v; }
-  __device__ void add(float w, Pack x) { v = {fmaf(w, x.v.x, v.x), fmaf(w, x.v.y, v.y), fmaf(w, x.v.z, v.z), fmaf(w, x.v.w, v.w)}; }
+  __device__ void add(float w, Pack x) {
+    v = {fmaf(w, x.v.x, v.x), fmaf(w, x.v.y, v.y), fmaf(w, x.v.z, v.z), fmaf(w, x.v.w, v.w)};
+  }
   float4 v;
 };
 template <>

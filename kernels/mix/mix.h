@@ -83,7 +83,8 @@ class Sums {
   }
 
  private:
-  static constexpr std::size_t kMostInputs = 1 << 16;  // caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs
+  static constexpr std::size_t kMostInputs =
+      1 << 16;  // caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs
 
   Memory memory_;
   std::vector<Input<T>> inputs_;

@@ -66,8 +66,10 @@ class MixCuda {
 
 std::vector<Case> cases() {
   std::vector<Case> list;
-  for (const int64_t count : {1, 2, 3, 4, 5, 255, 256, 257, 511, 512, 513, 1023, 1024, 1025, 2055}) list.push_back({3, count});
-  for (const int64_t inputs : {1, 2, 4, 5, 6, 7, 8, 9, 10, 63, 64, 65, 66, 67, 68, 69, 70, 128, 129, 135}) list.push_back({inputs, 7});
+  for (const int64_t count : {1, 2, 3, 4, 5, 255, 256, 257, 511, 512, 513, 1023, 1024, 1025, 2055})
+    list.push_back({3, count});
+  for (const int64_t inputs : {1, 2, 4, 5, 6, 7, 8, 9, 10, 63, 64, 65, 66, 67, 68, 69, 70, 128, 129, 135})
+    list.push_back({inputs, 7});
   list.push_back({4, 37, {1}, 1, 1});  // not aligned
   list.push_back({5, 37, {2, 1, 3}});
   list.push_back({5, 300, {1}, 3});
@@ -79,7 +81,8 @@ std::vector<Case> cases() {
   list.push_back({130, 21, {2, 1}, 1, 0, 129});  // and of the last
   for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
     Draw draw(i);
-    list.push_back({draw.from(1, 20), draw.from(1, 600), {draw.from(1, 2), draw.from(1, 3)}, draw.from(1, 2), draw.from(0, 1)});
+    list.push_back(
+        {draw.from(1, 20), draw.from(1, 600), {draw.from(1, 2), draw.from(1, 3)}, draw.from(1, 2), draw.from(0, 1)});
   }
   return list;
 }
@@ -88,7 +91,8 @@ template <class T>
 void expect_reference(const device::Version<Mix<T>>& version) {
   int taken = 0;
   for (const Case& at : cases()) {
-    SCOPED_TRACE(fmt::format("{} inputs of {} elements, out stride {}, in place {}", at.inputs, at.count, at.out_stride, at.in_place));
+    SCOPED_TRACE(fmt::format("{} inputs of {} elements, out stride {}, in place {}", at.inputs, at.count, at.out_stride,
+                             at.in_place));
     taken += MixCuda<T>(at).run(version);
   }
   EXPECT_GT(taken, 30);
@@ -110,17 +114,22 @@ TEST(MixCudaCalls, AcceptsEmptyVectors) {
 TEST(MixCudaCalls, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
-  const auto refused = [&](std::size_t version, std::vector<Input<float>> inputs, int64_t count, float* out, int64_t out_stride) {
-    return refusal(
-        [&] { device::launch(mix_versions<float>()[version], "mix", Mix<float>{inputs, count, out, out_stride}, nullptr, nullptr); });
+  const auto refused = [&](std::size_t version, std::vector<Input<float>> inputs, int64_t count, float* out,
+                           int64_t out_stride) {
+    return refusal([&] {
+      device::launch(mix_versions<float>()[version], "mix", Mix<float>{inputs, count, out, out_stride}, nullptr,
+                     nullptr);
+    });
   };
   const Input<float> good{a.data(), 1, 1};
   EXPECT_EQ(refused(0, {}, 4, a.data(), 1), "mix v1 strided: mix needs at least one input");
   EXPECT_EQ(refused(0, {good}, -1, a.data(), 1), "mix v1 strided: mix of -1 elements: the count must not be negative");
-  EXPECT_EQ(refused(0, {{a.data(), 0, 1}}, 4, a.data(), 1), "mix v1 strided: mix with an input stride of 0: it must be at least 1");
+  EXPECT_EQ(refused(0, {{a.data(), 0, 1}}, 4, a.data(), 1),
+            "mix v1 strided: mix with an input stride of 0: it must be at least 1");
   EXPECT_EQ(refused(0, {good}, int64_t{1} << 40, a.data(), 1),
             "mix v1 strided: 1099511627776 elements with a stride of 1: too many for a grid");
-  EXPECT_EQ(refused(1, {good, {a.data(), 2, 1}}, 4, a.data(), 1), "mix v2 sixteen_bytes: a stride of 2: 16-byte accesses need 1");
+  EXPECT_EQ(refused(1, {good, {a.data(), 2, 1}}, 4, a.data(), 1),
+            "mix v2 sixteen_bytes: a stride of 2: 16-byte accesses need 1");
   EXPECT_EQ(refused(1, {good}, 4, a.data(), 3), "mix v2 sixteen_bytes: a stride of 3: 16-byte accesses need 1");
   EXPECT_NE(refused(1, {good}, 4, a.data() + 1, 1).find("is not a multiple of 16"), std::string::npos);
 }

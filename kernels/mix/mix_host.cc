@@ -17,8 +17,9 @@ namespace skewbench::mix {
 namespace {
 
 constexpr int64_t kBlockBytes = 4096;
-constexpr int64_t kCachedBytes = 2 << 20;  // cached output limit; a server core has 2 to 5 MiB of last-level cache, inputs included
-constexpr std::size_t kGroup = 5;          // inputs added at a time: a worker and four neighbours
+constexpr int64_t kCachedBytes =
+    2 << 20;  // cached output limit; a server core has 2 to 5 MiB of last-level cache, inputs included
+constexpr std::size_t kGroup = 5;  // inputs added at a time: a worker and four neighbours
 
 template <class T>
 constexpr int64_t kBlock = kBlockBytes / sizeof(T);
@@ -38,7 +39,8 @@ struct Target {
 
 /// Requests the cache line that lies `bytes` after `at`. That address need not exist.
 void prefetch(const void* at, std::uintptr_t bytes) {
-  __builtin_prefetch(reinterpret_cast<const void*>(reinterpret_cast<std::uintptr_t>(at) + bytes), /*write=*/0, /*second level=*/2);
+  __builtin_prefetch(reinterpret_cast<const void*>(reinterpret_cast<std::uintptr_t>(at) + bytes), /*write=*/0,
+                     /*second level=*/2);
 }
 
 /// Copies a cache line's worth of values with stores that neither read `to` first nor evict cached data. Both are 16-byte aligned.
@@ -90,7 +92,8 @@ void add(const T* const* inputs, const T* weights, int64_t count, Target<T> targ
 
 /// out [count] = even[0], odd[0], even[1], odd[1] ...
 template <class T>
-void interleave(const T* __restrict even, const T* __restrict odd, int64_t count, T* __restrict out, bool non_temporal) {
+void interleave(const T* __restrict even, const T* __restrict odd, int64_t count, T* __restrict out,
+                bool non_temporal) {
   int64_t pair = 0;
   for (; non_temporal && 2 * (pair + kLine<T>) <= count; pair += kLine<T>) {
     alignas(kAlignment) T lines[2 * kLine<T>];
@@ -117,12 +120,15 @@ const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __re
   if (stride == 2) {  // half of an interleaved vector
     typedef T Register __attribute__((vector_size(32)));
     constexpr int64_t kWidth = sizeof(Register) / sizeof(T);
-    for (; begin + kWidth < count; begin += kWidth) {  // the loads reach one element further, so they leave out the last
+    for (; begin + kWidth < count;
+         begin += kWidth) {  // the loads reach one element further, so they leave out the last
       const T* const pairs = from + 2 * begin;
       if (prefetches) prefetch(pairs, 2 * kBlockBytes);
       const Register low = lanes::load<Register>(pairs), high = lanes::load<Register>(pairs + kWidth);
-      if constexpr (kWidth == 8) lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6, 8, 10, 12, 14));
-      else lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6));
+      if constexpr (kWidth == 8)
+        lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6, 8, 10, 12, 14));
+      else
+        lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6));
     }
   }
 #endif
@@ -133,7 +139,8 @@ const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __re
 /// Writes the block of a sum that starts at element `begin`, without a stride. Returns the number of its elements.
 template <class T>
 int64_t sum_block(const Mix<T>& a, int64_t begin, Target<T> target) {
-  constexpr void (*kAdd[])(const T* const*, const T*, int64_t, Target<T>) = {add<1, T>, add<2, T>, add<3, T>, add<4, T>, add<5, T>};
+  constexpr void (*kAdd[])(const T* const*, const T*, int64_t, Target<T>) = {add<1, T>, add<2, T>, add<3, T>, add<4, T>,
+                                                                             add<5, T>};
   static_assert(std::size(kAdd) == kGroup);
   const int64_t count = std::min(kBlock<T>, a.count - begin);
   alignas(64) T sum[kBlock<T>], gathered[kGroup][kBlock<T>];
@@ -276,14 +283,17 @@ void mix_host(std::span<const Sum<T>> sums) {
   bool has_lanes = false;
   for (const Sum<T>& sum : sums) {
     check(sum.mix.inputs, sum.mix.count, sum.mix.out_stride);
-    REQUIRE(!sum.is_read_again || sum.mix.out_stride == 1, "a sum that is read again needs an output stride of 1, not {}",
-            sum.mix.out_stride);
+    REQUIRE(!sum.is_read_again || sum.mix.out_stride == 1,
+            "a sum that is read again needs an output stride of 1, not {}", sum.mix.out_stride);
     longest = std::max(longest, sum.mix.count);
-    if (sum.is_read_again) passed_bytes += sum.mix.bytes_written();
-    else final_bytes += sum.mix.bytes_written();
+    if (sum.is_read_again)
+      passed_bytes += sum.mix.bytes_written();
+    else
+      final_bytes += sum.mix.bytes_written();
     has_lanes = has_lanes || sum.mix.out_stride > 1;
   }
-  const bool exceeds_cache = final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;  // the latter gain more from the cache
+  const bool exceeds_cache =
+      final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;  // the latter gain more from the cache
   const bool repays_rewriting = sums.size() > 1 && longest > 4 * kBlock<T>;
   if (repays_rewriting && (has_lanes || (exceeds_cache && passed_bytes > 0))) {
     mix_buffered(sums, longest, exceeds_cache);

@@ -75,8 +75,15 @@ void expect_equal_bits(int64_t count, const std::vector<int64_t>& strides, int64
 }
 
 TEST(Mix, HostEqualsReferenceToTheBit) {
-  const std::vector<std::vector<int64_t>> strides = {
-      {1}, {2}, {1, 1}, {1, 1, 1}, {2, 1, 2, 1, 1}, {3, 2, 1}, {1, 1, 1, 1}, {1, 1, 1, 1, 1}, {1, 1, 1, 1, 1, 1, 1, 1, 1, 1}};
+  const std::vector<std::vector<int64_t>> strides = {{1},
+                                                     {2},
+                                                     {1, 1},
+                                                     {1, 1, 1},
+                                                     {2, 1, 2, 1, 1},
+                                                     {3, 2, 1},
+                                                     {1, 1, 1, 1},
+                                                     {1, 1, 1, 1, 1},
+                                                     {1, 1, 1, 1, 1, 1, 1, 1, 1, 1}};
   for (int64_t count : {0, 1, 15, 16, 17, 1023, 1024, 2047, 2048, 2049, 5003})
     for (const auto& s : strides)
       for (int64_t out_stride : {1, 2, 3}) {
@@ -110,12 +117,14 @@ TEST(Mix, BatchedSumsEqualSeparateSums) {
     for (std::size_t i = 0; i < 5; ++i) {
       std::vector<Input<float>> inputs;
       for (std::size_t k = 0; k <= i; ++k)
-        inputs.push_back({data[(i + k) % 5].data(), 1 + static_cast<int64_t>(k % 2), 0.1f * static_cast<float>(i + k + 1)});
+        inputs.push_back(
+            {data[(i + k) % 5].data(), 1 + static_cast<int64_t>(k % 2), 0.1f * static_cast<float>(i + k + 1)});
       run_ref(Mix<float>{inputs, count, want[i].data(), out_stride});
       sums.add({inputs, count, got[i].data(), out_stride});
     }
     sums.form();
-    for (std::size_t i = 0; i < 5; ++i) EXPECT_TRUE(compare_bits(got[i], want[i]).ok) << "sum " << i << ", stride " << out_stride;
+    for (std::size_t i = 0; i < 5; ++i)
+      EXPECT_TRUE(compare_bits(got[i], want[i]).ok) << "sum " << i << ", stride " << out_stride;
   }
 }
 
@@ -142,9 +151,12 @@ TEST(Mix, LargeBatchedSumsMatchReference) {
 /// updated in place.
 template <class T>
 void expect_chained_sums(std::size_t workers, int64_t count) {
-  const std::vector<T> values = draw<T>(count + static_cast<int64_t>(workers), 0);  // worker i's vector starts at element i
+  const std::vector<T> values =
+      draw<T>(count + static_cast<int64_t>(workers), 0);  // worker i's vector starts at element i
   const auto run = [&](auto add, std::vector<std::vector<T>>& out) {
-    const auto message = [&](std::size_t i, int lane) { return out[workers + 2 * (i % workers) + static_cast<std::size_t>(lane)].data(); };
+    const auto message = [&](std::size_t i, int lane) {
+      return out[workers + 2 * (i % workers) + static_cast<std::size_t>(lane)].data();
+    };
     for (std::size_t i = 0; i < workers; ++i)
       for (const int lane : {0, 1}) {
         const Input<T> inputs[] = {{values.data() + i + lane, 2, T(0.7)}, {values.data(), 1, T(0.1)}};
@@ -153,16 +165,19 @@ void expect_chained_sums(std::size_t workers, int64_t count) {
     for (std::size_t i = 0; i < workers; ++i)
       for (const int lane : {0, 1}) {
         T* const average = out[i].data() + lane;
-        const Input<T> inputs[] = {{values.data() + i + lane, 2, T(0.3)}, {message(i + 1, lane), 1, T(0.6)}, {average, 2, T(0.2)}};
+        const Input<T> inputs[] = {
+            {values.data() + i + lane, 2, T(0.3)}, {message(i + 1, lane), 1, T(0.6)}, {average, 2, T(0.2)}};
         add(Mix<T>{inputs, (count + 1 - lane) / 2, average, 2}, false);
       }
   };
-  std::vector<std::vector<T>> want(3 * workers, draw<T>(count + 1, 1)), got = want;  // averages, then messages; the last element is a guard
+  std::vector<std::vector<T>> want(3 * workers, draw<T>(count + 1, 1)),
+      got = want;  // averages, then messages; the last element is a guard
   Sums<T> sums{Memory()};
   run([](const Mix<T>& sum, bool) { run_ref(sum); }, want);
   run([&](const Mix<T>& sum, bool is_read_again) { sums.add(sum, is_read_again); }, got);
   sums.form();
-  for (std::size_t i = 0; i < got.size(); ++i) ASSERT_TRUE(compare_bits(got[i], want[i]).ok) << "vector " << i << " of " << count;
+  for (std::size_t i = 0; i < got.size(); ++i)
+    ASSERT_TRUE(compare_bits(got[i], want[i]).ok) << "vector " << i << " of " << count;
 }
 
 TEST(Mix, SumsMayFillLanesAndReadEarlierSums) {

@@ -6,7 +6,8 @@ namespace {
 
 template <class T>
 std::string any(const Mix<T>& a) {
-  if (std::string reason = device::error_message_of([&] { check(a.inputs, a.count, a.out_stride); }); !reason.empty()) return reason;
+  if (std::string reason = device::error_message_of([&] { check(a.inputs, a.count, a.out_stride); }); !reason.empty())
+    return reason;
   int64_t longest = a.out_stride;
   for (const Input<T>& input : a.inputs) longest = std::max(longest, input.stride);
   if (a.count > 256 * device::kMaxBlocks || product({sizeof(T), a.count, longest}) < 0)

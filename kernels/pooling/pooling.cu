@@ -30,9 +30,9 @@ constexpr int kBlock = 128;  // a row of a small network's image has a few hundr
 // A Problem in ints. Its row lengths w * c and q * c fit into an int. The global average uses one window over the whole image.
 struct Geometry {
   explicit Geometry(const Problem& problem)
-      : h(static_cast<int>(problem.h)), w(static_cast<int>(problem.w)), c(static_cast<int>(problem.c)), p(static_cast<int>(problem.p())),
-        q(static_cast<int>(problem.q())), window(static_cast<int>(problem.window)), stride(static_cast<int>(problem.stride)),
-        pad(static_cast<int>(problem.pad)) {
+      : h(static_cast<int>(problem.h)), w(static_cast<int>(problem.w)), c(static_cast<int>(problem.c)),
+        p(static_cast<int>(problem.p())), q(static_cast<int>(problem.q())), window(static_cast<int>(problem.window)),
+        stride(static_cast<int>(problem.stride)), pad(static_cast<int>(problem.pad)) {
     if (problem.kind != Kind::global_average) return;
     window = h > w ? h : w;
     stride = 1;
@@ -63,8 +63,9 @@ __device__ Span windows_over(const Geometry& g, int at, int count) {
 template <int N>
 struct Place {
   __device__ Place(const Geometry& g, int rows, int columns)
-      : packs(g.c / N), item(static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x)), is_inside(item < columns * packs),
-        image(static_cast<int>(blockIdx.x) / rows), row(static_cast<int>(blockIdx.x) % rows), column(item / packs), pack(item % packs),
+      : packs(g.c / N), item(static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x)),
+        is_inside(item < columns * packs), image(static_cast<int>(blockIdx.x) / rows),
+        row(static_cast<int>(blockIdx.x) % rows), column(item / packs), pack(item % packs),
         offset(int64_t{blockIdx.x} * (columns * packs) + item) {}
   int packs, item;
   bool is_inside;
@@ -85,7 +86,8 @@ __device__ void add(Pack<N>& sum, const Pack<N>& value) {
 }
 
 template <int N>
-__global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__ x, float* __restrict__ y, uint8_t* __restrict__ winners) {
+__global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__ x, float* __restrict__ y,
+                                           uint8_t* __restrict__ winners) {
   const Place<N> at(g, g.p, g.q);
   if (!at.is_inside) return;
   const Span rows = taps_inside(g, at.row, g.h), columns = taps_inside(g, at.column, g.w);
@@ -93,9 +95,11 @@ __global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__
   Pack<N> best;
   Taps<N> winner;
 #pragma unroll
-  for (int j = 0; j < N; ++j) best.of[j] = -INFINITY, winner.of[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
+  for (int j = 0; j < N; ++j)
+    best.of[j] = -INFINITY, winner.of[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
   for (int r = rows.begin; r < rows.end; ++r) {
-    const float* const row = x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);
+    const float* const row =
+        x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);
 #pragma unroll 1
     for (int s = columns.begin; s < columns.end; ++s) {
       const Pack<N> value = device::load<N>(row + N * (s * at.packs));
@@ -119,7 +123,8 @@ __global__ void pooling_forward_average_kernel(Geometry g, const float* __restri
   const int64_t corner = int64_t{at.image} * g.h + at.row * g.stride - g.pad;
   Pack<N> sum{};
   for (int r = rows.begin; r < rows.end; ++r) {
-    const float* const row = x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);
+    const float* const row =
+        x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);
     Pack<N> row_sum{};  // summing per row keeps a global average accurate
 #pragma unroll 1
     for (int s = columns.begin; s < columns.end; ++s) add(row_sum, device::load<N>(row + N * (s * at.packs)));
@@ -142,12 +147,13 @@ __device__ void sum_of_windows(const Geometry& g, const Place<N>& at, float* dx,
 }
 
 template <int N>
-__global__ void pooling_backward_max_kernel(Geometry g, const float* __restrict__ dy, const uint8_t* __restrict__ winners,
-                                            float* __restrict__ dx) {
+__global__ void pooling_backward_max_kernel(Geometry g, const float* __restrict__ dy,
+                                            const uint8_t* __restrict__ winners, float* __restrict__ dx) {
   const Place<N> at(g, g.h, g.w);
   if (!at.is_inside) return;
   sum_of_windows(g, at, dx, [&](int p, int q, int64_t output) {
-    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad - q * g.stride;  // the pixel's tap in that window
+    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad -
+                    q * g.stride;  // the pixel's tap in that window
     const Taps<N> winner = reinterpret_cast<const Taps<N>*>(winners)[output];
     if (N == 1 && winner.of[0] != tap) return Pack<N>{};
     Pack<N> gradient = device::load<N>(dy + N * output);  // one unconditional load instead of four conditional ones
@@ -165,13 +171,15 @@ __global__ void pooling_backward_average_kernel(Geometry g, const float* __restr
     const Span r = taps_inside(g, p, g.h), s = taps_inside(g, q, g.w);
     const auto count = static_cast<float>((r.end - r.begin) * (s.end - s.begin));
     const float share = 1 / count;
-    return device::each([=](float gradient) { return N == 1 ? gradient / count : gradient * share; }, device::load<N>(dy + N * output));
+    return device::each([=](float gradient) { return N == 1 ? gradient / count : gradient * share; },
+                        device::load<N>(dy + N * output));
   });
 }
 
 constexpr int kWarps = 8;  // at 32 channels per block, 512 threads per image for ResNet-20's 64 channels
 
-__global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, const float* __restrict__ x, float* __restrict__ y) {
+__global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, const float* __restrict__ x,
+                                              float* __restrict__ y) {
   __shared__ float sums[kWarps][device::kWarp];
   const int lane = static_cast<int>(threadIdx.x), warp = static_cast<int>(threadIdx.y);
   const int c = static_cast<int>(blockIdx.y) * device::kWarp + lane;
@@ -189,7 +197,9 @@ __global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, cons
   y[int64_t{blockIdx.x} * c_extent + c] = total / static_cast<float>(pixels);
 }
 
-dim3 grid(int64_t rows, int64_t items) { return {static_cast<unsigned>(rows), static_cast<unsigned>(ceil_div(items, kBlock))}; }
+dim3 grid(int64_t rows, int64_t items) {
+  return {static_cast<unsigned>(rows), static_cast<unsigned>(ceil_div(items, kBlock))};
+}
 
 template <int version>
 constexpr int kChannels = version == 1 ? 1 : 4;  // per thread
@@ -201,8 +211,10 @@ void launch(const Forward& a, void*, device::Stream stream) {
   constexpr int N = kChannels<version>;
   const Geometry g(a.problem);
   const dim3 blocks = grid(a.n * g.p, g.q * (g.c / N));
-  if (a.problem.kind == Kind::max) pooling_forward_max_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.x, a.y, a.workspace);
-  else pooling_forward_average_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.x, a.y);
+  if (a.problem.kind == Kind::max)
+    pooling_forward_max_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.x, a.y, a.workspace);
+  else
+    pooling_forward_average_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.x, a.y);
   CUDA_LAUNCHED(pooling_forward_kernel);
 }
 
@@ -211,8 +223,10 @@ void launch(const Backward& a, void*, device::Stream stream) {
   constexpr int N = kChannels<version>;
   const Geometry g(a.problem);
   const dim3 blocks = grid(a.n * g.h, g.w * (g.c / N));
-  if (a.problem.kind == Kind::max) pooling_backward_max_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.dy, a.workspace, a.dx);
-  else pooling_backward_average_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.dy, a.dx);
+  if (a.problem.kind == Kind::max)
+    pooling_backward_max_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.dy, a.workspace, a.dx);
+  else
+    pooling_backward_average_kernel<N><<<blocks, kBlock, 0, stream>>>(g, a.dy, a.dx);
   CUDA_LAUNCHED(pooling_backward_kernel);
 }
 
@@ -225,8 +239,8 @@ template <>
 void launch<3>(const Forward& a, void*, device::Stream stream) {
   const Problem& problem = a.problem;
   const dim3 blocks{static_cast<unsigned>(a.n), static_cast<unsigned>(ceil_div(problem.c, device::kWarp))};
-  pooling_forward_global_kernel<<<blocks, dim3{device::kWarp, kWarps}, 0, stream>>>(problem.h * problem.w, static_cast<int>(problem.c), a.x,
-                                                                                    a.y);
+  pooling_forward_global_kernel<<<blocks, dim3{device::kWarp, kWarps}, 0, stream>>>(
+      problem.h * problem.w, static_cast<int>(problem.c), a.x, a.y);
   CUDA_LAUNCHED(pooling_forward_global_kernel);
 }
 

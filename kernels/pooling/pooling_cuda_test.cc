@@ -22,9 +22,10 @@ std::vector<Case> cases() {
   struct Shape {
     int64_t n, h, w, c, window, stride, pad;
   };
-  const Shape shapes[] = {{1, 1, 1, 1, 1, 1, 0},   {3, 2, 2, 3, 2, 2, 0},  {2, 5, 7, 4, 3, 2, 0},  {2, 7, 5, 8, 3, 2, 1},
-                          {1, 2, 32, 4, 1, 1, 0},  {1, 2, 43, 3, 1, 1, 0}, {1, 3, 66, 8, 2, 1, 0}, {2, 11, 13, 5, 2, 3, 0},
-                          {1, 9, 11, 20, 2, 3, 0}, {1, 3, 4, 5, 3, 2, 2},  {1, 9, 4, 12, 2, 1, 1}, {1, 15, 15, 4, 15, 1, 7},
+  const Shape shapes[] = {{1, 1, 1, 1, 1, 1, 0},  {3, 2, 2, 3, 2, 2, 0},   {2, 5, 7, 4, 3, 2, 0},
+                          {2, 7, 5, 8, 3, 2, 1},  {1, 2, 32, 4, 1, 1, 0},  {1, 2, 43, 3, 1, 1, 0},
+                          {1, 3, 66, 8, 2, 1, 0}, {2, 11, 13, 5, 2, 3, 0}, {1, 9, 11, 20, 2, 3, 0},
+                          {1, 3, 4, 5, 3, 2, 2},  {1, 9, 4, 12, 2, 1, 1},  {1, 15, 15, 4, 15, 1, 7},
                           {1, 2, 33, 16, 2, 2, 1}};
   std::vector<Case> result;
   for (const auto& [n, h, w, c, window, stride, pad] : shapes)
@@ -45,11 +46,12 @@ std::vector<Case> cases() {
     result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // the window is ignored
   for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
     Draw draw(i);
-    const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), least = std::max<int64_t>(1, window - 2 * pad);
+    const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2),
+                  least = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
-    result.push_back(
-        {draw.from(1, 3),
-         {kind, draw.from(least, 9), draw.from(least, 9), draw.from(1, 40), window, draw.from(1, 3), pad, draw.from(0, 1) == 1}});
+    result.push_back({draw.from(1, 3),
+                      {kind, draw.from(least, 9), draw.from(least, 9), draw.from(1, 40), window, draw.from(1, 3), pad,
+                       draw.from(0, 1) == 1}});
   }
   return result;
 }
@@ -117,7 +119,8 @@ TEST_P(PoolingCudaForward, EqualsTheReference) {
     SCOPED_TRACE(text(at));
     const Floats dy(static_cast<std::size_t>(at.problem.y_size(at.n)));
     // Few distinct values produce many ties. Sums of integers are exact, and quotients are rounded once.
-    const auto integers = small_integers<float>(at.problem.x_size(at.n), 2, 0), real = normals<float>(at.problem.x_size(at.n), 1);
+    const auto integers = small_integers<float>(at.problem.x_size(at.n), 2, 0),
+               real = normals<float>(at.problem.x_size(at.n), 1);
     Result got, again;
     if (!run(GetParam(), at, integers, got)) continue;
     ++taken;
@@ -127,7 +130,8 @@ TEST_P(PoolingCudaForward, EqualsTheReference) {
     run(GetParam(), at, real, got);
     run(GetParam(), at, real, again);
     const Result want_real = reference(at, real, dy);
-    EXPECT_TRUE(within(got.y, want_real.y, reference(at, magnitudes(real), dy).y, at.problem.kind == Kind::max ? 0 : 4));
+    EXPECT_TRUE(
+        within(got.y, want_real.y, reference(at, magnitudes(real), dy).y, at.problem.kind == Kind::max ? 0 : 4));
     EXPECT_EQ(got.winners, want_real.winners);
     EXPECT_TRUE(same_bits(again.y, got.y));
   }
@@ -139,8 +143,10 @@ TEST_P(PoolingCudaBackward, EqualsTheReference) {
   for (const Case& at : cases()) {
     SCOPED_TRACE(text(at));
     const auto x = small_integers<float>(at.problem.x_size(at.n), 2, 2);
-    const auto integers = small_integers<float>(at.problem.y_size(at.n), 9, 3), real = normals<float>(at.problem.y_size(at.n), 4);
-    const Result want = reference(at, x, integers), want_real = reference(at, x, real), magnitude = reference(at, x, magnitudes(real));
+    const auto integers = small_integers<float>(at.problem.y_size(at.n), 9, 3),
+               real = normals<float>(at.problem.y_size(at.n), 4);
+    const Result want = reference(at, x, integers), want_real = reference(at, x, real),
+                 magnitude = reference(at, x, magnitudes(real));
     Result got{{}, {}, want.winners}, again = got;
     if (!run(GetParam(), at, integers, got)) continue;
     ++taken;
@@ -194,7 +200,8 @@ TEST(PoolingCuda, AMaximumNeedsNoWorkspace) {
 TEST(PoolingCuda, TheVendorsAverages) {
   const device::Version<Forward>* const vendor = forward_versions().vendor();
   if (!vendor) GTEST_SKIP() << "built without cuDNN";
-  if (const std::string reason = vendor->why_not({{Kind::global_average, 2, 2, 4}, 1, nullptr, nullptr, nullptr}); !reason.empty())
+  if (const std::string reason = vendor->why_not({{Kind::global_average, 2, 2, 4}, 1, nullptr, nullptr, nullptr});
+      !reason.empty())
     GTEST_SKIP() << reason;
   int taken = 0;
   for (const Case& at : cases()) {
@@ -211,7 +218,8 @@ TEST(PoolingCuda, TheVendorsAverages) {
 
 TEST(PoolingCuda, BytesCountOnlyCoveredPixels) {
   // Windows of 2 with stride 3 cover indices 0, 1, 3, 4 out of 5 on both axes.
-  EXPECT_EQ((Forward{{Kind::max, 5, 5, 7, 2, 3, 0, false}, 2, nullptr, nullptr, nullptr}.bytes_read()), 4 * 2 * 4 * 4 * 7);
+  EXPECT_EQ((Forward{{Kind::max, 5, 5, 7, 2, 3, 0, false}, 2, nullptr, nullptr, nullptr}.bytes_read()),
+            4 * 2 * 4 * 4 * 7);
   EXPECT_EQ((Forward{{Kind::max, 5, 6, 1, 3, 1, 1, false}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 30);
   EXPECT_EQ((Forward{{Kind::global_average, 5, 6, 2}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 60);
 }
@@ -221,8 +229,10 @@ TEST(PoolingCuda, RejectsInvalidArguments) {
   DeviceArray<float> a(64);
   const Problem good{Kind::max, 4, 4, 4, 2, 2, 0, false};
   const auto forward = [&](std::size_t version, Problem problem, int64_t n, const float* x) {
-    return refusal(
-        [&] { device::launch(forward_versions()[version], "pooling", Forward{problem, n, x, a.data(), nullptr}, nullptr, nullptr); });
+    return refusal([&] {
+      device::launch(forward_versions()[version], "pooling", Forward{problem, n, x, a.data(), nullptr}, nullptr,
+                     nullptr);
+    });
   };
   EXPECT_EQ(forward(0, good, 0, a.data()), "pooling v1 output_per_thread: batch size 0: it must be positive");
   EXPECT_EQ(forward(0, {Kind::max, 3, 3, 1, 2, 0, 0, false}, 1, a.data()),
@@ -231,12 +241,17 @@ TEST(PoolingCuda, RejectsInvalidArguments) {
             "pooling v1 output_per_thread: rows of 1048576 x 16 floats: the limit is 8388480 per row");
   EXPECT_EQ(forward(0, good, int64_t{1} << 29, a.data()),
             "pooling v1 output_per_thread: 536870912 images of 4 rows of 16 floats: too many for a grid");
-  EXPECT_EQ(forward(1, {Kind::max, 4, 4, 3, 2, 2, 0, false}, 1, a.data()), "pooling v2 four_channels: 3 channels are not a multiple of 4");
-  EXPECT_NE(forward(1, good, 1, a.data() + 1).find("is not a multiple of 16, which 16-byte accesses need"), std::string::npos);
-  EXPECT_EQ(forward(2, good, 1, a.data()), "pooling v3 pixels_over_warps: this version supports only the global average");
-  EXPECT_EQ(
-      refusal([&] { device::launch(backward_versions()[0], "pooling", Backward{good, 1, a.data(), nullptr, a.data()}, nullptr, nullptr); }),
-      "pooling v1 output_per_thread: the gradient of a maximum needs the forward pass's workspace");
+  EXPECT_EQ(forward(1, {Kind::max, 4, 4, 3, 2, 2, 0, false}, 1, a.data()),
+            "pooling v2 four_channels: 3 channels are not a multiple of 4");
+  EXPECT_NE(forward(1, good, 1, a.data() + 1).find("is not a multiple of 16, which 16-byte accesses need"),
+            std::string::npos);
+  EXPECT_EQ(forward(2, good, 1, a.data()),
+            "pooling v3 pixels_over_warps: this version supports only the global average");
+  EXPECT_EQ(refusal([&] {
+              device::launch(backward_versions()[0], "pooling", Backward{good, 1, a.data(), nullptr, a.data()}, nullptr,
+                             nullptr);
+            }),
+            "pooling v1 output_per_thread: the gradient of a maximum needs the forward pass's workspace");
 }
 
 }  // namespace

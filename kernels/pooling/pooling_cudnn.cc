@@ -7,18 +7,21 @@
 namespace skewbench::pooling {
 namespace {
 
-using PoolingDescriptor = device::Descriptor<cudnnPoolingDescriptor_t, cudnnCreatePoolingDescriptor, cudnnDestroyPoolingDescriptor>;
+using PoolingDescriptor =
+    device::Descriptor<cudnnPoolingDescriptor_t, cudnnCreatePoolingDescriptor, cudnnDestroyPoolingDescriptor>;
 
 std::string why_not_cudnn(const Forward& a) {
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) return reason;
   if (a.problem.kind == Kind::max) return "cuDNN does not store the argmax";
   if (const std::string reason = forward_versions()[0].why_not(a); !reason.empty()) return reason;
   if (product({a.problem.h, a.problem.w, a.problem.c}) > device::kMaxBlocks)
-    return fmt::format("an image of {} x {} x {} floats: cuDNN needs strides below 2^31", a.problem.h, a.problem.w, a.problem.c);
+    return fmt::format("an image of {} x {} x {} floats: cuDNN needs strides below 2^31", a.problem.h, a.problem.w,
+                       a.problem.c);
   if (a.problem.kind == Kind::global_average) return "";
   Problem floor = a.problem;
   floor.ceil = false;
-  if (floor.p() != a.problem.p() || floor.q() != a.problem.q()) return "cuDNN does not support the partial last window of ceil mode";
+  if (floor.p() != a.problem.p() || floor.q() != a.problem.q())
+    return "cuDNN does not support the partial last window of ceil mode";
   return "";
 }
 
@@ -28,9 +31,10 @@ void forward_by_cudnn(const Forward& a, void*, device::Stream stream) {
   const auto rows = static_cast<int>(is_global ? h : window), columns = static_cast<int>(is_global ? w : window);
   const int step = is_global ? 1 : static_cast<int>(stride), border = is_global ? 0 : static_cast<int>(pad);
   const PoolingDescriptor pooling;
-  CUDNN_CALL(cudnnSetPooling2dDescriptor(pooling.get(), CUDNN_POOLING_AVERAGE_COUNT_EXCLUDE_PADDING, CUDNN_PROPAGATE_NAN, rows, columns,
-                                         border, border, step, step));
-  const auto x = device::nhwc_descriptor(a.n, h, w, c), y = device::nhwc_descriptor(a.n, a.problem.p(), a.problem.q(), c);
+  CUDNN_CALL(cudnnSetPooling2dDescriptor(pooling.get(), CUDNN_POOLING_AVERAGE_COUNT_EXCLUDE_PADDING,
+                                         CUDNN_PROPAGATE_NAN, rows, columns, border, border, step, step));
+  const auto x = device::nhwc_descriptor(a.n, h, w, c),
+             y = device::nhwc_descriptor(a.n, a.problem.p(), a.problem.q(), c);
   const float one = 1, zero = 0;
   CUDNN_CALL(cudnnPoolingForward(device::cudnn_on(stream), pooling.get(), &one, x.get(), a.x, &zero, y.get(), a.y));
 }

@@ -61,12 +61,15 @@ std::vector<Windows> all_windows(const std::vector<Taps>& taps, int64_t extent) 
 /// Maximum over a window for a block of N channels. `x` points to the block in the image's first pixel. A non-zero kWindow is the size of a
 /// fully interior window and unrolls the loops. 0 handles any window.
 template <int kWindow, int N>
-SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps rows, Taps columns, float* y, uint8_t* winner) {
+SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps rows, Taps columns, float* y,
+                                    uint8_t* winner) {
   using Float = lanes::Float<N>;
   using Int = lanes::Int<N>;
   const float* corner = x + (rows.start * problem.w + columns.start) * problem.c;
-  auto at = [&](int64_t r, int64_t s) __attribute__((always_inline)) { return load<Float>(corner + (r * problem.w + s) * problem.c); };
-  auto number = [&](int64_t r, int64_t s) __attribute__((always_inline)) { return broadcast<Int>(int32_t(r * problem.window + s)); };
+  auto at = [&](int64_t r, int64_t s)
+                __attribute__((always_inline)) { return load<Float>(corner + (r * problem.w + s) * problem.c); };
+  auto number = [&](int64_t r, int64_t s)
+                    __attribute__((always_inline)) { return broadcast<Int>(int32_t(r * problem.window + s)); };
   auto save = [&](Float best, Int winning_tap) __attribute__((always_inline)) {
     store(y, best);
     if (winner) store(winner, lanes::narrow<N>(winning_tap));
@@ -105,7 +108,8 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   using Float = lanes::Float<N>;
   // Summing per row keeps a global average accurate.
   Float total{};
-  if constexpr (kWindow > 0) rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};  // enables unrolling
+  if constexpr (kWindow > 0)
+    rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};  // enables unrolling
   for (int64_t r = rows.begin; r < rows.end; ++r) {
     Float sum{};
     for (int64_t s = columns.begin; s < columns.end; ++s)
@@ -143,7 +147,8 @@ SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent
     });
 }
 
-[[gnu::flatten]] void backward_halving(Problem problem, int64_t n, const float* dy, const uint8_t* workspace, float* dx) {
+[[gnu::flatten]] void backward_halving(Problem problem, int64_t n, const float* dy, const uint8_t* workspace,
+                                       float* dx) {
   const int64_t rows = n * problem.h / 2, c = problem.c;
   for (int64_t row = 0; row < rows; ++row)
     for (int32_t r = 0; r < 2; ++r)
@@ -173,14 +178,19 @@ void run_host(const Forward& a) {
         auto one_window = [&]<int kWindow>(std::integral_constant<int, kWindow>) {
           lanes::for_each_block(c, [&](int64_t first, auto width) {
             if (problem.kind == Kind::max)
-              max_of_window<kWindow, width>(problem, x + first, row, column, y + first, workspace ? workspace + first : nullptr);
-            else average_of_window<kWindow, width>(problem, x + first, row, column, y + first);
+              max_of_window<kWindow, width>(problem, x + first, row, column, y + first,
+                                            workspace ? workspace + first : nullptr);
+            else
+              average_of_window<kWindow, width>(problem, x + first, row, column, y + first);
           });
         };
         const bool is_whole = row.count() == problem.window && column.count() == problem.window;
-        if (is_whole && problem.window == 3) one_window(std::integral_constant<int, 3>());
-        else if (is_whole && problem.window == 2) one_window(std::integral_constant<int, 2>());
-        else one_window(std::integral_constant<int, 0>());
+        if (is_whole && problem.window == 3)
+          one_window(std::integral_constant<int, 3>());
+        else if (is_whole && problem.window == 2)
+          one_window(std::integral_constant<int, 2>());
+        else
+          one_window(std::integral_constant<int, 0>());
         y += c;
         if (workspace) workspace += c;
       }
@@ -192,7 +202,8 @@ void run_host(const Backward& a) {
   const uint8_t* workspace = a.workspace;
   float* dx = a.dx;
   check(problem, a.n);
-  REQUIRE(workspace || problem.kind != Kind::max, "pooling: the gradient of a maximum needs the forward pass's workspace");
+  REQUIRE(workspace || problem.kind != Kind::max,
+          "pooling: the gradient of a maximum needs the forward pass's workspace");
   if (halves(problem)) return backward_halving(problem, a.n, dy, workspace, dx);
   const int64_t c = problem.c, q_extent = problem.q();
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, q_extent, problem.w);
@@ -212,8 +223,8 @@ void run_host(const Backward& a) {
       for (int64_t p = ps.begin; p < ps.end; ++p)
         for (int64_t q = qs.begin; q < qs.end; ++q) {
           const Taps &r = rows[std::size_t(p)], &s = columns[std::size_t(q)];
-          all_shares.push_back(
-              {(p * q_extent + q) * c, int32_t((row - r.start) * problem.window + column - s.start), 1.0f / float(r.count() * s.count())});
+          all_shares.push_back({(p * q_extent + q) * c, int32_t((row - r.start) * problem.window + column - s.start),
+                                1.0f / float(r.count() * s.count())});
         }
       begin.push_back(all_shares.size());
     }

@@ -13,7 +13,8 @@ int64_t outputs(const Problem& problem, int64_t extent) {
   if (problem.kind == Kind::global_average) return 1;
   const int64_t travel = extent + 2 * problem.pad - problem.window;
   int64_t count = (travel + (problem.ceil ? problem.stride - 1 : 0)) / problem.stride + 1;
-  if ((count - 1) * problem.stride >= extent + problem.pad) --count;  // ceil mode: drop a window that covers only padding
+  if ((count - 1) * problem.stride >= extent + problem.pad)
+    --count;  // ceil mode: drop a window that covers only padding
   return count;
 }
 
@@ -42,8 +43,8 @@ void Problem::validate() const {
   if (kind == Kind::global_average) return;
   REQUIRE(window > 0 && stride > 0, "pooling: window={} and stride={} must be positive", window, stride);
   REQUIRE(pad >= 0 && pad < window, "pooling: pad={} must be at least 0 and below window={}", pad, window);
-  REQUIRE(window <= h + 2 * pad && window <= w + 2 * pad, "pooling: window={} does not fit into a {}x{} image with pad={}", window, h, w,
-          pad);
+  REQUIRE(window <= h + 2 * pad && window <= w + 2 * pad,
+          "pooling: window={} does not fit into a {}x{} image with pad={}", window, h, w, pad);
   REQUIRE(kind != Kind::max || window <= 15, "pooling: window={} of a maximum must be at most 15", window);
 }
 

@@ -83,11 +83,12 @@ std::vector<Case> cases() {
   struct Shape {
     int64_t n, h, w, c, window, stride, pad;
   };
-  const Shape shapes[] = {{1, 1, 1, 1, 1, 1, 0},    {3, 2, 2, 3, 2, 2, 0},    {1, 5, 7, 16, 3, 2, 0},  {2, 7, 5, 17, 3, 2, 1},
-                          {1, 28, 28, 32, 3, 2, 0}, {8, 14, 14, 32, 3, 2, 0}, {3, 7, 7, 64, 3, 2, 0},  {1, 9, 4, 33, 2, 1, 1},
-                          {1, 8, 8, 48, 5, 3, 2},   {2, 11, 13, 15, 2, 3, 0}, {32, 6, 6, 16, 3, 1, 1}, {1, 3, 4, 5, 3, 2, 2},
-                          {1, 15, 15, 2, 15, 1, 7}, {2, 5, 5, 31, 2, 2, 1},   {3, 28, 28, 6, 2, 2, 0}, {2, 10, 6, 16, 2, 2, 0},
-                          {5, 6, 2, 1, 2, 2, 0},    {2, 4, 6, 11, 2, 2, 0}};
+  const Shape shapes[] = {{1, 1, 1, 1, 1, 1, 0},    {3, 2, 2, 3, 2, 2, 0},    {1, 5, 7, 16, 3, 2, 0},
+                          {2, 7, 5, 17, 3, 2, 1},   {1, 28, 28, 32, 3, 2, 0}, {8, 14, 14, 32, 3, 2, 0},
+                          {3, 7, 7, 64, 3, 2, 0},   {1, 9, 4, 33, 2, 1, 1},   {1, 8, 8, 48, 5, 3, 2},
+                          {2, 11, 13, 15, 2, 3, 0}, {32, 6, 6, 16, 3, 1, 1},  {1, 3, 4, 5, 3, 2, 2},
+                          {1, 15, 15, 2, 15, 1, 7}, {2, 5, 5, 31, 2, 2, 1},   {3, 28, 28, 6, 2, 2, 0},
+                          {2, 10, 6, 16, 2, 2, 0},  {5, 6, 2, 1, 2, 2, 0},    {2, 4, 6, 11, 2, 2, 0}};
   std::vector<Case> result;
   for (const auto& [n, h, w, c, window, stride, pad] : shapes) {
     for (Kind kind : {kMax, kAverage})
@@ -113,11 +114,12 @@ std::vector<Case> drawn() {
   std::vector<Case> list;
   for (int64_t i = 0; i < random_case_count(8, 400); ++i) {
     Draw draw(i);
-    const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), smallest = std::max<int64_t>(1, window - 2 * pad);
+    const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2),
+                  smallest = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
-    list.push_back(
-        {draw.from(1, 5),
-         {kind, draw.from(smallest, 20), draw.from(smallest, 20), draw.from(1, 70), window, draw.from(1, 3), pad, draw.from(0, 1) == 1}});
+    list.push_back({draw.from(1, 5),
+                    {kind, draw.from(smallest, 20), draw.from(smallest, 20), draw.from(1, 70), window, draw.from(1, 3),
+                     pad, draw.from(0, 1) == 1}});
   }
   return list;
 }
@@ -224,7 +226,8 @@ TEST(PoolingRefusals, MessagesGiveTheReason) {
   const Problem max{kMax, 2, 2, 1, 2, 2, 0, false};
   EXPECT_EQ(refusal([&] { run_host(Backward{max, 1, values, nullptr, values}); }),
             "pooling: the gradient of a maximum needs the forward pass's workspace");
-  EXPECT_EQ(refusal([&] { run_ref(Forward{max, 0, values, values, nullptr}); }), "pooling: batch size 0 must be positive");
+  EXPECT_EQ(refusal([&] { run_ref(Forward{max, 0, values, values, nullptr}); }),
+            "pooling: batch size 0 must be positive");
 }
 
 }  // namespace

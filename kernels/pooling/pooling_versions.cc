@@ -30,7 +30,8 @@ std::string check(const Problem& problem, int64_t n) {
   if (n < 1) return fmt::format("batch size {}: it must be positive", n);
   const int64_t p = problem.p(), q = problem.q();
   const int64_t row = product({std::max(w, q), c}), rows = product({n, std::max(h, p)});
-  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: the limit is {} per row", std::max(w, q), c, kMostInRow);
+  if (row < 0 || row > kMostInRow)
+    return fmt::format("rows of {} x {} floats: the limit is {} per row", std::max(w, q), c, kMostInRow);
   if (rows < 0 || rows > device::kMaxBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", n, std::max(h, p), row);
   if (kind != Kind::global_average && std::max(window, stride) > device::kMaxBlocks / 4)
@@ -78,7 +79,9 @@ int64_t Problem::covered_pixels() const { return covered(*this, p(), h) * covere
 device::Versions<Forward> forward_versions() {
   return {"pooling_forward", kForward, {{"pixels_over_warps", "four_channels", "output_per_thread"}}, &kCudnn};
 }
-device::Versions<Backward> backward_versions() { return {"pooling_backward", kBackward, {{"four_channels", "output_per_thread"}}}; }
+device::Versions<Backward> backward_versions() {
+  return {"pooling_backward", kBackward, {{"four_channels", "output_per_thread"}}};
+}
 
 const device::Registered kRegistered(forward_versions(), backward_versions());
 

@@ -12,8 +12,10 @@ namespace skewbench::device {
 namespace {
 
 using FilterDescriptor = Descriptor<cudnnFilterDescriptor_t, cudnnCreateFilterDescriptor, cudnnDestroyFilterDescriptor>;
-using OperationDescriptor = Descriptor<cudnnConvolutionDescriptor_t, cudnnCreateConvolutionDescriptor, cudnnDestroyConvolutionDescriptor>;
-using ActivationDescriptor = Descriptor<cudnnActivationDescriptor_t, cudnnCreateActivationDescriptor, cudnnDestroyActivationDescriptor>;
+using OperationDescriptor =
+    Descriptor<cudnnConvolutionDescriptor_t, cudnnCreateConvolutionDescriptor, cudnnDestroyConvolutionDescriptor>;
+using ActivationDescriptor =
+    Descriptor<cudnnActivationDescriptor_t, cudnnCreateActivationDescriptor, cudnnDestroyActivationDescriptor>;
 
 constexpr float kOne = 1, kZero = 0;
 
@@ -25,13 +27,14 @@ struct Operands {
 
   explicit Operands(const ConvolutionShape& of)
       : x(nhwc_descriptor(of.n, of.h, of.w, of.c)),
-        y(nhwc_descriptor(of.n, (of.h + 2 * of.pad - of.r) / of.stride + 1, (of.w + 2 * of.pad - of.s) / of.stride + 1, of.k)),
+        y(nhwc_descriptor(of.n, (of.h + 2 * of.pad - of.r) / of.stride + 1, (of.w + 2 * of.pad - of.s) / of.stride + 1,
+                          of.k)),
         bias(nhwc_descriptor(1, 1, 1, of.k)) {
     const auto size = [](int64_t value) { return static_cast<int>(value); };  // range-checked by the descriptors above
-    CUDNN_CALL(
-        cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(of.k), size(of.c), size(of.r), size(of.s)));
-    CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride), size(of.stride), 1, 1,
-                                               CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
+    CUDNN_CALL(cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(of.k), size(of.c),
+                                          size(of.r), size(of.s)));
+    CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride),
+                                               size(of.stride), 1, 1, CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
     // CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION, it never converts to half precision.
     CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), of.allows_tf32 ? CUDNN_DEFAULT_MATH : CUDNN_FMA_MATH));
   }
@@ -50,8 +53,8 @@ struct Chosen {
 /// tensor core variants and their workspace sizes regardless of the math type, so bytes_of(algorithm, bytes) queries the size again. FFT
 /// and Winograd are excluded because they have larger rounding errors and are inexact on integers.
 template <class Algorithm, class Performance, class BytesOf>
-Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums, const std::vector<Performance>& offered,
-                         BytesOf&& bytes_of) {
+Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums,
+                         const std::vector<Performance>& offered, BytesOf&& bytes_of) {
   for (const auto& entry : offered) {
     const bool is_sum = std::find(sums.begin(), sums.end(), entry.algo) != sums.end();
     std::size_t bytes = 0;
@@ -77,15 +80,17 @@ struct ForwardPlan : Operands {
   explicit ForwardPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionForwardAlgorithm_v7(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms, count, offered);
+      return cudnnGetConvolutionForwardAlgorithm_v7(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms,
+                                                    count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionForwardWorkspaceSize(on, x.get(), filter.get(), operation.get(), y.get(), algorithm, bytes);
+      return cudnnGetConvolutionForwardWorkspaceSize(on, x.get(), filter.get(), operation.get(), y.get(), algorithm,
+                                                     bytes);
     };
-    chosen = choose(
-        "convolution",
-        {CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_GEMM, CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_PRECOMP_GEMM, CUDNN_CONVOLUTION_FWD_ALGO_GEMM},
-        listed<cudnnConvolutionFwdAlgoPerf_t>(list), bytes_of);
+    chosen = choose("convolution",
+                    {CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_GEMM, CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_PRECOMP_GEMM,
+                     CUDNN_CONVOLUTION_FWD_ALGO_GEMM},
+                    listed<cudnnConvolutionFwdAlgoPerf_t>(list), bytes_of);
   }
 };
 
@@ -94,14 +99,15 @@ struct InputPlan : Operands {
   explicit InputPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardDataAlgorithm_v7(on, filter.get(), y.get(), operation.get(), x.get(), kMaxAlgorithms, count,
-                                                         offered);
+      return cudnnGetConvolutionBackwardDataAlgorithm_v7(on, filter.get(), y.get(), operation.get(), x.get(),
+                                                         kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionBackwardDataWorkspaceSize(on, filter.get(), y.get(), operation.get(), x.get(), algorithm, bytes);
+      return cudnnGetConvolutionBackwardDataWorkspaceSize(on, filter.get(), y.get(), operation.get(), x.get(),
+                                                          algorithm, bytes);
     };
-    chosen = choose("convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1}, listed<cudnnConvolutionBwdDataAlgoPerf_t>(list),
-                    bytes_of);
+    chosen = choose("convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1},
+                    listed<cudnnConvolutionBwdDataAlgoPerf_t>(list), bytes_of);
   }
 };
 
@@ -110,11 +116,12 @@ struct FilterPlan : Operands {
   explicit FilterPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardFilterAlgorithm_v7(on, x.get(), y.get(), operation.get(), filter.get(), kMaxAlgorithms, count,
-                                                           offered);
+      return cudnnGetConvolutionBackwardFilterAlgorithm_v7(on, x.get(), y.get(), operation.get(), filter.get(),
+                                                           kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionBackwardFilterWorkspaceSize(on, x.get(), y.get(), operation.get(), filter.get(), algorithm, bytes);
+      return cudnnGetConvolutionBackwardFilterWorkspaceSize(on, x.get(), y.get(), operation.get(), filter.get(),
+                                                            algorithm, bytes);
     };
     chosen = choose("convolution's filter gradient", {CUDNN_CONVOLUTION_BWD_FILTER_ALGO_1},
                     listed<cudnnConvolutionBwdFilterAlgoPerf_t>(list), bytes_of);
@@ -143,16 +150,20 @@ cudnnActivationDescriptor_t relu_activation() {
 
 int64_t CudnnConvolution::workspace_bytes() const {
   switch (direction) {
-    case Direction::forward: return static_cast<int64_t>(plan<ForwardPlan>(shape).chosen.bytes);
-    case Direction::input_gradient: return static_cast<int64_t>(plan<InputPlan>(shape).chosen.bytes);
-    case Direction::filter_gradient: break;
+    case Direction::forward:
+      return static_cast<int64_t>(plan<ForwardPlan>(shape).chosen.bytes);
+    case Direction::input_gradient:
+      return static_cast<int64_t>(plan<InputPlan>(shape).chosen.bytes);
+    case Direction::filter_gradient:
+      break;
   }
   return static_cast<int64_t>(plan<FilterPlan>(shape).chosen.bytes);
 }
 
 std::string CudnnConvolution::why_not() const {
   for (const void* array : {left, right, bias, static_cast<const float*>(out), static_cast<const float*>(dbias)})
-    if (!is_aligned(array)) return fmt::format("cuDNN may read 16 bytes at once, and the address {} is not a multiple of 16", array);
+    if (!is_aligned(array))
+      return fmt::format("cuDNN may read 16 bytes at once, and the address {} is not a multiple of 16", array);
   return error_message_of([&] { (void)workspace_bytes(); });
 }
 
@@ -161,23 +172,26 @@ void CudnnConvolution::launch(void* workspace, Stream stream) const {
   if (direction == Direction::forward) {
     const ForwardPlan& of = plan<ForwardPlan>(shape);
     if (bias && relu) {  // the one case that cuDNN fuses for every algorithm
-      CUDNN_CALL(cudnnConvolutionBiasActivationForward(handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(),
-                                                       of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.y.get(), out,
-                                                       of.bias.get(), bias, relu_activation(), of.y.get(), out));
+      CUDNN_CALL(cudnnConvolutionBiasActivationForward(
+          handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(), of.chosen.algorithm, workspace,
+          of.chosen.bytes, &kZero, of.y.get(), out, of.bias.get(), bias, relu_activation(), of.y.get(), out));
       return;
     }
-    CUDNN_CALL(cudnnConvolutionForward(handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(), of.chosen.algorithm,
-                                       workspace, of.chosen.bytes, &kZero, of.y.get(), out));
+    CUDNN_CALL(cudnnConvolutionForward(handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(),
+                                       of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.y.get(), out));
     if (bias) CUDNN_CALL(cudnnAddTensor(handle, &kOne, of.bias.get(), bias, &kOne, of.y.get(), out));
-    if (relu) CUDNN_CALL(cudnnActivationForward(handle, relu_activation(), &kOne, of.y.get(), out, &kZero, of.y.get(), out));
+    if (relu)
+      CUDNN_CALL(cudnnActivationForward(handle, relu_activation(), &kOne, of.y.get(), out, &kZero, of.y.get(), out));
   } else if (direction == Direction::input_gradient) {
     const InputPlan& of = plan<InputPlan>(shape);
     CUDNN_CALL(cudnnConvolutionBackwardData(handle, &kOne, of.filter.get(), right, of.y.get(), left, of.operation.get(),
-                                            of.chosen.algorithm, workspace, of.chosen.bytes, accumulate ? &kOne : &kZero, of.x.get(), out));
+                                            of.chosen.algorithm, workspace, of.chosen.bytes,
+                                            accumulate ? &kOne : &kZero, of.x.get(), out));
   } else {
     const FilterPlan& of = plan<FilterPlan>(shape);
-    CUDNN_CALL(cudnnConvolutionBackwardFilter(handle, &kOne, of.x.get(), left, of.y.get(), right, of.operation.get(), of.chosen.algorithm,
-                                              workspace, of.chosen.bytes, &kZero, of.filter.get(), out));
+    CUDNN_CALL(cudnnConvolutionBackwardFilter(handle, &kOne, of.x.get(), left, of.y.get(), right, of.operation.get(),
+                                              of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.filter.get(),
+                                              out));
     if (dbias) CUDNN_CALL(cudnnConvolutionBackwardBias(handle, &kOne, of.y.get(), right, &kZero, of.bias.get(), dbias));
   }
 }

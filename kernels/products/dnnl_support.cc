@@ -14,22 +14,32 @@ std::string onednn_version() {
 
 std::string instruction_set() {
   switch (const dnnl_cpu_isa_t isa = dnnl_get_effective_cpu_isa()) {
-    case dnnl_cpu_isa_sse41: return "SSE4.1";
-    case dnnl_cpu_isa_avx: return "AVX";
-    case dnnl_cpu_isa_avx2: return "AVX2";
-    case dnnl_cpu_isa_avx2_vnni: return "AVX2 with VNNI";
-    case dnnl_cpu_isa_avx512_core: return "AVX-512";
-    case dnnl_cpu_isa_avx512_core_vnni: return "AVX-512 with VNNI";
-    case dnnl_cpu_isa_avx512_core_bf16: return "AVX-512 with bf16";
-    case dnnl_cpu_isa_avx512_core_amx: return "AVX-512 with AMX";
-    default: return fmt::format("oneDNN's number {:#x}", static_cast<unsigned>(isa));
+    case dnnl_cpu_isa_sse41:
+      return "SSE4.1";
+    case dnnl_cpu_isa_avx:
+      return "AVX";
+    case dnnl_cpu_isa_avx2:
+      return "AVX2";
+    case dnnl_cpu_isa_avx2_vnni:
+      return "AVX2 with VNNI";
+    case dnnl_cpu_isa_avx512_core:
+      return "AVX-512";
+    case dnnl_cpu_isa_avx512_core_vnni:
+      return "AVX-512 with VNNI";
+    case dnnl_cpu_isa_avx512_core_bf16:
+      return "AVX-512 with bf16";
+    case dnnl_cpu_isa_avx512_core_amx:
+      return "AVX-512 with AMX";
+    default:
+      return fmt::format("oneDNN's number {:#x}", static_cast<unsigned>(isa));
   }
 }
 
 const dnnl::engine& engine() {
   thread_local const bool is_limited = (omp_set_num_threads(1), true);
   static_cast<void>(is_limited);
-  static const dnnl::engine the_engine = checked("creating the CPU engine", [] { return dnnl::engine(dnnl::engine::kind::cpu, 0); });
+  static const dnnl::engine the_engine =
+      checked("creating the CPU engine", [] { return dnnl::engine(dnnl::engine::kind::cpu, 0); });
   return the_engine;
 }
 
@@ -49,8 +59,10 @@ dnnl::primitive_attr attributes(bool then_relu) {
   result.set_scratchpad_mode(dnnl::scratchpad_mode::user);
   if (!then_relu) return result;
   const auto with_relu = [](auto after) {
-    if constexpr (kVersion3) after.append_eltwise(dnnl::algorithm::eltwise_relu, 0.0f, 0.0f);
-    else after.append_eltwise(1.0f, dnnl::algorithm::eltwise_relu, 0.0f, 0.0f);
+    if constexpr (kVersion3)
+      after.append_eltwise(dnnl::algorithm::eltwise_relu, 0.0f, 0.0f);
+    else
+      after.append_eltwise(1.0f, dnnl::algorithm::eltwise_relu, 0.0f, 0.0f);
     return after;
   };
   result.set_post_ops(with_relu(dnnl::post_ops()));
@@ -65,29 +77,32 @@ Plan::Plan(dnnl::primitive primitive, const dnnl::memory::desc& scratchpad)
 }
 
 int Plan::bind(int dnnl_argument, const dnnl::memory::desc& desc) {
-  memories_.push_back(checked("creating a memory object", [&] { return dnnl::memory(desc, engine(), DNNL_MEMORY_NONE); }));
+  memories_.push_back(
+      checked("creating a memory object", [&] { return dnnl::memory(desc, engine(), DNNL_MEMORY_NONE); }));
   arguments_.push_back({dnnl_argument, memories_.back().get()});
   return static_cast<int>(memories_.size()) - 1 - first_;
 }
 
 void Plan::set(int slot, const void* address) {
-  checked("setting an address", [&] { memories_[static_cast<std::size_t>(slot + first_)].set_data_handle(const_cast<void*>(address)); });
+  checked("setting an address",
+          [&] { memories_[static_cast<std::size_t>(slot + first_)].set_data_handle(const_cast<void*>(address)); });
 }
 
 void Plan::execute(const char* what) {
   if (first_ == 1) set(-1, scratch(scratchpad_bytes_));
   // Use the C API, because the C++ API builds an unordered_map and a vector per call.
   checked(what, [&] {
-    dnnl::error::wrap_c_api(
-        dnnl_primitive_execute(primitive_.get(), stream().get(), static_cast<int>(arguments_.size()), arguments_.data()),
-        "executing a primitive");
+    dnnl::error::wrap_c_api(dnnl_primitive_execute(primitive_.get(), stream().get(),
+                                                   static_cast<int>(arguments_.size()), arguments_.data()),
+                            "executing a primitive");
     stream().wait();
   });
 }
 
 std::string Plan::kernel_name() const {
   const char* name = nullptr;
-  const dnnl_status_t status = dnnl_primitive_desc_query(primitive_.get_primitive_desc(), dnnl_query_impl_info_str, 0, &name);
+  const dnnl_status_t status =
+      dnnl_primitive_desc_query(primitive_.get_primitive_desc(), dnnl_query_impl_info_str, 0, &name);
   REQUIRE(status == dnnl_success, "oneDNN: asking for a kernel's name failed (status {})", static_cast<int>(status));
   return name;
 }

@@ -40,8 +40,10 @@ dnnl::primitive_attr attributes(bool then_relu = false);
 /// Marks an argument of describe() that oneDNN 2 does not take, such as a destination descriptor equal to the source's.
 template <class Argument>
 auto since_3(const Argument& argument) {
-  if constexpr (kVersion3) return std::tuple(argument);
-  else return static_cast<void>(argument), std::tuple<>();
+  if constexpr (kVersion3)
+    return std::tuple(argument);
+  else
+    return static_cast<void>(argument), std::tuple<>();
 }
 
 /// Creates a primitive descriptor. `arguments` are those between engine and attributes in the oneDNN 3 constructor.
@@ -49,13 +51,18 @@ template <class Primitive, class... Arguments>
 auto describe(const dnnl::primitive_attr& attributes, const Arguments&... arguments) {
   using Description = typename Primitive::primitive_desc;
   const auto listed = []<class Argument>(const Argument& argument) {
-    if constexpr (requires { std::tuple_size<Argument>::value; }) return argument;
-    else return std::tuple<const Argument&>(argument);
+    if constexpr (requires { std::tuple_size<Argument>::value; })
+      return argument;
+    else
+      return std::tuple<const Argument&>(argument);
   };
   const auto make = [&](const auto&... taken) {
-    if constexpr (kVersion3) return Description(engine(), taken..., attributes);
-    else if constexpr (std::is_same_v<Primitive, dnnl::sum>) return Description(taken..., engine(), attributes);
-    else return Description(typename Primitive::desc(taken...), attributes, engine());
+    if constexpr (kVersion3)
+      return Description(engine(), taken..., attributes);
+    else if constexpr (std::is_same_v<Primitive, dnnl::sum>)
+      return Description(taken..., engine(), attributes);
+    else
+      return Description(typename Primitive::desc(taken...), attributes, engine());
   };
   return std::apply(make, std::tuple_cat(listed(arguments)...));
 }
@@ -64,8 +71,10 @@ auto describe(const dnnl::primitive_attr& attributes, const Arguments&... argume
 template <class Primitive, class Forward, class... Arguments>
 auto describe_gradient(const dnnl::primitive_attr& attributes, const Forward& forward, const Arguments&... arguments) {
   using Description = typename Primitive::primitive_desc;
-  if constexpr (kVersion3) return Description(engine(), arguments..., forward, attributes);
-  else return Description(typename Primitive::desc(arguments...), attributes, engine(), forward);
+  if constexpr (kVersion3)
+    return Description(engine(), arguments..., forward, attributes);
+  else
+    return Description(typename Primitive::desc(arguments...), attributes, engine(), forward);
 }
 
 /// A primitive with its memory objects, created once and executed with different addresses. A slot is an index returned by bind().

@@ -63,10 +63,14 @@ struct RegisterTiles {
     do {
       slots_a.fill(
           k, [=](int slot, Source from) { of_a[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
-          [=](int number, Source from) { reinterpret_cast<float*>(of_a)[number] = from.is_inside ? __ldg(from.address) : 0; });
+          [=](int number, Source from) {
+            reinterpret_cast<float*>(of_a)[number] = from.is_inside ? __ldg(from.address) : 0;
+          });
       slots_b.fill(
           k, [=](int slot, Source from) { of_b[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
-          [=](int number, Source from) { reinterpret_cast<float*>(of_b)[number] = from.is_inside ? __ldg(from.address) : 0; });
+          [=](int number, Source from) {
+            reinterpret_cast<float*>(of_b)[number] = from.is_inside ? __ldg(from.address) : 0;
+          });
       __syncthreads();  // the tiles are loaded
       tile.multiply(slots_a.in(of_a), slots_b.in(of_b));
       __syncthreads();  // all threads have read them
@@ -91,8 +95,13 @@ struct AsyncCopies {
     Multiplier<Tile> tile;
     const auto start = [](const auto& slots, float4* shared, int k) {
       slots.fill(
-          k, [=](int slot, Source from) { device::copy_async<16>(reinterpret_cast<float*>(shared + slot), from.address, from.is_inside); },
-          [=](int number, Source from) { device::copy_async<4>(reinterpret_cast<float*>(shared) + number, from.address, from.is_inside); });
+          k,
+          [=](int slot, Source from) {
+            device::copy_async<16>(reinterpret_cast<float*>(shared + slot), from.address, from.is_inside);
+          },
+          [=](int number, Source from) {
+            device::copy_async<4>(reinterpret_cast<float*>(shared) + number, from.address, from.is_inside);
+          });
     };
     start(slots_a, memory, 0);
     start(slots_b, memory + Tile::kSlotsOfA, 0);

@@ -49,7 +49,8 @@ class RowMajor {
     int k;
     bool is_inside;
   };
-  __device__ RowMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k, int64_t depth, bool by_four)
+  __device__ RowMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k, int64_t depth,
+                      bool by_four)
       : by_four(by_four), data_(data + first_row * pitch + first_k), pitch_(pitch), rows_(left_from(first_row, rows)),
         depth_(left_from(first_k, depth)) {}
   __device__ Row row(int i) const { return {data_ + i * pitch_, i < rows_}; }
@@ -73,7 +74,8 @@ class ColumnMajor {
     bool is_inside;
   };
   using Line = Source;  // points to the first element
-  __device__ ColumnMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k, int64_t depth, bool by_four)
+  __device__ ColumnMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k,
+                         int64_t depth, bool by_four)
       : by_four(by_four), data_(data + first_k * pitch + first_row), pitch_(pitch), rows_(left_from(first_row, rows)),
         depth_(left_from(first_k, depth)) {}
   __device__ Row row(int i) const { return {i, i < rows_}; }

@@ -14,8 +14,9 @@ namespace {
 
 constexpr int kColumns = 32, kRows = 8;  // block shape of column_sums: one warp per row
 
-__global__ void __launch_bounds__(kColumns* kRows) column_sums_kernel(int64_t rows, int64_t columns, int64_t run, unsigned runs,
-                                                                      const float* data, float* parts, unsigned* arrived, float* out) {
+__global__ void __launch_bounds__(kColumns* kRows)
+    column_sums_kernel(int64_t rows, int64_t columns, int64_t run, unsigned runs, const float* data, float* parts,
+                       unsigned* arrived, float* out) {
   __shared__ float sums[kRows][kColumns];
   const int x = static_cast<int>(threadIdx.x) % kColumns, y = static_cast<int>(threadIdx.x) / kColumns;
   const int64_t of_run = blockIdx.x % runs, column = int64_t{blockIdx.x / runs} * kColumns + x;

@@ -15,7 +15,9 @@ constexpr int64_t run_of_rows(int64_t rows) {
 }
 
 /// Workspace of column_sums().
-constexpr int64_t column_sums_bytes(int64_t rows, int64_t columns) { return ceil_div(rows, run_of_rows(rows)) * columns * 4; }
+constexpr int64_t column_sums_bytes(int64_t rows, int64_t columns) {
+  return ceil_div(rows, run_of_rows(rows)) * columns * 4;
+}
 
 /// out[c] = sum over rows of data[row][c]. Splits the rows into up to 64 consecutive runs, each with eight interleaved partial sums, and
 /// adds these in order. One launch, which neither allocates nor blocks.

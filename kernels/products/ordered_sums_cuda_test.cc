@@ -41,7 +41,8 @@ void columns_are_summed(int64_t rows, int64_t columns) {
 
 TEST(OrderedSumsCuda, ColumnsAreSummedInRunsOfRows) {
   NEEDS_DEVICE();
-  for (const int64_t rows : {1, 7, 8, 9, 24, 25, 63, 64, 65, 129})  // 24, 25: three and four iterations of a loop unrolled by 4
+  for (const int64_t rows :
+       {1, 7, 8, 9, 24, 25, 63, 64, 65, 129})  // 24, 25: three and four iterations of a loop unrolled by 4
     for (const int64_t columns : {1, 31, 33}) columns_are_summed(rows, columns);
   columns_are_summed(70, 68);
   columns_are_summed(64 * 64 + 1, 3);  // longer runs rather than more runs

@@ -16,7 +16,9 @@ struct TileSize {
   int64_t rows, columns, threads;
 };
 /// One side is 64, and the other 16, 32 or 64.
-constexpr TileSize tile_size(int64_t rows, int64_t columns) { return {rows, columns, rows == 16 || columns == 16 ? 64 : 128}; }
+constexpr TileSize tile_size(int64_t rows, int64_t columns) {
+  return {rows, columns, rows == 16 || columns == 16 ? 64 : 128};
+}
 inline constexpr TileSize kSmallTileSize{16, 16, 256};    ///< for shared_tiles
 inline constexpr TileSize kTileSize = tile_size(64, 64);  ///< 32 multiply-adds per loaded float
 
@@ -36,17 +38,19 @@ struct Plan {
   int64_t most_blocks() const { return splits > 1 ? device::kCounters : device::kMaxBlocks; }
   int64_t workspace_bytes() const { return splits > 1 ? blocks() * tile.rows * tile.columns * 4 : 0; }
   Grid grid(void* workspace, device::Stream stream) const {
-    return {static_cast<unsigned>(row_tiles), static_cast<unsigned>(column_tiles), static_cast<unsigned>(splits),
-            static_cast<int>(split_depth),    static_cast<float*>(workspace),      splits > 1 ? device::counters(stream) : nullptr};
+    return {static_cast<unsigned>(row_tiles), static_cast<unsigned>(column_tiles),
+            static_cast<unsigned>(splits),    static_cast<int>(split_depth),
+            static_cast<float*>(workspace),   splits > 1 ? device::counters(stream) : nullptr};
   }
 };
 
 /// Plans one grid for `parts` products of at most these extents. If there are too few tiles to fill a large GPU, splits the depth into
 /// pieces of at least kMinSplitDepth. The plan does not depend on the device, so the summation order is the same everywhere.
 inline Plan plan(TileSize tile, int64_t rows, int64_t columns, int64_t depth, int64_t parts = 1) {
-  const int64_t wanted_blocks = tile.threads < 128 ? 512 : 256;  // eight warps for each multiprocessor of an A100 or H100
-  constexpr int64_t kMinSplitDepth = 128;                        // eight steps; smaller splits cost more to store and add than they save
-  constexpr int64_t kMaxSplitDepth = int64_t{1} << 29;           // positions inside a split are ints
+  const int64_t wanted_blocks =
+      tile.threads < 128 ? 512 : 256;      // eight warps for each multiprocessor of an A100 or H100
+  constexpr int64_t kMinSplitDepth = 128;  // eight steps; smaller splits cost more to store and add than they save
+  constexpr int64_t kMaxSplitDepth = int64_t{1} << 29;  // positions inside a split are ints
   Plan result{tile, ceil_div(rows, tile.rows), ceil_div(columns, tile.columns), parts, 1, 0};
   const int64_t useful = depth / kMinSplitDepth, wanted = ceil_div(wanted_blocks, result.blocks());
   const int64_t splits = useful < wanted ? useful : wanted;

@@ -35,7 +35,9 @@ struct BiasRelu {
   const float* bias;
   bool relu;
   __device__ float rectified(float value) const { return relu && value <= 0 ? 0.0f : value; }
-  __device__ float4 rectified(float4 four) const { return {rectified(four.x), rectified(four.y), rectified(four.z), rectified(four.w)}; }
+  __device__ float4 rectified(float4 four) const {
+    return {rectified(four.x), rectified(four.y), rectified(four.z), rectified(four.w)};
+  }
   template <class Sums>
   __device__ Sums operator()(Sums sums, int64_t column, const Sums*) const {
     return rectified(bias ? plus(sums, *reinterpret_cast<const Sums*>(bias + column)) : sums);
@@ -60,8 +62,10 @@ struct RowStart {
 template <class Finish, class Rows>
 class Target {
  public:
-  __device__ Target(const Output<Finish>& output, const Grid& grid, const Rows& rows, unsigned split, int64_t first_column, int64_t columns)
-      : output_(output), grid_(grid), rows_(rows), split_(split), first_column_(first_column), columns_(left_from(first_column, columns)) {}
+  __device__ Target(const Output<Finish>& output, const Grid& grid, const Rows& rows, unsigned split,
+                    int64_t first_column, int64_t columns)
+      : output_(output), grid_(grid), rows_(rows), split_(split), first_column_(first_column),
+        columns_(left_from(first_column, columns)) {}
 
   /// Finishes the block's sums, which are staged in shared memory. All threads must call it, after a barrier. Storing directly from
   /// registers would replicate this code for every output of a thread.
@@ -90,14 +94,17 @@ class Target {
     const int quad = threadIdx.x % kQuads;
     if (4 * quad >= columns_) return;
 #pragma unroll 1
-    for (int row = threadIdx.x / kQuads; row < Tile::kRows && rows_.row(row).is_inside; row += Tile::kThreads / kQuads) visit(row, quad);
+    for (int row = threadIdx.x / kQuads; row < Tile::kRows && rows_.row(row).is_inside; row += Tile::kThreads / kQuads)
+      visit(row, quad);
   }
 
   /// Returns true in the one block of a tile that ends up with the total. A group's sum replaces its first member's part. The group uses
   /// the counter of its second member, which is second in no other group.
   template <class Tile>
   __device__ bool add_splits(float4* staged) const {
-    const auto block_of = [&](unsigned split) { return blockIdx.x + (split - split_) * grid_.row_tiles * grid_.column_tiles; };
+    const auto block_of = [&](unsigned split) {
+      return blockIdx.x + (split - split_) * grid_.row_tiles * grid_.column_tiles;
+    };
     const auto part_of = [&](unsigned split, int row, int quad) {
       return grid_.parts + ((block_of(split) * Tile::kRows + row) * Tile::kColumns + 4 * quad);
     };
@@ -106,7 +113,8 @@ class Target {
       const unsigned own = split_ & -apart, first = split_ & -(apart * kGroup);
       const unsigned members = min(kGroup, (grid_.splits - first + apart - 1) / apart);
       if (members == 1) continue;
-      for_own_quads<Tile>([&](int row, int quad) { write(part_of(own, row, quad), staged[Tile::output_slot(row, quad)]); });
+      for_own_quads<Tile>(
+          [&](int row, int quad) { write(part_of(own, row, quad), staged[Tile::output_slot(row, quad)]); });
       if (!device::is_last_block(grid_.counters + block_of(first + apart), members)) return false;
       for_own_quads<Tile>([&](int row, int quad) {
         constexpr unsigned kInFlight = 8;  // loads whose latencies can overlap
@@ -131,8 +139,11 @@ class Target {
     write(first + column, output_.finish(sums, first_column_ + column, reinterpret_cast<const Sums*>(first + column)));
   }
   __device__ static void write(float* to, float sum) { *to = sum; }
-  __device__ static void write(float* to, float4 sums) {  // the compiler would share the first float's store with the other path
-    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(to), "f"(sums.x), "f"(sums.y), "f"(sums.z), "f"(sums.w) : "memory");
+  __device__ static void write(float* to,
+                               float4 sums) {  // the compiler would share the first float's store with the other path
+    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(to), "f"(sums.x), "f"(sums.y), "f"(sums.z),
+                 "f"(sums.w)
+                 : "memory");
   }
 
   Output<Finish> output_;

@@ -31,7 +31,7 @@ class WarpTile {
 
  protected:
   static constexpr int kRows = Tile::kWarpRows / 8, kColumns = Tile::kWarpColumns / 8;  // that a lane reads
-  using Sums = float[kRows / 2][kColumns][4];                                           // [16-row tile][8-column tile][fragment element]
+  using Sums = float[kRows / 2][kColumns][4];  // [16-row tile][8-column tile][fragment element]
   struct Fragments {
     float a[kRows][4], b[kColumns][4];
   };
@@ -56,10 +56,11 @@ class WarpTile {
 #pragma unroll
         for (int j = 0; j < kColumns; ++j) {
           auto& sum = sums[i / 2][j];
-          asm("mma.sync.aligned.m16n8k8.row.col.f32.tf32.tf32.f32 {%0, %1, %2, %3}, {%4, %5, %6, %7}, {%8, %9}, {%0, %1, %2, %3};"
+          asm("mma.sync.aligned.m16n8k8.row.col.f32.tf32.tf32.f32 {%0, %1, %2, %3}, {%4, %5, %6, %7}, {%8, %9}, {%0, "
+              "%1, %2, %3};"
               : "+f"(sum[0]), "+f"(sum[1]), "+f"(sum[2]), "+f"(sum[3])
-              : "r"(bits(a[i][k])), "r"(bits(a[i + 1][k])), "r"(bits(a[i][k + 1])), "r"(bits(a[i + 1][k + 1])), "r"(bits(b[j][k])),
-                "r"(bits(b[j][k + 1])));
+              : "r"(bits(a[i][k])), "r"(bits(a[i + 1][k])), "r"(bits(a[i][k + 1])), "r"(bits(a[i + 1][k + 1])),
+                "r"(bits(b[j][k])), "r"(bits(b[j][k + 1])));
         }
   }
 

@@ -42,8 +42,10 @@ struct Staged {
   const float4* slots;
 
   __device__ static unsigned slot(unsigned row, unsigned k) {
-    if constexpr (kAlongDepth) return (row * 4 + k / 4) ^ (row / 8 % 4) ^ ((row / 2 ^ row / 4) % 2 * 4);
-    else return (k * (kRows / 4) + row / 4) ^ (k / 4 * 2);
+    if constexpr (kAlongDepth)
+      return (row * 4 + k / 4) ^ (row / 8 % 4) ^ ((row / 2 ^ row / 4) % 2 * 4);
+    else
+      return (k * (kRows / 4) + row / 4) ^ (k / 4 * 2);
   }
 
   /// block[i][j] = element (row + i, k + j). `row` is a multiple of kCount, which is 2 or 4, and k is a multiple of 4.
@@ -77,8 +79,10 @@ class Slots {
   __device__ explicit Slots(const Operand& operand) : operand_(operand) {
 #pragma unroll
     for (int i = 0; i < kCount; ++i) {
-      if constexpr (Operand::kAlongDepth) rows_[i] = operand.row(row(i));
-      else rows_[i] = operand.row_of_four(row(i));
+      if constexpr (Operand::kAlongDepth)
+        rows_[i] = operand.row(row(i));
+      else
+        rows_[i] = operand.row_of_four(row(i));
     }
   }
 
@@ -88,8 +92,10 @@ class Slots {
   __device__ void fill(int first, Four four, One one) const {
     if (operand_.by_four) {
       typename Operand::Line line;
-      if constexpr (Operand::kAlongDepth) line = operand_.line_of_four(first + k());
-      else line = operand_.line(first + k());
+      if constexpr (Operand::kAlongDepth)
+        line = operand_.line_of_four(first + k());
+      else
+        line = operand_.line(first + k());
 #pragma unroll
       for (int i = 0; i < kCount; ++i) four(Layout::slot(row(i), k()), operand_.at(rows_[i], line));
       return;
@@ -99,7 +105,8 @@ class Slots {
       const auto line = operand_.line(first + k() + (Operand::kAlongDepth ? j : 0));
 #pragma unroll
       for (int i = 0; i < kCount; ++i)
-        one(4 * Layout::slot(row(i), k()) + j, operand_.at(Operand::kAlongDepth ? rows_[i] : operand_.row(row(i) + j), line));
+        one(4 * Layout::slot(row(i), k()) + j,
+            operand_.at(Operand::kAlongDepth ? rows_[i] : operand_.row(row(i) + j), line));
     }
   }
 
@@ -109,8 +116,11 @@ class Slots {
 
   __device__ static int k() { return Operand::kAlongDepth ? threadIdx.x % kLanes * 4 : threadIdx.x / kLanes; }
   __device__ static int row(int i) {
-    if constexpr (Operand::kAlongDepth) return threadIdx.x / kLanes + i * (kThreads / kLanes);
-    else return 4 * (threadIdx.x % kLanes + (kLanes < 8 && kCount > 1 ? i ^ (k() & 1) : i) * kLanes);  // odd k start in the other banks
+    if constexpr (Operand::kAlongDepth)
+      return threadIdx.x / kLanes + i * (kThreads / kLanes);
+    else
+      return 4 * (threadIdx.x % kLanes +
+                  (kLanes < 8 && kCount > 1 ? i ^ (k() & 1) : i) * kLanes);  // odd k start in the other banks
   }
 
   Operand operand_;
@@ -153,9 +163,12 @@ class RegisterTile {
   }
 
  private:
-  static constexpr int kLanesPerRow = Tile::kWarpColumns / 4, kHalves = Tile::kWarpRows * Tile::kWarpColumns / (32 * 16);
+  static constexpr int kLanesPerRow = Tile::kWarpColumns / 4,
+                       kHalves = Tile::kWarpRows * Tile::kWarpColumns / (32 * 16);
 
-  __device__ static unsigned row(int half) { return Tile::first_row_of_warp() + threadIdx.x % 32 / kLanesPerRow * 4 + 16 * half; }
+  __device__ static unsigned row(int half) {
+    return Tile::first_row_of_warp() + threadIdx.x % 32 / kLanesPerRow * 4 + 16 * half;
+  }
   __device__ static unsigned column() { return Tile::first_column_of_warp() + threadIdx.x % kLanesPerRow * 4; }
 
   float sum_[kHalves][4][4] = {};

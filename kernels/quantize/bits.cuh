@@ -40,7 +40,9 @@ template <int kWidth>
 __device__ void store_unit(float* out, int64_t unit, int64_t count, Pack<kWidth> value, bool add = false) {
   const int64_t i = kWidth * unit;
   if (kWidth == 1 || i + 3 < count) {
-    if (add) value = device::each<kWidth>([](float before, float v) { return before + v; }, device::load<kWidth>(out + i), value);
+    if (add)
+      value =
+          device::each<kWidth>([](float before, float v) { return before + v; }, device::load<kWidth>(out + i), value);
     device::store(out + i, value);
     return;
   }
@@ -73,7 +75,8 @@ __device__ void store_codes(const uint32_t (&code)[kWidth], int bits, uint32_t* 
       const uint32_t word = __ballot_sync(kWholeWarp, code[0] >> p & 1u);
       if (lane == p) mine = word;
     } else {
-      uint32_t word = (code[0] >> p & 1u) | (code[1] >> p & 1u) << 1 | (code[2] >> p & 1u) << 2 | (code[3] >> p & 1u) << 3;
+      uint32_t word =
+          (code[0] >> p & 1u) | (code[1] >> p & 1u) << 1 | (code[2] >> p & 1u) << 2 | (code[3] >> p & 1u) << 3;
       word <<= 4 * lane;
 #pragma unroll
       for (int step = 1; step < 8; step *= 2) word |= __shfl_down_sync(kWholeWarp, word, step, 8);
@@ -112,8 +115,10 @@ struct Larger {
 /// Reduces a thread's lanes in a balanced pairwise tree.
 template <int kWidth, class T, class Combine>
 __device__ T tree_of_thread(const T (&lane)[kWidth], Combine combine) {
-  if constexpr (kWidth == 1) return lane[0];
-  else return combine(combine(lane[0], lane[1]), combine(lane[2], lane[3]));
+  if constexpr (kWidth == 1)
+    return lane[0];
+  else
+    return combine(combine(lane[0], lane[1]), combine(lane[2], lane[3]));
 }
 
 /// Reduces a warp in a balanced pairwise tree. Only lane 0 gets the full result.
@@ -137,7 +142,8 @@ __device__ T tree_of_block(T value, T (&of_warps)[kWarpsPerBlock], Combine combi
 
 /// Computes lane_sum of `terms` with a block of lane_threads(count) threads. Thread 0 gets the result.
 template <class Combine>
-__device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsPerBlock], Combine combine) {
+__device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsPerBlock],
+                                 Combine combine) {
   double lane = 0;
 #pragma unroll 1
   for (int64_t i = threadIdx.x; i < count; i += kLanes) lane = combine(lane, terms[i]);

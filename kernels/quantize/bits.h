@@ -58,7 +58,9 @@ inline constexpr uint32_t kNoScale = 0x7FC00000u;
 SKEWBENCH_HOST_DEVICE inline bool is_finite(float value) { return fabsf(value) <= FLT_MAX; }  // false for NaN
 
 /// Returns the scale's representation in a message.
-SKEWBENCH_HOST_DEVICE inline uint32_t scale_bits(float scale) { return is_finite(scale) ? __builtin_bit_cast(uint32_t, scale) : kNoScale; }
+SKEWBENCH_HOST_DEVICE inline uint32_t scale_bits(float scale) {
+  return is_finite(scale) ? __builtin_bit_cast(uint32_t, scale) : kNoScale;
+}
 
 /// Stochastically rounds y = magnitude / scale * levels to a level in [0, levels] with expected value y. Rounds up if draw / 2^32 is below
 /// the fractional part. Requires 0 <= magnitude <= scale and scale > 0.
@@ -71,7 +73,9 @@ SKEWBENCH_HOST_DEVICE inline uint32_t stochastic_level(float magnitude, float sc
 }
 
 /// Packs the sign into bit 0 (set if negative) and the level into the higher bits. Level 0 has no sign.
-SKEWBENCH_HOST_DEVICE inline uint32_t signed_code(float value, uint32_t level) { return level << 1 | (value < 0 && level > 0 ? 1u : 0u); }
+SKEWBENCH_HOST_DEVICE inline uint32_t signed_code(float value, uint32_t level) {
+  return level << 1 | (value < 0 && level > 0 ? 1u : 0u);
+}
 
 /// Decodes a code. Returns exactly +-scale at the highest level, +0 at level 0, and NaN if the scale is NaN.
 SKEWBENCH_HOST_DEVICE inline float decoded(uint32_t code, float scale, float levels) {

@@ -69,12 +69,15 @@ SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide f
 /// out[i] = draws.of(begin + i) for i in [0, kGroup), with `begin` a multiple of 4. In loops, pass a local copy of the Draws. No store can
 /// alias it, so the compiler computes the ten round keys only once.
 SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __restrict out) {
-  constexpr uint64_t kMultiplier0 = 0xD2511F53u, kMultiplier1 = 0xCD9E8D57u, kWeyl0 = 0x9E3779B9u, kWeyl1 = 0xBB67AE85u;  // as in philox.h
-  using Words = lanes::Wide;  // one Philox word in the low half of each lane; the high half is ignored
+  constexpr uint64_t kMultiplier0 = 0xD2511F53u, kMultiplier1 = 0xCD9E8D57u, kWeyl0 = 0x9E3779B9u,
+                     kWeyl1 = 0xBB67AE85u;  // as in philox.h
+  using Words = lanes::Wide;                // one Philox word in the low half of each lane; the high half is ignored
   constexpr int kBlocks = sizeof(Words) / 8, kRegisters = kGroup / 4 / kBlocks;
-  Words lane, pairs;  // lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle
+  Words lane,
+      pairs;  // lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle
   for (int i = 0; i < kBlocks; ++i)
-    lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2), pairs[i] = static_cast<uint64_t>(i / 2 * 2 + i % 2 * kBlocks);
+    lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2),
+    pairs[i] = static_cast<uint64_t>(i / 2 * 2 + i % 2 * kBlocks);
   Words a[kRegisters], b[kRegisters], c[kRegisters], d[kRegisters];
   for (int r = 0; r < kRegisters; ++r) {
     a[r] = lane + static_cast<uint64_t>((draws.first + begin) / 4 + r * kBlocks);
@@ -100,8 +103,8 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
 
 /// Encodes the first min(count, 32) values of x into words[bits] like signed_code and stochastic_level, using the draws that start at
 /// `begin`. Magnitudes are clipped to `most`. Requires 0 <= most <= scale and scale > 0.
-SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, float scale, float levels, const Draws& draws, int64_t begin,
-                                   int bits, uint32_t* __restrict words) {
+SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, float scale, float levels,
+                                   const Draws& draws, int64_t begin, int bits, uint32_t* __restrict words) {
   alignas(64) float last[kGroup];  // padded copy of a partial group
   if (count < kGroup) std::fill(std::copy_n(x, count, last), last + kGroup, 0.0f);
   const float* const v = count < kGroup ? last : x;

@@ -14,9 +14,11 @@ inline std::string why_not_count(int64_t count) {
 
 /// Checks that the random stream covers `count` elements.
 inline std::string why_not_draws(const Draws& draws, int64_t count) {
-  if (draws.first < 0 || draws.first % 4 != 0) return fmt::format("random stream offset {} must be a multiple of 4", draws.first);
+  if (draws.first < 0 || draws.first % 4 != 0)
+    return fmt::format("random stream offset {} must be a multiple of 4", draws.first);
   if (draws.first <= Draws::kLongest - count) return "";
-  return fmt::format("random numbers {} to {}: the stream length is {}", draws.first, draws.first + count - 1, Draws::kLongest);
+  return fmt::format("random numbers {} to {}: the stream length is {}", draws.first, draws.first + count - 1,
+                     Draws::kLongest);
 }
 
 /// Returns why an operation's problem or random stream is invalid, or "" if both are valid.
@@ -39,8 +41,9 @@ void require_valid(const Arguments& a) {
                 }) {
     int64_t before = -1;
     for (int64_t j = 0; j < a.problem.k; ++j) {
-      REQUIRE(a.indices[j] > before && a.indices[j] < a.problem.count, "index {} of {} is {} after {}: indices must ascend within [0, {})",
-              j, a.problem.k, a.indices[j], before, a.problem.count);
+      REQUIRE(a.indices[j] > before && a.indices[j] < a.problem.count,
+              "index {} of {} is {} after {}: indices must ascend within [0, {})", j, a.problem.k, a.indices[j], before,
+              a.problem.count);
       before = a.indices[j];
     }
   }

@@ -7,21 +7,25 @@ namespace {
 
 const Draws kDraws(1234, 3, 17, Purpose::codec, 64);
 constexpr int64_t kTensor = INT64_MAX / 32 * 32;  // a bucket size that covers any tensor
-constexpr int64_t kCounts[] = {1, 2, 3, 31, 32, 33, 34, 35, 127, 129, 255, 257, 1024, 1025, 1027, 1030, 2047, 2048, 2049, 4097};
+constexpr int64_t kCounts[] = {1,   2,   3,    31,   32,   33,   34,   35,   127,  129,
+                               255, 257, 1024, 1025, 1027, 1030, 2047, 2048, 2049, 4097};
 
 class QsgdEncodeCuda : public CudaTest<QsgdEncode> {
  protected:
   void check(const Qsgd& problem, const std::string& name, const Values& x) {
-    SCOPED_TRACE(fmt::format("{} coordinates in buckets of {}, {} levels, {}", problem.count, problem.bucket, problem.levels, name));
+    SCOPED_TRACE(fmt::format("{} coordinates in buckets of {}, {} levels, {}", problem.count, problem.bucket,
+                             problem.levels, name));
     expect_reference_if_supported(encoding(problem, kDraws, x));
   }
 };
 INSTANTIATE_VERSIONS(QsgdEncodeCuda, QsgdEncode);
 
 TEST_P(QsgdEncodeCuda, MatchesReferenceBytes) {
-  for (const int64_t count : {1, 31, 32, 33, 34, 35, 127, 129, 130, 131, 132, 257, 385, 386, 387, 388, 1025, 2049, 4097})
+  for (const int64_t count :
+       {1, 31, 32, 33, 34, 35, 127, 129, 130, 131, 132, 257, 385, 386, 387, 388, 1025, 2049, 4097})
     for (const int64_t bucket : {int64_t{32}, int64_t{160}, int64_t{2048}, int64_t{2080}, kTensor})
-      for (const Norm norm : {Norm::two, Norm::maximum}) check({count, bucket, count % 2 ? 4 : 255, norm}, "climbing", climbing(count, 1));
+      for (const Norm norm : {Norm::two, Norm::maximum})
+        check({count, bucket, count % 2 ? 4 : 255, norm}, "climbing", climbing(count, 1));
 }
 
 // Places the maximum where a wrong lane length would miss it.
@@ -29,7 +33,8 @@ TEST_P(QsgdEncodeCuda, MaximumAtAnyPosition) {
   for (const int64_t at : {255, 256, 259, 260, 640, 1790, 2047}) {
     Values x = test_arrays::normals<float>(2050, 2);
     x[static_cast<std::size_t>(at)] = -50;
-    for (const int64_t bucket : {int64_t{2048}, kTensor}) check({2050, bucket, 3, Norm::maximum}, fmt::format("largest at {}", at), x);
+    for (const int64_t bucket : {int64_t{2048}, kTensor})
+      check({2050, bucket, 3, Norm::maximum}, fmt::format("largest at {}", at), x);
   }
 }
 
@@ -44,7 +49,8 @@ TEST_P(QsgdEncodeCuda, AdversarialVectors) {
 TEST_P(QsgdEncodeCuda, ABucketOfManyChunks) {
   Values x(257 * 2048 - 3);
   x.back() = INFINITY;
-  for (const Norm norm : {Norm::two, Norm::maximum}) check({std::ssize(x), kTensor, 1, norm}, "zeros and an infinity", x);
+  for (const Norm norm : {Norm::two, Norm::maximum})
+    check({std::ssize(x), kTensor, 1, norm}, "zeros and an infinity", x);
 }
 
 TEST_P(QsgdEncodeCuda, RoundingThresholdIsExact) {
@@ -55,7 +61,8 @@ TEST_P(QsgdEncodeCuda, RandomProblems) {
   for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i) {
     test_arrays::Draw draw(i);
     const int64_t count = draw.from(1, 9000);
-    const Qsgd problem{count, 32 * draw.from(1, 160), static_cast<int32_t>(draw.from(1, 300)), draw.from(0, 1) ? Norm::two : Norm::maximum};
+    const Qsgd problem{count, 32 * draw.from(1, 160), static_cast<int32_t>(draw.from(1, 300)),
+                       draw.from(0, 1) ? Norm::two : Norm::maximum};
     check(problem, "drawn", test_arrays::normals<float>(count, static_cast<uint32_t>(i)));
   }
 }
@@ -87,14 +94,18 @@ TEST(QsgdCuda, RejectsInvalidArguments) {
   const auto encode = [&](std::size_t version, Qsgd problem, int64_t shift = 0, int64_t first = 0) {
     return refused(version, QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr});
   };
-  EXPECT_EQ(encode(1, {0, 32, 1, Norm::two}), "qsgd_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
-  EXPECT_EQ(encode(1, {4, 32, 1, Norm::two}, 0, 2), "qsgd_encode v1 coordinate_per_thread: random stream offset 2 must be a multiple of 4");
+  EXPECT_EQ(encode(1, {0, 32, 1, Norm::two}),
+            "qsgd_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode(1, {4, 32, 1, Norm::two}, 0, 2),
+            "qsgd_encode v1 coordinate_per_thread: random stream offset 2 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 32, 1, Norm::two}, 1)));
   EXPECT_EQ(encode(2, {(int64_t{1} << 33) + 1, 32, 1, Norm::two}),
             "qsgd_encode v2 four_at_once: 8589934593 coordinates: there must be at most 8589934592");
-  EXPECT_EQ(encode(3, {4, 2080, 1, Norm::two}), "qsgd_encode v3 warp_per_bucket: buckets of 2080 coordinates: a warp takes at most 2048");
+  EXPECT_EQ(encode(3, {4, 2080, 1, Norm::two}),
+            "qsgd_encode v3 warp_per_bucket: buckets of 2080 coordinates: a warp takes at most 2048");
   EXPECT_TRUE(is_unaligned(encode(3, {4, 32, 1, Norm::two}, 1)));
-  EXPECT_TRUE(is_unaligned(refused(2, QsgdDecode{{4, 32, 1, Norm::two}, nullptr, const_cast<float*>(x.data()) + 1, false})));
+  EXPECT_TRUE(
+      is_unaligned(refused(2, QsgdDecode{{4, 32, 1, Norm::two}, nullptr, const_cast<float*>(x.data()) + 1, false})));
 }
 
 class TernaryScaleCuda : public CudaTest<TernaryScale> {
@@ -162,7 +173,9 @@ TEST_P(TernaryEncodeCuda, NonFiniteInputMakesEverythingNan) {
   }
 }
 
-TEST_P(TernaryEncodeCuda, RoundingThresholdIsExact) { check("at the rounding thresholds", at_rounding_thresholds(4096, kDraws), 1, 1); }
+TEST_P(TernaryEncodeCuda, RoundingThresholdIsExact) {
+  check("at the rounding thresholds", at_rounding_thresholds(4096, kDraws), 1, 1);
+}
 
 TEST_P(TernaryEncodeCuda, RandomSizes) {
   for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i)
@@ -173,10 +186,13 @@ TEST(TernaryCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, Ternary problem, int64_t shift, int64_t first) {
-    return refused(version, TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr, nullptr, nullptr});
+    return refused(version, TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr,
+                                          nullptr, nullptr});
   };
-  EXPECT_EQ(encode(1, {0, 0}, 0, 0), "ternary_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
-  EXPECT_EQ(encode(1, {4, 0}, 0, 3), "ternary_encode v1 coordinate_per_thread: random stream offset 3 must be a multiple of 4");
+  EXPECT_EQ(encode(1, {0, 0}, 0, 0),
+            "ternary_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode(1, {4, 0}, 0, 3),
+            "ternary_encode v1 coordinate_per_thread: random stream offset 3 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 0}, 1, 0)));
   EXPECT_NE(refused(1, TernaryScale{{4, -1}, x.data(), nullptr}).find("standard deviations"), std::string::npos);
   EXPECT_TRUE(is_unaligned(refused(2, TernaryScale{{4, 0}, x.data() + 1, nullptr})));
@@ -230,7 +246,8 @@ TEST_P(ScaledSignDecodeCuda, MatchesReferenceBits) {
       if (!is_finite) x[0] = INFINITY;
       const Message message = called(kReference, encoding(ScaledSign{count}, x, {})).written<uint32_t>();
       for (const Values& start : {Values(), test_arrays::normals<float>(count, 6)})
-        ASSERT_TRUE(same_as_reference(GetParam(), decoding<ScaledSignDecode>({count}, message, start), true)) << count << " coordinates";
+        ASSERT_TRUE(same_as_reference(GetParam(), decoding<ScaledSignDecode>({count}, message, start), true))
+            << count << " coordinates";
     }
 }
 
@@ -240,7 +257,8 @@ TEST(ScaledSignCuda, RejectsInvalidArguments) {
   const auto encode = [&](std::size_t version, int64_t count, int64_t of_x, int64_t of_memory) {
     return refused(version, ScaledSignEncode{{count}, x.data() + of_x, x.data() + of_memory, nullptr});
   };
-  EXPECT_EQ(encode(1, 0, 0, 0), "scaled_sign_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode(1, 0, 0, 0),
+            "scaled_sign_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
   EXPECT_TRUE(is_unaligned(encode(2, 4, 1, 0)));
   EXPECT_TRUE(is_unaligned(encode(2, 4, 0, 1)));
   EXPECT_TRUE(is_unaligned(refused(2, ScaledSignDecode{{4}, nullptr, x.data() + 1, false})));
@@ -257,7 +275,8 @@ std::vector<ImageLevels> image_problems(Rounding rounding) {
   std::vector<ImageLevels> result;
   for (int64_t count = 1; count <= 300; count += count < 50 ? 1 : 51)
     for (int32_t bits = 1 + static_cast<int32_t>(count) % 2; bits <= 8; bits += 3)
-      result.push_back(count % 2 ? ImageLevels{count, bits, 0, 255, rounding} : ImageLevels{count, bits, 20, 213, rounding});
+      result.push_back(count % 2 ? ImageLevels{count, bits, 0, 255, rounding}
+                                 : ImageLevels{count, bits, 20, 213, rounding});
   result.push_back({4096 * 2 + 21, 3, 1, 254, rounding});
   return result;
 }
@@ -273,16 +292,18 @@ INSTANTIATE_VERSIONS(ImageLevelsEncodeCuda, ImageLevelsEncode);
 TEST_P(ImageLevelsEncodeCuda, MatchesReferenceBytes) {
   for (const Rounding rounding : {Rounding::nearest, Rounding::stochastic})
     for (const ImageLevels& problem : image_problems(rounding))
-      ASSERT_TRUE(same_as_reference(GetParam(), encoding(problem, kDraws, images_of(problem.count)))) << name_of_problem(problem);
+      ASSERT_TRUE(same_as_reference(GetParam(), encoding(problem, kDraws, images_of(problem.count))))
+          << name_of_problem(problem);
 }
 
 // Puts a draw on the rounding threshold at each of a thread's sixteen bytes.
 TEST_P(ImageLevelsEncodeCuda, RoundingThresholdIsExact) {
   for (const DrawAtByte& hit : kDrawsAtBytes)
     for (int64_t at = hit.element % 4; at < 16; at += 4) {
-      const auto encode =
-          encoding(ImageLevels{16, 1, 0, hit.range, Rounding::stochastic}, hit.moved_to(at), Bytes(16, static_cast<uint8_t>(hit.byte)));
-      ASSERT_TRUE(same_as_reference(GetParam(), encode)) << "byte " << hit.byte << " on [0, " << hit.range << "] at " << at;
+      const auto encode = encoding(ImageLevels{16, 1, 0, hit.range, Rounding::stochastic}, hit.moved_to(at),
+                                   Bytes(16, static_cast<uint8_t>(hit.byte)));
+      ASSERT_TRUE(same_as_reference(GetParam(), encode))
+          << "byte " << hit.byte << " on [0, " << hit.range << "] at " << at;
     }
 }
 
@@ -304,14 +325,16 @@ TEST(ImageLevelsCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   test_arrays::DeviceArray<uint8_t> images(32);
   const auto encode = [&](std::size_t version, ImageLevels problem, int64_t shift, int64_t first) {
-    return refused(version, ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), images.data() + shift, nullptr});
+    return refused(version,
+                   ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), images.data() + shift, nullptr});
   };
   EXPECT_EQ(encode(1, {4, 9, 0, 255, Rounding::nearest}, 0, 0),
             "image_levels_encode v1 byte_per_thread: 9 bits per level: expected 1 to 8");
   EXPECT_EQ(encode(1, {4, 2, 0, 255, Rounding::stochastic}, 0, 2),
             "image_levels_encode v1 byte_per_thread: random stream offset 2 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 2, 0, 255, Rounding::nearest}, 1, 0)));
-  EXPECT_TRUE(is_unaligned(refused(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
+  EXPECT_TRUE(
+      is_unaligned(refused(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
 }
 
 }  // namespace

@@ -16,7 +16,8 @@ namespace skewbench::quantize {
 
 static float norm_of(Norm norm, int64_t count, const float* v) {
   if (norm == Norm::two)
-    return static_cast<float>(std::sqrt(ordered_sum_ref(count, [=](int64_t i) { return double(v[i]) * double(v[i]); })));
+    return static_cast<float>(
+        std::sqrt(ordered_sum_ref(count, [=](int64_t i) { return double(v[i]) * double(v[i]); })));
   float largest = 0;
   for (int64_t i = 0; i < count; ++i) {
     if (std::isnan(v[i])) return v[i];
@@ -75,7 +76,8 @@ void run_ref(const TernaryScale& a) {
     const double variance = (squares - sum * sum / double(count)) / double(count);
     scale = static_cast<float>(double(a.problem.clip) * std::sqrt(variance));
   } else {
-    for (int64_t i = 0; i < count; ++i) scale = std::isnan(x[i]) || std::isnan(scale) ? NAN : std::max(scale, std::fabs(x[i]));
+    for (int64_t i = 0; i < count; ++i)
+      scale = std::isnan(x[i]) || std::isnan(scale) ? NAN : std::max(scale, std::fabs(x[i]));
   }
   *a.scale = std::isfinite(scale) ? scale : std::bit_cast<float>(kNoScale);
 }
@@ -103,7 +105,8 @@ void run_ref(const ScaledSignEncode& a) {
   const auto [problem, x, memory, message] = a;
   const int64_t count = problem.count;
   const auto p = [&](int64_t i) { return a.memory ? a.x[i] + a.memory[i] : a.x[i]; };
-  const float mean = static_cast<float>(ordered_sum_ref(count, [=](int64_t i) { return std::fabs(double(p(i))); }) / double(count));
+  const float mean =
+      static_cast<float>(ordered_sum_ref(count, [=](int64_t i) { return std::fabs(double(p(i))); }) / double(count));
   message[0] = std::isfinite(mean) ? std::bit_cast<uint32_t>(mean) : kNoScale;
   for (int64_t word = 1; word < problem.message_words(); ++word) message[word] = 0;
   for (int64_t i = 0; i < count; ++i) {
@@ -137,7 +140,8 @@ void run_ref(const ImageLevelsEncode& a) {
       level = above * steps / range;
       if (int64_t{draws.of(i)} * range < (above * steps % range) * (int64_t{1} << 32)) ++level;
     }
-    for (int p = 0; p < problem.bits; ++p) message[i / 32 * problem.bits + p] |= static_cast<uint32_t>(level >> p & 1) << (i % 32);
+    for (int p = 0; p < problem.bits; ++p)
+      message[i / 32 * problem.bits + p] |= static_cast<uint32_t>(level >> p & 1) << (i % 32);
   }
 }
 
@@ -151,7 +155,8 @@ static void decode(const ImageLevelsDecode<T>& a) {
     for (int p = 0; p < problem.bits; ++p) level |= int64_t{message[i / 32 * problem.bits + p] >> (i % 32) & 1} << p;
     if constexpr (std::is_same_v<T, float>)
       images[i] = static_cast<float>(problem.lo) + static_cast<float>(level * range) / static_cast<float>(steps);
-    else images[i] = static_cast<uint8_t>(problem.lo + (2 * level * range + steps) / (2 * steps));
+    else
+      images[i] = static_cast<uint8_t>(problem.lo + (2 * level * range + steps) / (2 * steps));
   }
 }
 
@@ -210,7 +215,8 @@ void run_ref(const Significant<double>& a) {
 template <>
 void run_ref(const Gather& a) {
   require_valid(a);
-  for (int64_t j = 0; j < a.problem.k; ++j) a.values[j] = a.factor == 1 ? a.x[a.indices[j]] : a.factor * a.x[a.indices[j]];
+  for (int64_t j = 0; j < a.problem.k; ++j)
+    a.values[j] = a.factor == 1 ? a.x[a.indices[j]] : a.factor * a.x[a.indices[j]];
 }
 
 template <>
@@ -226,7 +232,8 @@ template <>
 void run_ref(const Scatter<float>& a) {
   require_valid(a);
   for (int64_t i = 0; i < a.problem.count && !a.add; ++i) a.out[i] = 0;
-  for (int64_t j = 0; j < a.problem.k; ++j) a.out[a.indices[j]] = a.add ? a.out[a.indices[j]] + a.values[j] : a.values[j];
+  for (int64_t j = 0; j < a.problem.k; ++j)
+    a.out[a.indices[j]] = a.add ? a.out[a.indices[j]] + a.values[j] : a.values[j];
 }
 
 }  // namespace skewbench::quantize

@@ -20,9 +20,12 @@ template <class Arguments>
 static std::string aligned(const Arguments& a) {
   const void* coordinates = nullptr;
   const void* memory = nullptr;
-  if constexpr (requires { a.x; }) coordinates = a.x;
-  else if constexpr (requires { a.out; }) coordinates = a.out;
-  else coordinates = a.images;
+  if constexpr (requires { a.x; })
+    coordinates = a.x;
+  else if constexpr (requires { a.out; })
+    coordinates = a.out;
+  else
+    coordinates = a.images;
   if constexpr (requires { a.memory; }) memory = a.memory;
   return first_of(why_invalid(a), why_not_aligned({coordinates, memory}));
 }
@@ -32,12 +35,15 @@ template <class Arguments>
 static std::string quads(const Arguments& a) {
   constexpr int64_t kMost = int64_t{1} << 33;
   const int64_t count = a.problem.count;
-  return first_of(why_invalid(a), count <= kMost ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMost), aligned(a));
+  return first_of(why_invalid(a),
+                  count <= kMost ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMost),
+                  aligned(a));
 }
 
 static std::string small_buckets(const QsgdEncode& a) {
   if (a.problem.bucket <= kChunk) return aligned(a);
-  return first_of(why_invalid(a), fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
+  return first_of(why_invalid(a),
+                  fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
 }
 
 // Scratch memory of `doubles` partial sums per chunk.
@@ -67,14 +73,16 @@ static int64_t begins_and_mask(const Significant<float>& a) {
 
 template <>
 device::Versions<QsgdEncode> versions() {
-  static constexpr Version<QsgdEncode> kTable[] = {{1, "coordinate_per_thread", why_invalid, partials_of_buckets, launch<1>},
-                                                   {2, "four_at_once", quads, partials_of_buckets, launch<2>},
-                                                   {3, "warp_per_bucket", small_buckets, no_workspace, launch<3>}};
+  static constexpr Version<QsgdEncode> kTable[] = {
+      {1, "coordinate_per_thread", why_invalid, partials_of_buckets, launch<1>},
+      {2, "four_at_once", quads, partials_of_buckets, launch<2>},
+      {3, "warp_per_bucket", small_buckets, no_workspace, launch<3>}};
   return {"qsgd_encode", kTable, {{"warp_per_bucket", "four_at_once", "coordinate_per_thread"}}};
 }
 
 // Most operations have two versions: one coordinate per thread, and four.
-template <class Arguments, int64_t (*workspace)(const Arguments&) = no_workspace, std::string (*why_not_four)(const Arguments&) = aligned>
+template <class Arguments, int64_t (*workspace)(const Arguments&) = no_workspace,
+          std::string (*why_not_four)(const Arguments&) = aligned>
 static device::Versions<Arguments> one_and_four(const char* name) {
   static constexpr Version<Arguments> kTable[] = {{1, "coordinate_per_thread", why_invalid, workspace, launch<1>},
                                                   {2, "four_at_once", why_not_four, workspace, launch<2>}};
@@ -130,8 +138,9 @@ device::Versions<TopK> versions() {
 
 template <>
 device::Versions<RandomK> versions() {
-  static constexpr Version<RandomK> kTable[] = {{1, "byte_digits", why_invalid, numbers_and_selection<1>, launch<1>},
-                                                {2, "eleven_bit_digits", why_invalid, numbers_and_selection<2>, launch<2>}};
+  static constexpr Version<RandomK> kTable[] = {
+      {1, "byte_digits", why_invalid, numbers_and_selection<1>, launch<1>},
+      {2, "eleven_bit_digits", why_invalid, numbers_and_selection<2>, launch<2>}};
   return {"random_k", kTable, {{"eleven_bit_digits"}}};
 }
 

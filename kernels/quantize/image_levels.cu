@@ -33,7 +33,8 @@ __global__ void __launch_bounds__(kBlock)
 }
 
 template <class T>
-__global__ void __launch_bounds__(kBlock) image_levels_decode_v1_kernel(ImageLevels problem, const uint32_t* message, T* images) {
+__global__ void __launch_bounds__(kBlock)
+    image_levels_decode_v1_kernel(ImageLevels problem, const uint32_t* message, T* images) {
   const int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (i >= problem.count) return;
   uint32_t level[1];
@@ -107,7 +108,8 @@ __device__ void load_levels(const ImageLevels& problem, const uint32_t* message,
   } while (++p < problem.bits);
 }
 
-__global__ void __launch_bounds__(kBlock) image_levels_to_bytes_v2_kernel(ImageLevels problem, const uint32_t* message, uint8_t* images) {
+__global__ void __launch_bounds__(kBlock)
+    image_levels_to_bytes_v2_kernel(ImageLevels problem, const uint32_t* message, uint8_t* images) {
   __shared__ uint8_t table[256];
   table[threadIdx.x] = value_of<uint8_t>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
@@ -118,7 +120,8 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_bytes_v2_kernel(ImageL
 #pragma unroll
   for (int q = 0; q < 4; ++q) {
     const uint32_t of = levels[q];
-    levels[q] = table[of & 255] | table[of >> 8 & 255] << 8 | table[of >> 16 & 255] << 16 | uint32_t{table[of >> 24]} << 24;
+    levels[q] =
+        table[of & 255] | table[of >> 8 & 255] << 8 | table[of >> 16 & 255] << 16 | uint32_t{table[of >> 24]} << 24;
   }
   if (unit < problem.count / kBytesPerThread) {
     reinterpret_cast<uint4*>(images)[unit] = {levels[0], levels[1], levels[2], levels[3]};
@@ -131,7 +134,8 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_bytes_v2_kernel(ImageL
     if (c < rest) images[unit * kBytesPerThread + c] = static_cast<uint8_t>(levels[c / 4] >> 8 * (c % 4));
 }
 
-__global__ void __launch_bounds__(kBlock) image_levels_to_floats_v2_kernel(ImageLevels problem, const uint32_t* message, float* images) {
+__global__ void __launch_bounds__(kBlock)
+    image_levels_to_floats_v2_kernel(ImageLevels problem, const uint32_t* message, float* images) {
   __shared__ float table[256];
   table[threadIdx.x] = value_of<float>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
@@ -150,7 +154,8 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_floats_v2_kernel(Image
 
 template <class T>
 void decode(const ImageLevelsDecode<T>& a, device::Stream stream) {
-  image_levels_decode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.message, a.images);
+  image_levels_decode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.message,
+                                                                                           a.images);
   CUDA_LAUNCHED(image_levels_decode_v1_kernel);
 }
 
@@ -158,7 +163,8 @@ void decode(const ImageLevelsDecode<T>& a, device::Stream stream) {
 
 template <>
 void launch<1>(const ImageLevelsEncode& a, void*, device::Stream stream) {
-  image_levels_encode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.draws, a.images, a.message);
+  image_levels_encode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.draws, a.images,
+                                                                                           a.message);
   CUDA_LAUNCHED(image_levels_encode_v1_kernel);
 }
 
@@ -173,22 +179,22 @@ void launch<1>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
 
 template <>
 void launch<2>(const ImageLevelsEncode& a, void*, device::Stream stream) {
-  image_levels_encode_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.draws, a.images,
-                                                                                                             a.message);
+  image_levels_encode_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+      a.problem, a.draws, a.images, a.message);
   CUDA_LAUNCHED(image_levels_encode_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToBytes& a, void*, device::Stream stream) {
-  image_levels_to_bytes_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.message,
-                                                                                                               a.images);
+  image_levels_to_bytes_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+      a.problem, a.message, a.images);
   CUDA_LAUNCHED(image_levels_to_bytes_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
-  image_levels_to_floats_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.message,
-                                                                                                                a.images);
+  image_levels_to_floats_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+      a.problem, a.message, a.images);
   CUDA_LAUNCHED(image_levels_to_floats_v2_kernel);
 }
 

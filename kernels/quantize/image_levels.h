@@ -82,14 +82,18 @@ SKEWBENCH_HOST_DEVICE inline LevelOfByte level_of_byte(const ImageLevels& proble
   return {above / range, (upper / range << 16) + lower / range};
 }
 
-SKEWBENCH_HOST_DEVICE inline uint32_t level_of(const LevelOfByte& of, uint32_t draw) { return of.level + (draw < of.threshold ? 1u : 0u); }
+SKEWBENCH_HOST_DEVICE inline uint32_t level_of(const LevelOfByte& of, uint32_t draw) {
+  return of.level + (draw < of.threshold ? 1u : 0u);
+}
 
 /// Returns the value of a level, as a byte or a float.
 template <class T>
 SKEWBENCH_HOST_DEVICE T value_of(const ImageLevels& problem, uint32_t level) {
   const uint32_t range = static_cast<uint32_t>(problem.hi - problem.lo), steps = (1u << problem.bits) - 1;
-  if constexpr (sizeof(T) == 1) return static_cast<uint8_t>(static_cast<uint32_t>(problem.lo) + (2 * level * range + steps) / (2 * steps));
-  else return static_cast<float>(problem.lo) + static_cast<float>(level * range) / static_cast<float>(steps);
+  if constexpr (sizeof(T) == 1)
+    return static_cast<uint8_t>(static_cast<uint32_t>(problem.lo) + (2 * level * range + steps) / (2 * steps));
+  else
+    return static_cast<float>(problem.lo) + static_cast<float>(level * range) / static_cast<float>(steps);
 }
 
 }  // namespace skewbench::quantize

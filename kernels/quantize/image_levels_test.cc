@@ -55,10 +55,12 @@ TEST_P(ImageLevelsVersions, EveryByteIsWithinTheBound) {
         const Message message = encoded(GetParam(), problem, images);
         const Bytes bytes = bytes_of(GetParam(), problem, message);
         const auto floats = floats_of(GetParam(), problem, message);
-        const double step = double(hi - lo) / ((1 << bits) - 1), bound = rounding == Rounding::nearest ? step / 2 : step;
+        const double step = double(hi - lo) / ((1 << bits) - 1),
+                     bound = rounding == Rounding::nearest ? step / 2 : step;
         for (std::size_t i = 0; i < 256; ++i) {
           const double x = std::clamp<int>(images[i], lo, hi);
-          ASSERT_LE(std::fabs(double(floats[i]) - x), bound + 1e-5) << bits << " bits on [" << lo << ", " << hi << "], byte " << x;
+          ASSERT_LE(std::fabs(double(floats[i]) - x), bound + 1e-5)
+              << bits << " bits on [" << lo << ", " << hi << "], byte " << x;
           ASSERT_LE(std::fabs(double(bytes[i]) - double(floats[i])), 0.5 + 1e-4);
         }
       }
@@ -81,7 +83,8 @@ TEST_P(ImageLevelsVersions, RoundingIsUnbiased) {
       const ImageLevels problem{100000, bits, 0, 255, Rounding::stochastic};
       const auto out = floats_of(GetParam(), problem, encoded(GetParam(), problem, Bytes(100000, byte)));
       const double step = 255.0 / ((1 << bits) - 1), rest = byte / step - std::floor(byte / step);
-      EXPECT_LT(std::fabs(z_score(out, byte, rest * (1 - rest) * step * step)), 4.5) << bits << " bits, byte " << int(byte);
+      EXPECT_LT(std::fabs(z_score(out, byte, rest * (1 - rest) * step * step)), 4.5)
+          << bits << " bits, byte " << int(byte);
     }
 }
 
@@ -100,7 +103,8 @@ TEST_P(ImageLevelsVersions, DrawsAreIndexedByByte) {
   const Bytes images(128, 100);
   const ImageLevels whole{128, 2, 0, 255, Rounding::stochastic}, half{64, 2, 0, 255, Rounding::stochastic};
   const Message all = encoded(GetParam(), whole, images);
-  EXPECT_TRUE(same_words(encoded(GetParam(), half, images, Draws(3, 1, 4, Purpose::codec, 64)), std::span(all).subspan(4)));
+  EXPECT_TRUE(
+      same_words(encoded(GetParam(), half, images, Draws(3, 1, 4, Purpose::codec, 64)), std::span(all).subspan(4)));
   EXPECT_NE(all, encoded(GetParam(), whole, images, Draws(3, 1, 5, Purpose::codec)));
 }
 

@@ -53,8 +53,10 @@ struct Buckets {
   }
   template <int kWidth>
   __device__ int64_t of_unit(int64_t unit) const {
-    if constexpr (kWidth == 1) return unit / bucket;
-    else return static_cast<uint32_t>(unit) / static_cast<uint32_t>(bucket / kWidth);
+    if constexpr (kWidth == 1)
+      return unit / bucket;
+    else
+      return static_cast<uint32_t>(unit) / static_cast<uint32_t>(bucket / kWidth);
   }
 };
 
@@ -63,7 +65,8 @@ template <int kWidth, class Combine>
 __device__ void add_shares(const Buckets& of, const float* x, int64_t unit, double (&lane)[kWidth], Combine combine) {
   const Pack<kWidth> v = load_unit<kWidth>(x, unit, of.count);
 #pragma unroll
-  for (int c = 0; c < kWidth; ++c) lane[c] = combine(lane[c], of.is_maximum ? fabs(double(v.of[c])) : double(v.of[c]) * double(v.of[c]));
+  for (int c = 0; c < kWidth; ++c)
+    lane[c] = combine(lane[c], of.is_maximum ? fabs(double(v.of[c])) : double(v.of[c]) * double(v.of[c]));
 }
 
 // Invokes `call` with the norm's reduction operator. The branch is uniform, and expected to be cheaper than two kernels.
@@ -72,17 +75,21 @@ __device__ double with_norm(bool is_maximum, Call call) {
   return is_maximum ? call(Larger()) : call(Plus());
 }
 
-__device__ uint32_t scale_of(double shares, bool is_maximum) { return scale_bits(static_cast<float>(is_maximum ? shares : sqrt(shares))); }
+__device__ uint32_t scale_of(double shares, bool is_maximum) {
+  return scale_bits(static_cast<float>(is_maximum ? shares : sqrt(shares)));
+}
 
 // Computes the codes of a unit. Requires unit < units_of(count).
 template <int kWidth>
-__device__ void encode_unit(const Buckets& of, const Draws& draws, const float* x, int64_t unit, float scale, uint32_t (&code)[kWidth]) {
+__device__ void encode_unit(const Buckets& of, const Draws& draws, const float* x, int64_t unit, float scale,
+                            uint32_t (&code)[kWidth]) {
   if (!(scale > 0)) return;
   const Pack<kWidth> v = load_unit<kWidth>(x, unit, of.count);
   uint32_t draw[kWidth];
   draw_unit(draws, unit, draw);
 #pragma unroll
-  for (int c = 0; c < kWidth; ++c) code[c] = signed_code(v.of[c], stochastic_level(fabsf(v.of[c]), scale, of.levels, draw[c]));
+  for (int c = 0; c < kWidth; ++c)
+    code[c] = signed_code(v.of[c], stochastic_level(fabsf(v.of[c]), scale, of.levels, draw[c]));
 }
 
 // partials[chunk] = sum or maximum of the chunk's norm terms
@@ -103,21 +110,25 @@ __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, 
 // message[bucket] = the bucket's scale
 __global__ void __launch_bounds__(kLanes) qsgd_scale_kernel(Buckets of, const double* partials, uint32_t* message) {
   __shared__ double of_warps[kWarpsPerBlock];
-  const double shares = with_norm(
-      of.is_maximum, [&](auto combine) { return lanes_of_block(of.parts, partials + int64_t{blockIdx.x} * of.parts, of_warps, combine); });
+  const double shares = with_norm(of.is_maximum, [&](auto combine) {
+    return lanes_of_block(of.parts, partials + int64_t{blockIdx.x} * of.parts, of_warps, combine);
+  });
   if (threadIdx.x == 0) message[blockIdx.x] = scale_of(shares, of.is_maximum);
 }
 
 template <int kWidth>
-__global__ void __launch_bounds__(kBlock) qsgd_encode_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
+__global__ void __launch_bounds__(kBlock)
+    qsgd_encode_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
   uint32_t code[kWidth] = {};
-  if (unit < units_of<kWidth>(of.count)) encode_unit(of, draws, x, unit, __uint_as_float(message[of.of_unit<kWidth>(unit)]), code);
+  if (unit < units_of<kWidth>(of.count))
+    encode_unit(of, draws, x, unit, __uint_as_float(message[of.of_unit<kWidth>(unit)]), code);
   store_codes(code, of.bits, message + of.number + group * of.bits, group * kGroup < of.count);
 }
 
 template <int kWidth>
-__global__ void __launch_bounds__(kBlock) qsgd_decode_kernel(Buckets of, const uint32_t* message, float* out, bool add) {
+__global__ void __launch_bounds__(kBlock)
+    qsgd_decode_kernel(Buckets of, const uint32_t* message, float* out, bool add) {
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(of.count)) return;
   uint32_t code[kWidth];
@@ -141,16 +152,19 @@ __device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t fi
       if (half > 0 && quad >= quads) break;
       add_shares(of, x, first + quad, lanes[half], combine);
     }
-  return combine(tree_of_warp(tree_of_thread(lanes[0], combine), combine), tree_of_warp(tree_of_thread(lanes[1], combine), combine));
+  return combine(tree_of_warp(tree_of_thread(lanes[0], combine), combine),
+                 tree_of_warp(tree_of_thread(lanes[1], combine), combine));
 }
 
-__global__ void __launch_bounds__(kBlock) qsgd_encode_buckets_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
+__global__ void __launch_bounds__(kBlock)
+    qsgd_encode_buckets_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp;
   const int64_t b = int64_t{blockIdx.x} * kWarps + threadIdx.x / device::kWarp;
   if (b >= of.number) return;  // warp-uniform
   const int64_t first = b * (of.bucket / 4);
   const int quads = static_cast<int>(units_of<4>(min(of.bucket, of.count - b * of.bucket)));  // [1, 512]
-  const double shares = with_norm(of.is_maximum, [&](auto combine) { return shares_of_bucket(of, x, first, quads, combine); });
+  const double shares =
+      with_norm(of.is_maximum, [&](auto combine) { return shares_of_bucket(of, x, first, quads, combine); });
   const uint32_t bits_of_scale = scale_of(shares, of.is_maximum);
   if (lane == 0) message[b] = bits_of_scale;
 
@@ -170,7 +184,8 @@ template <int kWidth>
 void encode(const QsgdEncode& a, void* workspace, device::Stream stream) {
   const Buckets of(a.problem);
   double* const partials = static_cast<double*>(workspace);
-  qsgd_norm_kernel<kWidth><<<static_cast<unsigned>(of.number * of.parts), lane_threads<kWidth>(of.bucket), 0, stream>>>(of, a.x, partials);
+  qsgd_norm_kernel<kWidth>
+      <<<static_cast<unsigned>(of.number * of.parts), lane_threads<kWidth>(of.bucket), 0, stream>>>(of, a.x, partials);
   CUDA_LAUNCHED(qsgd_norm_kernel);
   qsgd_scale_kernel<<<static_cast<unsigned>(of.number), lane_threads(of.parts), 0, stream>>>(of, partials, a.message);
   CUDA_LAUNCHED(qsgd_scale_kernel);

@@ -16,7 +16,8 @@ std::string why_not(const Qsgd& problem) {
   if (const std::string count = why_not_count(problem.count); !count.empty()) return count;
   if (problem.bucket < kGroup || problem.bucket % kGroup != 0)
     return fmt::format("buckets of {} coordinates: the size must be a positive multiple of {}", problem.bucket, kGroup);
-  if (problem.levels < 1 || problem.levels > 65535) return fmt::format("{} levels: expected 1 to 65535", problem.levels);
+  if (problem.levels < 1 || problem.levels > 65535)
+    return fmt::format("{} levels: expected 1 to 65535", problem.levels);
   return "";
 }
 
@@ -37,7 +38,8 @@ void run_host(const QsgdEncode& a) {
     for (int64_t i = begin; i < end; i += kGroup) {
       for (const int half : {0, kGroup / 2})  // prefetch the next bucket for its norm
         __builtin_prefetch(x + std::min(i + half + (end - begin), problem.count - 1));
-      encode_group(end - i, x + i, scale, scale, static_cast<float>(problem.levels), draws, i, bits, codes + i / kGroup * bits);
+      encode_group(end - i, x + i, scale, scale, static_cast<float>(problem.levels), draws, i, bits,
+                   codes + i / kGroup * bits);
     }
   }
 }
@@ -66,9 +68,10 @@ void decode_range(const QsgdDecode& a, int64_t begin, int64_t end) {
   for (int64_t b = begin / problem.bucket; b * problem.bucket < end; ++b) {
     const int64_t first = std::max(begin, b * problem.bucket), last = std::min(end, (b + 1) * problem.bucket);
     const float scale = std::bit_cast<float>(message[b]);
-    write_groups(last - first, out + (first - begin), add, [=](int64_t group, float* values) __attribute__((always_inline)) {
-      decode_group(planes + (first / kGroup + group) * bits, bits, scale, levels, values);
-    });
+    write_groups(last - first, out + (first - begin), add,
+                 [=](int64_t group, float* values) __attribute__((always_inline)) {
+                   decode_group(planes + (first / kGroup + group) * bits, bits, scale, levels, values);
+                 });
   }
 }
 

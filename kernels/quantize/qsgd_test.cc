@@ -25,7 +25,8 @@ INSTANTIATE_TEST_SUITE_P(Versions, QsgdVersions, kBoth, name_of);
 TEST_P(QsgdVersions, MessageByHand) {
   Values x(33);
   x[0] = 2, x[1] = -1, x[31] = -0.5f, x[32] = 4;
-  const Qsgd problem{33, 32, 4, Norm::maximum};  // 1 + 3 bits; levels of the first bucket: 4, 2, 0 ..., 1; of the second: 4
+  const Qsgd problem{33, 32, 4,
+                     Norm::maximum};  // 1 + 3 bits; levels of the first bucket: 4, 2, 0 ..., 1; of the second: 4
   const Message message = encoded(GetParam(), problem, x);
   EXPECT_TRUE(same_words(message, Message{std::bit_cast<uint32_t>(2.0f), std::bit_cast<uint32_t>(4.0f),  //
                                           0x80000002, 0x80000000, 0x00000002, 0x00000001,                //
@@ -33,8 +34,9 @@ TEST_P(QsgdVersions, MessageByHand) {
   EXPECT_TRUE(same_floats(decoded_by(GetParam(), problem, message), x));
   x[1] = 0, x[31] = 0, x[0] = -3, x[5] = 4;  // 2-norm 5
   const Qsgd two{33, 32, 5, Norm::two};
-  EXPECT_TRUE(same_words(encoded(GetParam(), two, x), Message{std::bit_cast<uint32_t>(5.0f), std::bit_cast<uint32_t>(4.0f),  //
-                                                              1, 1, 1, 1u << 5, 0, 1, 0, 1}));
+  EXPECT_TRUE(
+      same_words(encoded(GetParam(), two, x), Message{std::bit_cast<uint32_t>(5.0f), std::bit_cast<uint32_t>(4.0f),  //
+                                                      1, 1, 1, 1u << 5, 0, 1, 0, 1}));
 }
 
 TEST(Qsgd, SizeOfAMessage) {
@@ -43,7 +45,8 @@ TEST(Qsgd, SizeOfAMessage) {
   EXPECT_EQ((Qsgd{1, 32, 4, Norm::two}.bits()), 4);
   EXPECT_EQ((Qsgd{1, 32, 65535, Norm::two}.bits()), 17);
   EXPECT_EQ((Qsgd{1, 32, 1, Norm::two}.message_words()), 1 + 2);
-  EXPECT_EQ((Qsgd{1024, 512, 7, Norm::two}.message_words()), 2 + 32 * 4);  // n (1 + ceil(log2(s + 1))) + 32 per bucket, in bits
+  EXPECT_EQ((Qsgd{1024, 512, 7, Norm::two}.message_words()),
+            2 + 32 * 4);  // n (1 + ceil(log2(s + 1))) + 32 per bucket, in bits
   EXPECT_EQ((Qsgd{1025, 512, 7, Norm::two}.message_words()), 3 + 33 * 4);
   EXPECT_EQ((Qsgd{100, INT64_MAX / 32 * 32, 1, Norm::two}.message_words()), 1 + 4 * 2);  // the whole tensor
 }
@@ -72,9 +75,11 @@ TEST_P(QsgdVersions, NonFiniteInputAffectsOnlyItsBucket) {
       const Message message = encoded(GetParam(), problem, x);
       const auto out = decoded_by(GetParam(), problem, message);
       for (std::size_t b = 0; b < 3; ++b) {
-        const bool is_finite = std::all_of(x.begin() + 32 * b, x.begin() + 32 * b + 32, [](float v) { return std::isfinite(v); });
+        const bool is_finite =
+            std::all_of(x.begin() + 32 * b, x.begin() + 32 * b + 32, [](float v) { return std::isfinite(v); });
         EXPECT_EQ(message[b] == 0x7FC00000, !is_finite) << name;
-        for (std::size_t i = 32 * b; i < 32 * b + 32; ++i) ASSERT_EQ(std::isnan(out[i]), !is_finite) << name << ", coordinate " << i;
+        for (std::size_t i = 32 * b; i < 32 * b + 32; ++i)
+          ASSERT_EQ(std::isnan(out[i]), !is_finite) << name << ", coordinate " << i;
       }
     }
   const Qsgd problem{64, 64, 3, Norm::two};  // the norm overflows, though every coordinate is finite
@@ -116,8 +121,10 @@ TEST_P(QsgdVersions, VarianceIsBelowThePapersBound) {
   for (const int32_t levels : {1, 4, 16}) {
     double sum = 0;
     for (uint32_t step = 0; step < 400; ++step) {
-      const auto out = round_trip(GetParam(), {kCount, kCount, levels, Norm::two}, x, Draws(9, 0, step, Purpose::codec));
-      for (std::size_t i = 0; i < x.size(); ++i) sum += (double(out[i]) - double(x[i])) * (double(out[i]) - double(x[i]));
+      const auto out =
+          round_trip(GetParam(), {kCount, kCount, levels, Norm::two}, x, Draws(9, 0, step, Purpose::codec));
+      for (std::size_t i = 0; i < x.size(); ++i)
+        sum += (double(out[i]) - double(x[i])) * (double(out[i]) - double(x[i]));
     }
     const double s = levels, bound = std::min(kCount / (s * s), std::sqrt(double(kCount)) / s) * squares;
     EXPECT_LT(sum / 400, bound) << levels;
@@ -129,14 +136,16 @@ TEST_P(QsgdVersions, VarianceIsBelowThePapersBound) {
 
 TEST_P(QsgdVersions, DrawsAreIndexedByCoordinate) {
   const Values x(256, 0.3f);
-  const auto of = [&](const Draws& draws, int64_t bucket) { return encoded(GetParam(), {256, bucket, 1, Norm::two}, x, draws); };
+  const auto of = [&](const Draws& draws, int64_t bucket) {
+    return encoded(GetParam(), {256, bucket, 1, Norm::two}, x, draws);
+  };
   EXPECT_EQ(of(kDraws, 256), of(kDraws, 256));
   EXPECT_NE(of(kDraws, 256), of(Draws(1234, 4, 17, Purpose::codec), 256));
   EXPECT_NE(of(kDraws, 256), of(Draws(1234, 3, 18, Purpose::codec), 256));
   // Encode the second half as a separate tensor whose random numbers start at its offset.
   const Message whole = of(kDraws, 128);
-  const Message half =
-      encoded(GetParam(), {128, 128, 1, Norm::two}, Values(x.begin() + 128, x.end()), Draws(1234, 3, 17, Purpose::codec, 128));
+  const Message half = encoded(GetParam(), {128, 128, 1, Norm::two}, Values(x.begin() + 128, x.end()),
+                               Draws(1234, 3, 17, Purpose::codec, 128));
   EXPECT_TRUE(same_words(std::span(half).subspan(1), std::span(whole).subspan(2 + 8)));
 }
 

@@ -35,10 +35,14 @@ inline std::vector<NamedValues> finite_values(int64_t count) {
   };
   return {
       {"normals", map([](std::size_t, float v) { return v; })},
-      {"small normals with zeros", map([](std::size_t i, float v) { return i % 3 == 0 ? (i % 2 ? -0.0f : 0.0f) : 1e-20f * v; })},
+      {"small normals with zeros",
+       map([](std::size_t i, float v) { return i % 3 == 0 ? (i % 2 ? -0.0f : 0.0f) : 1e-20f * v; })},
       {"zeros", map([](std::size_t i, float) { return i % 2 ? -0.0f : 0.0f; })},
-      {"denormals", map([](std::size_t i, float v) { return static_cast<float>(i % 5 + 1) * (v < 0 ? -FLT_TRUE_MIN : FLT_TRUE_MIN); })},
-      {"one outlier", map([&](std::size_t i, float v) { return i == static_cast<std::size_t>(count / 2) ? -1e30f : v; })},
+      {"denormals", map([](std::size_t i, float v) {
+         return static_cast<float>(i % 5 + 1) * (v < 0 ? -FLT_TRUE_MIN : FLT_TRUE_MIN);
+       })},
+      {"one outlier",
+       map([&](std::size_t i, float v) { return i == static_cast<std::size_t>(count / 2) ? -1e30f : v; })},
       {"equal magnitudes", map([](std::size_t, float v) { return v < 0 ? -0.1f : 0.1f; })},
       {"the largest numbers", map([](std::size_t i, float) { return i % 3 ? FLT_MAX : -FLT_MAX; })},
   };
@@ -65,19 +69,23 @@ inline std::vector<NamedValues> all_values(int64_t count) {
 }
 
 inline ::testing::AssertionResult same_words(std::span<const uint32_t> got, std::span<const uint32_t> want) {
-  if (got.size() != want.size()) return ::testing::AssertionFailure() << got.size() << " words instead of " << want.size();
+  if (got.size() != want.size())
+    return ::testing::AssertionFailure() << got.size() << " words instead of " << want.size();
   for (std::size_t i = 0; i < want.size(); ++i)
     if (got[i] != want[i])
-      return ::testing::AssertionFailure() << fmt::format("word {} of {}: {:08x} instead of {:08x}", i, want.size(), got[i], want[i]);
+      return ::testing::AssertionFailure()
+             << fmt::format("word {} of {}: {:08x} instead of {:08x}", i, want.size(), got[i], want[i]);
   return ::testing::AssertionSuccess();
 }
 
 /// Compares bitwise, but treats all NaNs as equal, since devices generate different NaN patterns.
 inline ::testing::AssertionResult same_floats(std::span<const float> got, std::span<const float> want) {
-  if (got.size() != want.size()) return ::testing::AssertionFailure() << got.size() << " numbers instead of " << want.size();
+  if (got.size() != want.size())
+    return ::testing::AssertionFailure() << got.size() << " numbers instead of " << want.size();
   for (std::size_t i = 0; i < want.size(); ++i)
     if (std::memcmp(&got[i], &want[i], 4) != 0 && !(std::isnan(got[i]) && std::isnan(want[i])))
-      return ::testing::AssertionFailure() << fmt::format("number {} of {}: {:.9g} instead of {:.9g}", i, want.size(), got[i], want[i]);
+      return ::testing::AssertionFailure()
+             << fmt::format("number {} of {}: {:.9g} instead of {:.9g}", i, want.size(), got[i], want[i]);
   return ::testing::AssertionSuccess();
 }
 
@@ -88,8 +96,10 @@ inline Values at_rounding_thresholds(int64_t count, const Draws& draws) {
   bool up = false;
   for (int64_t i = 0; i < count; ++i) {
     const uint32_t draw = draws.of(i);
-    if (i % 32 == 0) values[static_cast<std::size_t>(i)] = 1;
-    else if (draw < (1u << 24)) values[static_cast<std::size_t>(i)] = static_cast<float>(draw + ((up = !up) ? 1 : 0)) * 0x1p-32f;
+    if (i % 32 == 0)
+      values[static_cast<std::size_t>(i)] = 1;
+    else if (draw < (1u << 24))
+      values[static_cast<std::size_t>(i)] = static_cast<float>(draw + ((up = !up) ? 1 : 0)) * 0x1p-32f;
   }
   return values;
 }
@@ -103,7 +113,8 @@ struct DrawAtByte {
   bool is_up;
 
   uint32_t threshold() const {
-    return static_cast<uint32_t>(((static_cast<uint64_t>(byte) << 32) + static_cast<uint64_t>(range) - 1) / static_cast<uint64_t>(range));
+    return static_cast<uint32_t>(((static_cast<uint64_t>(byte) << 32) + static_cast<uint64_t>(range) - 1) /
+                                 static_cast<uint64_t>(range));
   }
   /// Shifts the stream so that this draw is element `at`. Requires at % 4 == element % 4.
   Draws moved_to(int64_t at) const { return Draws(3, 1, step, Purpose::codec, element - at); }
@@ -180,9 +191,10 @@ class Arrays {
     for (std::size_t i = 0; i < outputs_.size(); ++i) {
       const bool are_words = outputs_[i].bytes % 4 == 0;
       const Bytes got = written<uint8_t>(i), bytes = want.written<uint8_t>(i);
-      const auto result = any_nan     ? same_floats(written<float>(i), want.written<float>(i))
-                          : are_words ? same_words(written<uint32_t>(i), want.written<uint32_t>(i))
-                                      : same_words(Message(got.begin(), got.end()), Message(bytes.begin(), bytes.end()));
+      const auto result = any_nan ? same_floats(written<float>(i), want.written<float>(i))
+                          : are_words
+                              ? same_words(written<uint32_t>(i), want.written<uint32_t>(i))
+                              : same_words(Message(got.begin(), got.end()), Message(bytes.begin(), bytes.end()));
       if (!result) return result;
     }
     return ::testing::AssertionSuccess();
@@ -282,7 +294,9 @@ std::string refused(std::size_t number, const Arguments& arguments) {
   const auto all = versions<Arguments>();
   return refusal([&] { device::launch(all[number - 1], all.name(), arguments, nullptr, nullptr); });
 }
-inline bool is_unaligned(const std::string& refusal) { return refusal.find("is not a multiple of 16") != std::string::npos; }
+inline bool is_unaligned(const std::string& refusal) {
+  return refusal.find("is not a multiple of 16") != std::string::npos;
+}
 
 // Argument builders for same_as_reference() and called().
 
@@ -294,7 +308,12 @@ inline auto scaling(const Ternary& problem, const Values& x) {
 }
 inline auto encoding(const Ternary& problem, const Draws& draws, const Values& x, float limit, float scale) {
   return [=](Arrays& at) {
-    return TernaryEncode{problem, draws, at.in(x), at.in(Values{limit}), at.in(Values{scale}), at.out<uint32_t>(problem.message_words())};
+    return TernaryEncode{problem,
+                         draws,
+                         at.in(x),
+                         at.in(Values{limit}),
+                         at.in(Values{scale}),
+                         at.out<uint32_t>(problem.message_words())};
   };
 }
 /// An empty `memory` disables error feedback. Output 0 is the message and output 1 is the memory.
@@ -308,11 +327,14 @@ inline auto encoding(const ScaledSign& problem, const Values& x, const Values& m
 template <class Decode, class Problem = decltype(Decode::problem)>
 auto decoding(const Problem& problem, const Message& message, const Values& start = {}) {
   return [=](Arrays& at) {
-    return Decode{problem, at.in(message), start.empty() ? at.out<float>(problem.count) : at.in_out(start), !start.empty()};
+    return Decode{problem, at.in(message), start.empty() ? at.out<float>(problem.count) : at.in_out(start),
+                  !start.empty()};
   };
 }
 inline auto encoding(const ImageLevels& problem, const Draws& draws, const Bytes& images) {
-  return [=](Arrays& at) { return ImageLevelsEncode{problem, draws, at.in(images), at.out<uint32_t>(problem.message_words())}; };
+  return [=](Arrays& at) {
+    return ImageLevelsEncode{problem, draws, at.in(images), at.out<uint32_t>(problem.message_words())};
+  };
 }
 template <class T>
 auto decoding(const ImageLevels& problem, const Message& message) {
@@ -327,7 +349,8 @@ inline auto drawing(const Sparse& problem, const Draws& draws) {
 
 /// The significant coordinates.
 template <class T, class Implementation>
-Indices significant(const Implementation& implementation, const AlignedVector<T>& v, const AlignedVector<T>& w, double threshold) {
+Indices significant(const Implementation& implementation, const AlignedVector<T>& v, const AlignedVector<T>& w,
+                    double threshold) {
   const int64_t count = std::ssize(v);
   const Arrays arrays = called(implementation, [&](Arrays& at) {
     int64_t* const found = at.out<int64_t>(1);

@@ -21,7 +21,8 @@ void decode_range(const Scatter<T>& arguments, int64_t begin, int64_t end);
 /// Throws unless [begin, end) is such a range of `count` coordinates.
 inline void require_range(int64_t begin, int64_t end, int64_t count) {
   REQUIRE(0 <= begin && begin < end && end <= count && begin % kGroup == 0,
-          "coordinates [{}, {}) of {}: a range must lie in its tensor and begin at a multiple of {}", begin, end, count, kGroup);
+          "coordinates [{}, {}) of {}: a range must lie in its tensor and begin at a multiple of {}", begin, end, count,
+          kGroup);
 }
 
 }  // namespace skewbench::quantize

@@ -51,16 +51,19 @@ __global__ void __launch_bounds__(kLanes)
 }
 
 template <int kWidth>
-__global__ void __launch_bounds__(kBlock) scaled_sign_keep_kernel(int64_t count, const uint32_t* message, const float* x, float* memory) {
+__global__ void __launch_bounds__(kBlock)
+    scaled_sign_keep_kernel(int64_t count, const uint32_t* message, const float* x, float* memory) {
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(count)) return;
   const float scale = __uint_as_float(message[0]);
   const auto keep = [=](float v, float kept) { return kept_of_sign(v + kept, scale); };
-  store_unit(memory, unit, count, device::each<kWidth>(keep, load_unit<kWidth>(x, unit, count), load_unit<kWidth>(memory, unit, count)));
+  store_unit(memory, unit, count,
+             device::each<kWidth>(keep, load_unit<kWidth>(x, unit, count), load_unit<kWidth>(memory, unit, count)));
 }
 
 template <int kWidth>
-__global__ void __launch_bounds__(kBlock) scaled_sign_decode_kernel(int64_t count, const uint32_t* message, float* out, bool add) {
+__global__ void __launch_bounds__(kBlock)
+    scaled_sign_decode_kernel(int64_t count, const uint32_t* message, float* out, bool add) {
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(count)) return;
   const float scale = __uint_as_float(message[0]);
@@ -81,14 +84,16 @@ void encode(const ScaledSignEncode& a, void* workspace, device::Stream stream) {
   scaled_sign_scale_kernel<<<1, lane_threads(chunks), 0, stream>>>(count, chunks, partials, a.message);
   CUDA_LAUNCHED(scaled_sign_scale_kernel);
   if (!a.memory) return;
-  scaled_sign_keep_kernel<kWidth><<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.x, a.memory);
+  scaled_sign_keep_kernel<kWidth>
+      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.x, a.memory);
   CUDA_LAUNCHED(scaled_sign_keep_kernel);
 }
 
 template <int kWidth>
 void decode(const ScaledSignDecode& a, device::Stream stream) {
   const int64_t count = a.problem.count;
-  scaled_sign_decode_kernel<kWidth><<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.out, a.add);
+  scaled_sign_decode_kernel<kWidth>
+      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.out, a.add);
   CUDA_LAUNCHED(scaled_sign_decode_kernel);
 }
 

@@ -107,13 +107,16 @@ TEST(ScaledSign, HostMatchesReferenceBytes) {
       for (const Values& memory : {Values(), test_arrays::normals<float>(count, 8)}) {
         SCOPED_TRACE(fmt::format("{} coordinates, {}{}", count, name, memory.empty() ? "" : ", with a memory"));
         ASSERT_TRUE(same_as_reference(kHost, encoding(ScaledSign{count}, x, memory)));
-        ASSERT_TRUE(same_as_reference(kHost, decoding<ScaledSignDecode>(ScaledSign{count}, encoded(kReference, x, memory).message), true));
+        ASSERT_TRUE(same_as_reference(
+            kHost, decoding<ScaledSignDecode>(ScaledSign{count}, encoded(kReference, x, memory).message), true));
       }
 }
 
 TEST_P(ScaledSignVersions, RejectsInvalidArguments) {
-  EXPECT_EQ(refused(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}), "0 coordinates: expected 1 to 17179869184");
-  EXPECT_EQ(refused(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}), "-1 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(refused(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}),
+            "0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(refused(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}),
+            "-1 coordinates: expected 1 to 17179869184");
 }
 
 }  // namespace

@@ -109,7 +109,8 @@ __global__ void __launch_bounds__(kBlock)
     keys_of(load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count), a.mask, key);
 #pragma unroll
     for (int c = 0; c < kWidth; ++c)
-      if (uint64_t{key[c]} >> (digit.shift + digit.bits) == prefix) atomicAdd(&bins[key[c] >> digit.shift & largest], 1u);
+      if (uint64_t{key[c]} >> (digit.shift + digit.bits) == prefix)
+        atomicAdd(&bins[key[c] >> digit.shift & largest], 1u);
   }
   __syncthreads();  // all keys are counted
 #pragma unroll
@@ -134,13 +135,16 @@ __global__ void __launch_bounds__(kBlock)
 #pragma unroll
   for (int b = 0; b < kBins / kBlock; ++b) {
     const uint64_t up_to = before + histogram[top - b];
-    if (before < left && left <= up_to) *selected = {prefix << bits | static_cast<uint32_t>(top - b), left - static_cast<uint32_t>(before)};
+    if (before < left && left <= up_to)
+      *selected = {prefix << bits | static_cast<uint32_t>(top - b), left - static_cast<uint32_t>(before)};
     before = up_to;
   }
 }
 
 // Packs two counts: larger keys in the low half and equal keys in the high half. Each sum stays below 2^31.
-__device__ uint64_t compared(uint32_t key, uint32_t threshold) { return key > threshold ? 1u : key == threshold ? uint64_t{1} << 32 : 0u; }
+__device__ uint64_t compared(uint32_t key, uint32_t threshold) {
+  return key > threshold ? 1u : key == threshold ? uint64_t{1} << 32 : 0u;
+}
 
 // Number of selected keys among those counted in `before`: all larger keys and the first `left` equal keys.
 __device__ uint32_t selected_of(uint64_t before, uint32_t left) {
@@ -149,7 +153,8 @@ __device__ uint32_t selected_of(uint64_t before, uint32_t left) {
 
 // One block per chunk. The last chunk, which may be short, is skipped because no offset depends on it.
 template <int kWidth>
-__global__ void __launch_bounds__(kBlock) select_count_kernel(RadixSelect a, const Selected* selected, uint64_t* counts) {
+__global__ void __launch_bounds__(kBlock)
+    select_count_kernel(RadixSelect a, const Selected* selected, uint64_t* counts) {
   __shared__ uint64_t of_warps[kWarps];
   const float* const words = reinterpret_cast<const float*>(a.words) + blockIdx.x * kSelectChunk;
   const uint32_t threshold = selected->prefix;
@@ -185,7 +190,8 @@ __global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, u
 }
 
 template <int version>
-__global__ void __launch_bounds__(kBlock) select_indices_kernel(RadixSelect a, const Selected* selected, const uint64_t* counts) {
+__global__ void __launch_bounds__(kBlock)
+    select_indices_kernel(RadixSelect a, const Selected* selected, const uint64_t* counts) {
   using Of = Plan<version>;
   constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysPerThread;
   __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each row needs one barrier
@@ -199,7 +205,8 @@ __global__ void __launch_bounds__(kBlock) select_indices_kernel(RadixSelect a, c
     for (int u = 0; u < kKeys / kWidth; ++u) {
       const int64_t unit = first / kWidth + u;
       Pack<kWidth> words{};
-      if (unit < units_of<kWidth>(a.count)) words = load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count);
+      if (unit < units_of<kWidth>(a.count))
+        words = load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count);
       uint32_t key[kWidth];
       keys_of(words, a.mask, key);
 #pragma unroll
@@ -229,7 +236,8 @@ void select(const RadixSelect& a, void* workspace, device::Stream stream) {
     select_histogram_kernel<version>
         <<<blocks_of(a.count, Of::kKeysPerHistogram), kBlock, 0, stream>>>(a, Of::kDigit[d], selected, histogram);
     CUDA_LAUNCHED(select_histogram_kernel);
-    select_digit_kernel<Of::kBins><<<1, kBlock, 0, stream>>>(Of::kDigit[d].bits, d == 0, static_cast<uint32_t>(a.k), histogram, selected);
+    select_digit_kernel<Of::kBins>
+        <<<1, kBlock, 0, stream>>>(Of::kDigit[d].bits, d == 0, static_cast<uint32_t>(a.k), histogram, selected);
     CUDA_LAUNCHED(select_digit_kernel);
   }
   if (blocks > 1) {
@@ -244,7 +252,8 @@ void select(const RadixSelect& a, void* workspace, device::Stream stream) {
 
 template <int version>
 void top_k(const TopK& a, void* workspace, device::Stream stream) {
-  select<version>({a.problem.count, a.problem.k, reinterpret_cast<const uint32_t*>(a.x), 0x7FFFFFFFu, a.indices}, workspace, stream);
+  select<version>({a.problem.count, a.problem.k, reinterpret_cast<const uint32_t*>(a.x), 0x7FFFFFFFu, a.indices},
+                  workspace, stream);
 }
 
 __global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(int64_t quads, Draws draws, uint32_t* numbers) {
@@ -267,7 +276,8 @@ void random_k(const RandomK& a, void* workspace, device::Stream stream) {
 static_assert(kMaskChunk == kBlock * device::kWarp, "a word for every thread");
 
 // A warp processes its 1024 coordinates 32 at a time. Lane r keeps the ballot of iteration r.
-__global__ void __launch_bounds__(kBlock) significant_mask_kernel(Significant<float> a, uint32_t* mask, uint64_t* counts) {
+__global__ void __launch_bounds__(kBlock)
+    significant_mask_kernel(Significant<float> a, uint32_t* mask, uint64_t* counts) {
   __shared__ uint64_t of_warps[kWarps];
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
   const int64_t first = blockIdx.x * kMaskChunk + warp * (kMaskChunk / kWarps) + lane;
@@ -285,7 +295,8 @@ __global__ void __launch_bounds__(kBlock) significant_mask_kernel(Significant<fl
   if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
 }
 
-__global__ void __launch_bounds__(kBlock) significant_indices_kernel(const uint32_t* mask, const uint64_t* counts, int32_t* indices) {
+__global__ void __launch_bounds__(kBlock)
+    significant_indices_kernel(const uint32_t* mask, const uint64_t* counts, int32_t* indices) {
   __shared__ uint64_t of_warps[kWarps];
   const uint32_t word_of_all = blockIdx.x * kBlock + threadIdx.x;
   uint32_t word = mask[word_of_all];
@@ -296,7 +307,8 @@ __global__ void __launch_bounds__(kBlock) significant_indices_kernel(const uint3
     indices[place++] = static_cast<int32_t>(word_of_all * device::kWarp + __ffs(static_cast<int>(word)) - 1);
 }
 
-__global__ void __launch_bounds__(kBlock) gather_kernel(int64_t k, const int32_t* indices, const float* x, float factor, float* values) {
+__global__ void __launch_bounds__(kBlock)
+    gather_kernel(int64_t k, const int32_t* indices, const float* x, float factor, float* values) {
   const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (j >= k) return;
   const float value = x[indices[j]];
@@ -311,7 +323,8 @@ __global__ void __launch_bounds__(kBlock) take_kernel(int64_t k, const int32_t* 
   x[i] = 0;
 }
 
-__global__ void __launch_bounds__(kBlock) scatter_kernel(int64_t k, const int32_t* indices, const float* values, float* out, bool add) {
+__global__ void __launch_bounds__(kBlock)
+    scatter_kernel(int64_t k, const int32_t* indices, const float* values, float* out, bool add) {
   const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (j >= k) return;
   const int32_t i = indices[j];

@@ -37,14 +37,16 @@ TEST_P(TopKCuda, Ties) {
 // Magnitudes one ulp apart, so that every threshold has immediate neighbours.
 TEST_P(TopKCuda, NeighbouringMagnitudes) {
   Values x(2102);
-  for (std::size_t i = 0; i < x.size(); ++i) x[i] = std::bit_cast<float>(static_cast<uint32_t>(0x3F8007FE + i * 11 % 7));
+  for (std::size_t i = 0; i < x.size(); ++i)
+    x[i] = std::bit_cast<float>(static_cast<uint32_t>(0x3F8007FE + i * 11 % 7));
   for (const int64_t k : {1, 300, 301, 302, 901, 1202, 1801, 1802, 1803}) check(x, k, "neighbouring magnitudes");
 }
 
 // Each value of the middle eleven-bit digit occurs once, so k determines which thread finds the digit.
 TEST_P(TopKCuda, ADigitInEveryThread) {
   Values x(2048);
-  for (std::size_t i = 0; i < x.size(); ++i) x[i] = std::bit_cast<float>(0x3F800000u + (static_cast<uint32_t>(i * 1237 % 2048) << 10));
+  for (std::size_t i = 0; i < x.size(); ++i)
+    x[i] = std::bit_cast<float>(0x3F800000u + (static_cast<uint32_t>(i * 1237 % 2048) << 10));
   for (int64_t thread = 0; thread < 256; thread += 9) check(x, 8 * thread + 3, "a digit in every thread");
 }
 
@@ -87,7 +89,8 @@ TEST_P(RandomKCuda, MatchesReferenceIndices) {
   for (const int64_t count : {1, 3, 4, 5, 1023, 1024, 1025, 5003})
     for (const int64_t k : {int64_t{1}, count / 5, count - 1, count})
       if (k > 0) {
-        EXPECT_TRUE(same_as_reference(GetParam(), drawing({count, k}, Draws(5, 0, 9, Purpose::codec, 128)))) << k << " of " << count;
+        EXPECT_TRUE(same_as_reference(GetParam(), drawing({count, k}, Draws(5, 0, 9, Purpose::codec, 128))))
+            << k << " of " << count;
       }
 }
 
@@ -97,8 +100,10 @@ TEST(TopKCuda, RejectsInvalidArguments) {
   const auto top_k = [&](std::size_t version, Sparse problem, int64_t shift) {
     return refused(version, TopK{problem, x.data() + shift, nullptr});
   };
-  EXPECT_EQ(top_k(1, {4, 5}, 0), "top_k v1 byte_digits: 5 of 4 coordinates: k must be between 1 and the coordinate count");
-  EXPECT_EQ(top_k(1, {int64_t{1} << 31, 5}, 0), "top_k v1 byte_digits: 2147483648 coordinates: expected 1 to 2147483647");
+  EXPECT_EQ(top_k(1, {4, 5}, 0),
+            "top_k v1 byte_digits: 5 of 4 coordinates: k must be between 1 and the coordinate count");
+  EXPECT_EQ(top_k(1, {int64_t{1} << 31, 5}, 0),
+            "top_k v1 byte_digits: 2147483648 coordinates: expected 1 to 2147483647");
   EXPECT_TRUE(is_unaligned(top_k(2, {4, 2}, 1)));
   EXPECT_EQ(refused(1, RandomK{{4, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
             "random_k v1 byte_digits: random stream offset 2 must be a multiple of 4");
@@ -129,7 +134,9 @@ TEST_P(SignificantCuda, AdversarialVectors) {
 }
 
 // The ratio of adjacent floats would round to 1 in float.
-TEST_P(SignificantCuda, OneUlpAboveTheThresholdIsSignificant) { check({1.7f, std::nextafter(1.7f, 2.0f)}, {1.7f, 1.7f}, 1, "neighbours"); }
+TEST_P(SignificantCuda, OneUlpAboveTheThresholdIsSignificant) {
+  check({1.7f, std::nextafter(1.7f, 2.0f)}, {1.7f, 1.7f}, 1, "neighbours");
+}
 
 // The 256 chunk counts plus the leading zero exceed the block size by one. The counts vary between chunks.
 TEST_P(SignificantCuda, ManyChunks) {
@@ -168,7 +175,9 @@ TEST_P(GatherCuda, MatchesReferenceBits) {
   for (const auto& [problem, indices] : cases())
     for (const float factor : {1.0f, 2.5f}) {
       const Values x = values_of(problem.count, 1);
-      const auto gather = [&, &p = problem, &i = indices](Arrays& at) { return Gather{p, at.in(i), at.in(x), factor, at.out<float>(p.k)}; };
+      const auto gather = [&, &p = problem, &i = indices](Arrays& at) {
+        return Gather{p, at.in(i), at.in(x), factor, at.out<float>(p.k)};
+      };
       ASSERT_TRUE(same_as_reference(GetParam(), gather)) << problem.k << " of " << problem.count;
     }
 }
@@ -176,8 +185,8 @@ TEST_P(GatherCuda, MatchesReferenceBits) {
 // Multiplication would turn a signalling NaN into a quiet one.
 TEST_P(GatherCuda, FactorOnePreservesBits) {
   const Values x{std::bit_cast<float>(0xFF800005u), FLT_TRUE_MIN};
-  const Arrays gathered =
-      called(GetParam(), [&](Arrays& at) { return Gather{{2, 2}, at.in(Indices{0, 1}), at.in(x), 1, at.out<float>(2)}; });
+  const Arrays gathered = called(
+      GetParam(), [&](Arrays& at) { return Gather{{2, 2}, at.in(Indices{0, 1}), at.in(x), 1, at.out<float>(2)}; });
   EXPECT_EQ(gathered.written<uint32_t>(), (Message{0xFF800005u, 1}));
 }
 
@@ -203,7 +212,8 @@ TEST_P(ScatterCuda, MatchesReferenceBits) {
         return Scatter<float>{p, at.in(i), at.in(values_of(p.k, 3)),
                               add ? at.in_out(test_arrays::normals<float>(p.count, 4)) : at.out<float>(p.count), add};
       };
-      ASSERT_TRUE(same_as_reference(GetParam(), scatter)) << problem.k << " of " << problem.count << (add ? ", added" : "");
+      ASSERT_TRUE(same_as_reference(GetParam(), scatter))
+          << problem.k << " of " << problem.count << (add ? ", added" : "");
     }
 }
 

@@ -35,7 +35,8 @@ uint32_t likely_floor(const Keys& keys, int64_t k) {
   std::vector<uint32_t> sample;
   for (int64_t i = 0; i < keys.count; i += step) sample.push_back(keys[i]);
   const double expected = double(k) / double(step);
-  const auto rank = static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);  // margin of three standard deviations
+  const auto rank =
+      static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);  // margin of three standard deviations
   if (rank >= std::ssize(sample)) return 0;
   std::nth_element(sample.begin(), sample.begin() + rank, sample.end(), std::greater());
   return sample[static_cast<std::size_t>(rank)];
@@ -83,13 +84,15 @@ constexpr int64_t kMost = std::numeric_limits<int32_t>::max();
 }  // namespace
 
 std::string why_not(const Sparse& problem) {
-  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMost)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
   if (problem.k >= 1 && problem.k <= problem.count) return "";
   return fmt::format("{} of {} coordinates: k must be between 1 and the coordinate count", problem.k, problem.count);
 }
 
 std::string why_not(const Significance& problem) {
-  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMost)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
   if (problem.threshold >= 0 && problem.threshold <= std::numeric_limits<float>::max()) return "";
   return fmt::format("a threshold of {}: it must be finite and not negative", problem.threshold);
 }
@@ -167,8 +170,10 @@ void decode_range(const Scatter<T>& a, int64_t begin, int64_t end) {
   if (!add) std::fill_n(out, end - begin, T{0});
   const int64_t first = std::lower_bound(indices, indices + problem.k, begin) - indices;
   for (int64_t j = first; j < problem.k && begin <= indices[j] && indices[j] < end; ++j) {
-    if (add) out[indices[j] - begin] += values[j];
-    else out[indices[j] - begin] = values[j];
+    if (add)
+      out[indices[j] - begin] += values[j];
+    else
+      out[indices[j] - begin] = values[j];
   }
 }
 template void decode_range(const Scatter<float>&, int64_t, int64_t);

@@ -28,7 +28,8 @@ TEST_P(TopKVersions, ByHand) {
 TEST_P(TopKVersions, NonFiniteValuesAreSelectedFirst) {
   EXPECT_EQ(top(GetParam(), Values{1, -INFINITY, 2, NAN, 3}, 1), (Indices{3}));
   EXPECT_EQ(top(GetParam(), Values{1, -INFINITY, 2, -NAN, 3}, 2), (Indices{1, 3}));
-  EXPECT_EQ(top(GetParam(), Values{FLT_TRUE_MIN, 0, -2 * FLT_TRUE_MIN}, 2), (Indices{0, 2})) << "denormals are not flushed";
+  EXPECT_EQ(top(GetParam(), Values{FLT_TRUE_MIN, 0, -2 * FLT_TRUE_MIN}, 2), (Indices{0, 2}))
+      << "denormals are not flushed";
 }
 
 // The residual is at most 1 - k / n of the tensor, with equality if all magnitudes are equal.
@@ -39,7 +40,8 @@ TEST_P(TopKVersions, IsAContraction) {
     run_ref(Take<float>{{1000, k}, top(GetParam(), x, k).data(), kept.data(), sent.data()});
     EXPECT_LE(test_arrays::dot(kept, kept), (1 - double(k) / 1000) * test_arrays::dot(x, x));
     const auto less = [](float a, float b) { return std::fabs(a) < std::fabs(b); };
-    EXPECT_LE(std::fabs(*std::max_element(kept.begin(), kept.end(), less)), std::fabs(*std::min_element(sent.begin(), sent.end(), less)));
+    EXPECT_LE(std::fabs(*std::max_element(kept.begin(), kept.end(), less)),
+              std::fabs(*std::min_element(sent.begin(), sent.end(), less)));
   }
 }
 
@@ -60,7 +62,8 @@ TEST(TopK, HostMatchesReferenceIndices) {
 
 TEST_P(TopKVersions, RejectsInvalidArguments) {
   EXPECT_EQ(refused(GetParam(), TopK{{0, 1}, nullptr, nullptr}), "0 coordinates: expected 1 to 2147483647");
-  EXPECT_EQ(refused(GetParam(), TopK{{3, 4}, nullptr, nullptr}), "4 of 3 coordinates: k must be between 1 and the coordinate count");
+  EXPECT_EQ(refused(GetParam(), TopK{{3, 4}, nullptr, nullptr}),
+            "4 of 3 coordinates: k must be between 1 and the coordinate count");
 }
 
 using RandomKVersions = HostTest;
@@ -107,7 +110,8 @@ TEST(RandomK, HostMatchesReferenceIndices) {
 }
 
 TEST_P(RandomKVersions, RejectsInvalidArguments) {
-  EXPECT_EQ(refused(GetParam(), RandomK{{3, 4}, kDraws, nullptr}), "4 of 3 coordinates: k must be between 1 and the coordinate count");
+  EXPECT_EQ(refused(GetParam(), RandomK{{3, 4}, kDraws, nullptr}),
+            "4 of 3 coordinates: k must be between 1 and the coordinate count");
   EXPECT_EQ(refused(GetParam(), RandomK{{3, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
             "random stream offset 2 must be a multiple of 4");
 }
@@ -140,8 +144,10 @@ TEST(Significant, HostMatchesReferenceIndices) {
     const Values w = test_arrays::normals<float>(count, 3);
     for (const auto& [name, v] : all_values(count))
       for (const double threshold : {0.0, 0.1, 3.0}) {
-        ASSERT_EQ(significant(kHost, v, w, threshold), significant(kReference, v, w, threshold)) << name << ", " << threshold;
-        ASSERT_EQ(significant(kHost, w, v, threshold), significant(kReference, w, v, threshold)) << name << ", " << threshold;
+        ASSERT_EQ(significant(kHost, v, w, threshold), significant(kReference, v, w, threshold))
+            << name << ", " << threshold;
+        ASSERT_EQ(significant(kHost, w, v, threshold), significant(kReference, w, v, threshold))
+            << name << ", " << threshold;
       }
   }
 }
@@ -165,13 +171,16 @@ TEST_P(SparseVersions, ByHand) {
   const Values x{1, 2, 3, 4, 5, 6};
   const auto scattered = [&](const Values& values, const Values& start) {
     const auto scatter = [&](Arrays& at) {
-      return Scatter<float>{problem, at.in(indices), at.in(values), start.empty() ? at.out<float>(6) : at.in_out(start), !start.empty()};
+      return Scatter<float>{problem, at.in(indices), at.in(values), start.empty() ? at.out<float>(6) : at.in_out(start),
+                            !start.empty()};
     };
     return called(GetParam(), scatter).written<float>();
   };
-  const Arrays gathered = called(GetParam(), [&](Arrays& at) { return Gather{problem, at.in(indices), at.in(x), 2, at.out<float>(3)}; });
+  const Arrays gathered =
+      called(GetParam(), [&](Arrays& at) { return Gather{problem, at.in(indices), at.in(x), 2, at.out<float>(3)}; });
   EXPECT_TRUE(same_floats(gathered.written<float>(), Values{2, 6, 12}));
-  const Arrays taken = called(GetParam(), [&](Arrays& at) { return Take<float>{problem, at.in(indices), at.in_out(x), at.out<float>(3)}; });
+  const Arrays taken = called(
+      GetParam(), [&](Arrays& at) { return Take<float>{problem, at.in(indices), at.in_out(x), at.out<float>(3)}; });
   EXPECT_TRUE(same_floats(taken.written<float>(0), Values{0, 2, 0, 4, 5, 0}));
   EXPECT_TRUE(same_floats(taken.written<float>(1), Values{1, 3, 6}));
   EXPECT_TRUE(same_floats(scattered({1, 3, 6}, {}), Values{1, 0, 3, 0, 0, 6}));

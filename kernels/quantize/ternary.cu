@@ -20,7 +20,8 @@ constexpr int kBlock = 256;
 
 // partials [2][chunks] gets the sums of deviations and of their squares if clipping, and the largest magnitudes otherwise.
 template <int kWidth>
-__global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {
+__global__ void __launch_bounds__(kLanes / kWidth)
+    ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {
   __shared__ double of_warps[2][kWarpsPerBlock];
   const int64_t begin = blockIdx.x * kChunk, end = min(begin + kChunk, count);
   const float first = x[0];
@@ -31,26 +32,31 @@ __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t
 #pragma unroll
     for (int c = 0; c < kWidth; ++c) {
       const double deviation = double(v.of[c]) - double(first);
-      if (is_clipped) sum_or_largest[c] += deviation, squares[c] += deviation * deviation;
-      else sum_or_largest[c] = Larger()(sum_or_largest[c], fabs(double(v.of[c])));
+      if (is_clipped)
+        sum_or_largest[c] += deviation, squares[c] += deviation * deviation;
+      else
+        sum_or_largest[c] = Larger()(sum_or_largest[c], fabs(double(v.of[c])));
     }
   }
   const auto of_block = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {
     return tree_of_block(tree_of_thread(lane, combine), scratch, combine);
   };
-  const double of_chunk = is_clipped ? of_block(sum_or_largest, of_warps[0], Plus()) : of_block(sum_or_largest, of_warps[0], Larger());
+  const double of_chunk =
+      is_clipped ? of_block(sum_or_largest, of_warps[0], Plus()) : of_block(sum_or_largest, of_warps[0], Larger());
   if (threadIdx.x == 0) partials[blockIdx.x] = of_chunk;
   if (!is_clipped) return;
   const double of_squares = of_block(squares, of_warps[1], Plus());
   if (threadIdx.x == 0) partials[gridDim.x + blockIdx.x] = of_squares;
 }
 
-__global__ void __launch_bounds__(kLanes) ternary_scale_kernel(Ternary problem, int64_t chunks, const double* partials, float* scale) {
+__global__ void __launch_bounds__(kLanes)
+    ternary_scale_kernel(Ternary problem, int64_t chunks, const double* partials, float* scale) {
   __shared__ double of_warps[2][kWarpsPerBlock];
   uint32_t bits;
   if (problem.is_clipped()) {
     const double sum = lanes_of_block(chunks, partials, of_warps[0], Plus());
-    bits = clipped_scale_bits(sum, lanes_of_block(chunks, partials + chunks, of_warps[1], Plus()), problem.count, problem.clip);
+    bits = clipped_scale_bits(sum, lanes_of_block(chunks, partials + chunks, of_warps[1], Plus()), problem.count,
+                              problem.clip);
   } else {
     bits = scale_bits(static_cast<float>(lanes_of_block(chunks, partials, of_warps[0], Larger())));
   }
@@ -59,7 +65,8 @@ __global__ void __launch_bounds__(kLanes) ternary_scale_kernel(Ternary problem, 
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    ternary_encode_kernel(int64_t count, Draws draws, const float* x, const float* limit, const float* scale, uint32_t* message) {
+    ternary_encode_kernel(int64_t count, Draws draws, const float* x, const float* limit, const float* scale,
+                          uint32_t* message) {
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
   const uint32_t bits = agreed_scale_bits(*limit, *scale);
   if (unit == 0) message[0] = bits;
@@ -89,7 +96,8 @@ void scale(const TernaryScale& a, void* workspace, device::Stream stream) {
 template <int kWidth>
 void encode(const TernaryEncode& a, device::Stream stream) {
   const int64_t count = a.problem.count;
-  ternary_encode_kernel<kWidth><<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.draws, a.x, a.limit, a.scale, a.message);
+  ternary_encode_kernel<kWidth>
+      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.draws, a.x, a.limit, a.scale, a.message);
   CUDA_LAUNCHED(ternary_encode_kernel);
 }
 

@@ -49,7 +49,8 @@ void run_host(const TernaryEncode& a) {
     return;
   }
   for (int64_t i = 0; i < problem.count; i += kGroup)
-    encode_group(problem.count - i, x + i, std::min(limit, agreed), agreed, 1, draws, i, 2, message + 1 + i / kGroup * 2);
+    encode_group(problem.count - i, x + i, std::min(limit, agreed), agreed, 1, draws, i, 2,
+                 message + 1 + i / kGroup * 2);
 }
 
 }  // namespace skewbench::quantize

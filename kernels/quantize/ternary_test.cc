@@ -6,7 +6,9 @@ namespace {
 
 const Draws kDraws(77, 1, 2, Purpose::codec);
 
-float scale_by(By by, const Ternary& problem, const Values& x) { return called(by, scaling(problem, x)).written<float>()[0]; }
+float scale_by(By by, const Ternary& problem, const Values& x) {
+  return called(by, scaling(problem, x)).written<float>()[0];
+}
 
 Message encoded(By by, const Ternary& problem, const Values& x, float limit, float scale, const Draws& draws = kDraws) {
   return called(by, encoding(problem, draws, x, limit, scale)).written<uint32_t>();
@@ -34,7 +36,8 @@ TEST_P(TernaryVersions, MessageByHand) {
   EXPECT_TRUE(same_words(encoded(GetParam(), problem, x), Message{std::bit_cast<uint32_t>(2.0f), 2, 3, 2, 2}));
   EXPECT_TRUE(same_floats(decoded(34, encoded(GetParam(), problem, x)), x));
   EXPECT_EQ(encoded(GetParam(), problem, Values(34)), (Message{0, 0, 0, 0, 0}));
-  EXPECT_EQ(encoded(GetParam(), problem, x, 0.0f, 2.0f), (Message{std::bit_cast<uint32_t>(2.0f), 0, 0, 0, 0})) << "clipped to 0";
+  EXPECT_EQ(encoded(GetParam(), problem, x, 0.0f, 2.0f), (Message{std::bit_cast<uint32_t>(2.0f), 0, 0, 0, 0}))
+      << "clipped to 0";
 }
 
 TEST(Ternary, SizeOfAMessage) {
@@ -132,7 +135,8 @@ TEST(Ternary, HostMatchesReferenceBytes) {
 
 TEST_P(TernaryVersions, RejectsInvalidArguments) {
   const auto of = [](Ternary problem, int64_t first = 0) {
-    return refused(GetParam(), TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr, nullptr, nullptr});
+    return refused(GetParam(),
+                   TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr, nullptr, nullptr});
   };
   EXPECT_EQ(of({0, 0}), "0 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(of({4, -1}), "clipping at -1 standard deviations: it must be positive, or 0 for none");

@@ -21,9 +21,10 @@ constexpr int kBlock = kChunk / 4;
 struct Factors {
   __device__ Factors(const Step& a, const AdamFactors<float>& of_adam, const Range& range)
       : adam(of_adam), rate(static_cast<float>(a.options.lr * range.lr_multiplier)),
-        decay(static_cast<float>(a.options.weight_decay * range.decay_multiplier)), momentum(static_cast<float>(a.options.momentum)),
-        share(static_cast<float>(a.options.statistic_momentum)), uses_momentum(a.momentum && momentum != 0),
-        is_nesterov(a.options.nesterov), is_decoupled(a.options.decoupled_decay) {}
+        decay(static_cast<float>(a.options.weight_decay * range.decay_multiplier)),
+        momentum(static_cast<float>(a.options.momentum)), share(static_cast<float>(a.options.statistic_momentum)),
+        uses_momentum(a.momentum && momentum != 0), is_nesterov(a.options.nesterov),
+        is_decoupled(a.options.decoupled_decay) {}
 
   // x after a step without momentum.
   __device__ float plain(float x, float gradient) const { return fmaf(-rate, fmaf(decay, x, gradient), x); }
@@ -100,8 +101,10 @@ __global__ void sgd_step_v1_kernel(Step a, AdamFactors<float> adam) {
   const int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (i >= a.table.size) return;
   const Range range = range_of(a.table, i);
-  if (i < range.end) step<1>(a, range, Factors(a, adam, range), i);
-  else a.x_out[i] = 0;
+  if (i < range.end)
+    step<1>(a, range, Factors(a, adam, range), i);
+  else
+    a.x_out[i] = 0;
 }
 
 __global__ void sgd_step_v2_kernel(Step a, AdamFactors<float> adam) {
@@ -128,13 +131,15 @@ __global__ void sgd_step_v2_kernel(Step a, AdamFactors<float> adam) {
 
 template <>
 void launch<1>(const Step& a, void*, device::Stream stream) {
-  sgd_step_v1_kernel<<<static_cast<unsigned>(ceil_div(a.table.size, kBlock)), kBlock, 0, stream>>>(a, AdamFactors<float>(a.options));
+  sgd_step_v1_kernel<<<static_cast<unsigned>(ceil_div(a.table.size, kBlock)), kBlock, 0, stream>>>(
+      a, AdamFactors<float>(a.options));
   CUDA_LAUNCHED(sgd_step_v1_kernel);
 }
 
 template <>
 void launch<2>(const Step& a, void*, device::Stream stream) {
-  sgd_step_v2_kernel<<<static_cast<unsigned>(a.table.chunk_count), kBlock, 0, stream>>>(a, AdamFactors<float>(a.options));
+  sgd_step_v2_kernel<<<static_cast<unsigned>(a.table.chunk_count), kBlock, 0, stream>>>(a,
+                                                                                        AdamFactors<float>(a.options));
   CUDA_LAUNCHED(sgd_step_v2_kernel);
 }
 

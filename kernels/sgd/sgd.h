@@ -38,8 +38,8 @@ struct Options {
   // Adam only. It ignores `nesterov`.
   double second_momentum = 0.999;
   double epsilon = 1e-8;
-  bool dampened = true;          ///< scales g by 1 - momentum in the first moment; false in the published quasi-global Adam
-  bool decoupled_decay = false;  ///< AdamW: weight decay bypasses the moments
+  bool dampened = true;  ///< scales g by 1 - momentum in the first moment; false in the published quasi-global Adam
+  bool decoupled_decay = false;                        ///< AdamW: weight decay bypasses the moments
   double first_correction = 1, second_correction = 1;  ///< bias corrections of the two moments
 
   /// Sets the bias corrections for a step, counted from 0.
@@ -115,15 +115,17 @@ struct BasicStep {
   bool update_momentum;
   T* second_moment = nullptr;  ///< non-null selects Adam
   bool update_second_moment = true;
-  const Scalars* uploaded = nullptr;  ///< device memory that replaces `options`, so that one CUDA graph serves every learning rate
+  const Scalars* uploaded =
+      nullptr;  ///< device memory that replaces `options`, so that one CUDA graph serves every learning rate
 
   bool uses_momentum() const { return second_moment || (momentum && static_cast<float>(options.momentum) != 0); }
   int64_t bytes_read() const {
-    return 4 *
-           (table.parameters * (2 + uses_momentum() + (second_moment != nullptr)) + table.statistics * (options.frozen_statistics ? 1 : 2));
+    return 4 * (table.parameters * (2 + uses_momentum() + (second_moment != nullptr)) +
+                table.statistics * (options.frozen_statistics ? 1 : 2));
   }
   int64_t bytes_written() const {
-    return 4 * (table.size + table.parameters * ((uses_momentum() && update_momentum) + (second_moment && update_second_moment)));
+    return 4 * (table.size +
+                table.parameters * ((uses_momentum() && update_momentum) + (second_moment && update_second_moment)));
   }
 };
 using Step = BasicStep<float>;

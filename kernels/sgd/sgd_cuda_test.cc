@@ -14,7 +14,8 @@ Layout layout_of(std::vector<int64_t> lengths, std::vector<int64_t> statistics) 
   Layout layout;
   double multiplier = 1;
   for (const int64_t length : lengths) {
-    layout.add(fmt::format("tensor{}", layout.tensors().size()), TensorKind::weight, 1, length, multiplier, 2 - multiplier);
+    layout.add(fmt::format("tensor{}", layout.tensors().size()), TensorKind::weight, 1, length, multiplier,
+               2 - multiplier);
     multiplier += 0.17;  // adjacent tensors get different factors
   }
   for (const int64_t length : statistics)
@@ -55,11 +56,12 @@ Inputs draw(const Layout& layout) {
 
 VERSION_SUITE(SgdCuda, step_versions());
 
-void expect_reference(const device::Version<Step>& version, const Layout& layout, const Options& options, bool has_momentum, bool updates,
-                      bool is_in_place, bool is_adam = false, bool updates_second = true) {
-  SCOPED_TRACE(fmt::format("{} elements, momentum {} {}, nesterov {}, frozen {}, updates {}, in place {}, adam {} {}", layout.size(),
-                           has_momentum, options.momentum, options.nesterov, options.frozen_statistics, updates, is_in_place, is_adam,
-                           updates_second));
+void expect_reference(const device::Version<Step>& version, const Layout& layout, const Options& options,
+                      bool has_momentum, bool updates, bool is_in_place, bool is_adam = false,
+                      bool updates_second = true) {
+  SCOPED_TRACE(fmt::format("{} elements, momentum {} {}, nesterov {}, frozen {}, updates {}, in place {}, adam {} {}",
+                           layout.size(), has_momentum, options.momentum, options.nesterov, options.frozen_statistics,
+                           updates, is_in_place, is_adam, updates_second));
   const Inputs in = draw(layout);
   Inputs want = in;
   run_ref(Step{{&layout},
@@ -78,8 +80,15 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
   device::copy_to_device(momentum.data(), in.momentum.data(), 4 * layout.size(), nullptr);
   device::copy_to_device(second.data(), in.second.data(), 4 * layout.size(), nullptr);
   if (is_in_place) device::copy_to_device(out.data(), in.x.data(), 4 * layout.size(), nullptr);
-  Step step{on_device.table(), options, is_in_place ? out.data() : x.data(), gradient.data(), has_momentum ? momentum.data() : nullptr,
-            out.data(),        updates, is_adam ? second.data() : nullptr,   updates_second};
+  Step step{on_device.table(),
+            options,
+            is_in_place ? out.data() : x.data(),
+            gradient.data(),
+            has_momentum ? momentum.data() : nullptr,
+            out.data(),
+            updates,
+            is_adam ? second.data() : nullptr,
+            updates_second};
   const Scalars scalars(options);
   device::Array<Scalars> uploaded(1);
   device::copy_to_device(uploaded.data(), &scalars, sizeof scalars, nullptr);
@@ -95,16 +104,21 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
 TEST_P(SgdCuda, EqualsTheReferenceToTheBit) {
   for (const Layout& layout : layouts())
     for (int flags = 0; flags < 32; ++flags) {
-      const bool has_momentum = flags & 1, is_nesterov = flags & 2, updates = flags & 4, is_frozen = flags & 8, is_in_place = flags & 16;
-      expect_reference(GetParam(), layout, {0.13, 0.9, 0.01, is_nesterov, 0.3, is_frozen}, has_momentum, updates, is_in_place);
+      const bool has_momentum = flags & 1, is_nesterov = flags & 2, updates = flags & 4, is_frozen = flags & 8,
+                 is_in_place = flags & 16;
+      expect_reference(GetParam(), layout, {0.13, 0.9, 0.01, is_nesterov, 0.3, is_frozen}, has_momentum, updates,
+                       is_in_place);
     }
 }
 
 TEST_P(SgdCuda, AdamAndAdamWEqualTheReferenceToTheBit) {
   for (const Layout& layout : layouts())
     for (int flags = 0; flags < 8; ++flags) {
-      Options options{
-          .lr = 0.13, .weight_decay = 0.01, .statistic_momentum = 0.3, .dampened = (flags & 4) != 0, .decoupled_decay = flags % 3 == 1};
+      Options options{.lr = 0.13,
+                      .weight_decay = 0.01,
+                      .statistic_momentum = 0.3,
+                      .dampened = (flags & 4) != 0,
+                      .decoupled_decay = flags % 3 == 1};
       options.correct_moments(flags);
       expect_reference(GetParam(), layout, options, true, flags & 1, flags & 4, true, flags & 2);
     }
@@ -119,9 +133,11 @@ TEST_P(SgdCuda, RandomLayouts) {
   for (int64_t i = 0; i < random_case_count(3, 200); ++i) {
     Draw draw(i);
     std::vector<int64_t> lengths, statistics;
-    for (int64_t count = draw.from(1, 9); count > 0; --count) lengths.push_back(draw.from(1, draw.from(0, 3) == 0 ? 3000 : 60));
+    for (int64_t count = draw.from(1, 9); count > 0; --count)
+      lengths.push_back(draw.from(1, draw.from(0, 3) == 0 ? 3000 : 60));
     for (int64_t count = draw.from(0, 3); count > 0; --count) statistics.push_back(draw.from(1, 70));
-    expect_reference(GetParam(), layout_of(lengths, statistics), {0.1, 0.9, 0.001, draw.from(0, 1) == 1, 0.1, false}, true, true, true);
+    expect_reference(GetParam(), layout_of(lengths, statistics), {0.1, 0.9, 0.001, draw.from(0, 1) == 1, 0.1, false},
+                     true, true, true);
   }
 }
 
@@ -140,7 +156,8 @@ TEST(SgdCudaTable, CountsElementsAndBytes) {
   EXPECT_EQ((Step{table, {}, nullptr, nullptr, nullptr, nullptr, true}.bytes_read()), 4 * (2 * 1028 + 2 * 32));
   EXPECT_EQ((Step{table, {}, nullptr, nullptr, &buffer, nullptr, true, &buffer}.bytes_read()), 4 * (4 * 1028 + 2 * 32));
   EXPECT_EQ((Step{table, {}, nullptr, nullptr, &buffer, nullptr, false, &buffer}.bytes_written()), 4 * (1072 + 1028));
-  EXPECT_EQ((Step{table, {.frozen_statistics = true}, nullptr, nullptr, nullptr, nullptr, true}.bytes_read()), 4 * (2 * 1028 + 32));
+  EXPECT_EQ((Step{table, {.frozen_statistics = true}, nullptr, nullptr, nullptr, nullptr, true}.bytes_read()),
+            4 * (2 * 1028 + 32));
 }
 
 TEST(SgdCudaTable, RejectsInvalidArguments) {
@@ -149,14 +166,16 @@ TEST(SgdCudaTable, RejectsInvalidArguments) {
   DeviceArray<float> a(20);
   const auto refused = [&](std::size_t version, const Table& table, float* out) {
     return refusal([&] {
-      device::launch(step_versions()[version], "sgd", Step{table, {}, a.data(), a.data(), nullptr, out, false}, nullptr, nullptr);
+      device::launch(step_versions()[version], "sgd", Step{table, {}, a.data(), a.data(), nullptr, out, false}, nullptr,
+                     nullptr);
     });
   };
   EXPECT_EQ(refused(0, empty.table(), a.data()), "sgd v1 search: a layout without tensors");
   EXPECT_NE(refused(1, layout.table(), a.data() + 1).find("is not a multiple of 16"), std::string::npos);
   EXPECT_EQ(refusal([&] {
-              device::launch(step_versions()[0], "sgd", Step{layout.table(), {}, a.data(), a.data(), nullptr, a.data(), false, a.data()},
-                             nullptr, nullptr);
+              device::launch(step_versions()[0], "sgd",
+                             Step{layout.table(), {}, a.data(), a.data(), nullptr, a.data(), false, a.data()}, nullptr,
+                             nullptr);
             }),
             "sgd v1 search: a second moment without the first");
   Table huge = layout.table();

@@ -28,8 +28,8 @@ void with_momentum(int64_t count, T rate, T decay, T beta, const T* x, const T* 
 }
 
 template <bool kStore, bool kStoreSecond, class T>
-void adam(int64_t count, T rate, T decay, T outside, const AdamFactors<T> f, const T* x, const T* gradient, T* momentum, T* second,
-          T* out) {
+void adam(int64_t count, T rate, T decay, T outside, const AdamFactors<T> f, const T* x, const T* gradient, T* momentum,
+          T* second, T* out) {
 #pragma omp simd
   for (int64_t i = 0; i < count; ++i) {
     const T g = std::fma(decay, x[i], gradient[i]);
@@ -52,8 +52,9 @@ void fold_statistic(int64_t count, T share, const T* x, const T* statistic, T* o
 template <class T>
 void run_host(const BasicStep<T>& a) {
   const T beta = static_cast<T>(a.options.momentum);
-  auto with_momentum_version = a.options.nesterov ? (a.update_momentum ? &with_momentum<true, true, T> : &with_momentum<true, false, T>)
-                                                  : (a.update_momentum ? &with_momentum<false, true, T> : &with_momentum<false, false, T>);
+  auto with_momentum_version =
+      a.options.nesterov ? (a.update_momentum ? &with_momentum<true, true, T> : &with_momentum<true, false, T>)
+                         : (a.update_momentum ? &with_momentum<false, true, T> : &with_momentum<false, false, T>);
   auto adam_version = a.update_momentum ? (a.update_second_moment ? &adam<true, true, T> : &adam<true, false, T>)
                                         : (a.update_second_moment ? &adam<false, true, T> : &adam<false, false, T>);
   int64_t next = 0;  // first element that is not written yet
@@ -66,12 +67,14 @@ void run_host(const BasicStep<T>& a) {
     const T rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
     const T decay = static_cast<T>(a.options.weight_decay * tensor.decay_multiplier);
     if (tensor.kind == TensorKind::running_statistic) {
-      if (!a.options.frozen_statistics) fold_statistic(tensor.length, static_cast<T>(a.options.statistic_momentum), from, g, out);
-      else if (out != from) std::copy_n(from, tensor.length, out);
+      if (!a.options.frozen_statistics)
+        fold_statistic(tensor.length, static_cast<T>(a.options.statistic_momentum), from, g, out);
+      else if (out != from)
+        std::copy_n(from, tensor.length, out);
     } else if (a.second_moment) {
       const T outside = a.options.decoupled_decay ? decay : 0;
-      adam_version(tensor.length, rate, decay - outside, outside, AdamFactors<T>(a.options), from, g, a.momentum + tensor.offset,
-                   a.second_moment + tensor.offset, out);
+      adam_version(tensor.length, rate, decay - outside, outside, AdamFactors<T>(a.options), from, g,
+                   a.momentum + tensor.offset, a.second_moment + tensor.offset, out);
     } else if (a.momentum && beta != 0) {
       with_momentum_version(tensor.length, rate, decay, beta, from, g, a.momentum + tensor.offset, out);
     } else {

@@ -17,9 +17,9 @@ void run_ref(const BasicStep<T>& a) {
     for (; next < tensor.offset; ++next) a.x_out[next] = 0;
     for (; next < tensor.offset + tensor.length; ++next) {
       if (tensor.kind == TensorKind::running_statistic) {
-        a.x_out[next] = a.options.frozen_statistics
-                            ? a.x[next]
-                            : std::fma(static_cast<T>(a.options.statistic_momentum), a.gradient[next] - a.x[next], a.x[next]);
+        a.x_out[next] = a.options.frozen_statistics ? a.x[next]
+                                                    : std::fma(static_cast<T>(a.options.statistic_momentum),
+                                                               a.gradient[next] - a.x[next], a.x[next]);
         continue;
       }
       const T g = std::fma(decay - outside, a.x[next], a.gradient[next]);

@@ -28,8 +28,8 @@ Layout one_number(TensorKind kind, double lr_multiplier = 1, double decay_multip
 struct One {
   double x, momentum, second = 0;
 };
-One step_one(Version<double> step, const Layout& layout, const Options& options, double x, double gradient, double momentum,
-             bool update_momentum = true) {
+One step_one(Version<double> step, const Layout& layout, const Options& options, double x, double gradient,
+             double momentum, bool update_momentum = true) {
   std::vector<double> xs(16), gs(16), ms(16), out(16, -7);
   xs[0] = x, gs[0] = gradient, ms[0] = momentum;
   step({{&layout}, options, xs.data(), gs.data(), ms.data(), out.data(), update_momentum, nullptr, true});
@@ -85,7 +85,8 @@ TEST_P(Sgd, AdamByHand) {
 }
 
 TEST_P(Sgd, AdamWDecaysOutsideTheMoments) {
-  Options options{.lr = 0.5, .momentum = 0.5, .weight_decay = 0.25, .second_momentum = 0.75, .epsilon = 4, .decoupled_decay = true};
+  Options options{
+      .lr = 0.5, .momentum = 0.5, .weight_decay = 0.25, .second_momentum = 0.75, .epsilon = 4, .decoupled_decay = true};
   options.correct_moments(0);
   const One one = adam_one(GetParam(), options, {4, 2, 9}, 3);  // g = 3, as above
   EXPECT_EQ(one.x, 3.75 - 0.5 * 0.25 * 4);
@@ -132,8 +133,8 @@ TEST_P(Sgd, RunningStatisticsFoldInTheBatch) {
 }
 
 template <class T>
-void expect_equal_bits(const Options& options, bool has_momentum, bool update_momentum, bool in_place, bool is_adam = false,
-                       bool update_second = true) {
+void expect_equal_bits(const Options& options, bool has_momentum, bool update_momentum, bool in_place,
+                       bool is_adam = false, bool update_second = true) {
   Layout layout;
   for (int64_t length : {1, 15, 16, 17, 257, 4801})
     layout.add("t" + std::to_string(length), TensorKind::weight, 1, length, 1.0 + 0.1 * static_cast<double>(length % 7),
@@ -180,13 +181,17 @@ TEST(SgdVersions, HostEqualsReferenceToTheBit) {
   for (double beta : {0.0, 0.9})
     for (bool nesterov : {false, true})
       for (int flags = 0; flags < 16; ++flags) {
-        const Options options{
-            .lr = 0.05, .momentum = beta, .weight_decay = 5e-4, .nesterov = nesterov, .frozen_statistics = (flags & 8) != 0};
+        const Options options{.lr = 0.05,
+                              .momentum = beta,
+                              .weight_decay = 5e-4,
+                              .nesterov = nesterov,
+                              .frozen_statistics = (flags & 8) != 0};
         expect_equal_bits<float>(options, flags & 1, flags & 2, flags & 4);
         expect_equal_bits<double>(options, flags & 1, flags & 2, flags & 4);
       }
   for (int flags = 0; flags < 32; ++flags) {
-    Options options{.lr = 0.01, .weight_decay = 5e-4, .dampened = (flags & 8) != 0, .decoupled_decay = (flags & 16) != 0};
+    Options options{
+        .lr = 0.01, .weight_decay = 5e-4, .dampened = (flags & 8) != 0, .decoupled_decay = (flags & 16) != 0};
     options.correct_moments(flags);
     expect_equal_bits<float>(options, true, flags & 1, flags & 4, true, flags & 2);
     expect_equal_bits<double>(options, true, flags & 1, flags & 4, true, flags & 2);

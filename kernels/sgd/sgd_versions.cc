@@ -9,7 +9,8 @@ namespace {
 std::string any(const Step& a) {
   if (a.second_moment && !a.momentum) return "a second moment without the first";
   if (a.table.range_count < 1) return "a layout without tensors";
-  if (ceil_div(a.table.size, 256) > device::kMaxBlocks) return fmt::format("{} elements: too many for a grid", a.table.size);
+  if (ceil_div(a.table.size, 256) > device::kMaxBlocks)
+    return fmt::format("{} elements: too many for a grid", a.table.size);
   return "";
 }
 
@@ -34,11 +35,14 @@ DeviceLayout::DeviceLayout(const Layout& layout, bool upload)
     : table_{.layout = &layout, .size = layout.size(), .parameters = layout.parameters()} {
   std::vector<Range> ranges;
   std::vector<Chunk> chunks;
-  const auto quads = [](int64_t elements) { return static_cast<int32_t>(std::clamp<int64_t>(elements, 0, kChunk) / 4); };
+  const auto quads = [](int64_t elements) {
+    return static_cast<int32_t>(std::clamp<int64_t>(elements, 0, kChunk) / 4);
+  };
   const auto& tensors = layout.tensors();
   for (std::size_t i = 0; i < tensors.size(); ++i) {
     const Tensor& tensor = tensors[i];
-    const int64_t end = tensor.offset + tensor.length, next = i + 1 < tensors.size() ? tensors[i + 1].offset : layout.size();
+    const int64_t end = tensor.offset + tensor.length,
+                  next = i + 1 < tensors.size() ? tensors[i + 1].offset : layout.size();
     const bool is_statistic = tensor.kind == TensorKind::running_statistic;
     if (is_statistic) table_.statistics += tensor.length;
     ranges.push_back({tensor.offset, end, next, tensor.lr_multiplier, tensor.decay_multiplier, is_statistic});

@@ -25,13 +25,15 @@ constexpr int kBlock = 128, kWarps = kBlock / kWarp;
 __device__ float exponential(float difference) { return exp2f(difference * 1.44269504f); }  // log2(e)
 
 // log(sum) + largest - own. sum is in [1, classes] or NaN. The logarithm's relative or absolute error is within 2^-22.
-__device__ float loss_of(float sum, float largest, float own) { return __log2f(sum) * 0.693147181f + (largest - own); }  // ln(2)
+__device__ float loss_of(float sum, float largest, float own) {
+  return __log2f(sum) * 0.693147181f + (largest - own);
+}  // ln(2)
 
 // The label's position in the row. An invalid label is never used as an index.
 struct Own {
   __device__ Own(const int32_t* labels, int64_t sample, int classes, const float* row)
-      : label(labels[sample]), is_label(static_cast<unsigned>(label) < static_cast<unsigned>(classes)), logit(is_label ? row[label] : NAN) {
-  }
+      : label(labels[sample]), is_label(static_cast<unsigned>(label) < static_cast<unsigned>(classes)),
+        logit(is_label ? row[label] : NAN) {}
   int label;
   bool is_label;
   float logit;
@@ -99,15 +101,19 @@ struct Row<3> {
   __device__ Row(const float* logits, int classes) : quads(classes / 4) {
     const float4* const row = reinterpret_cast<const float4*>(logits);
 #pragma unroll
-    for (int k = 0; k < kQuads; ++k) quad[k] = has(k) ? row[place(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
+    for (int k = 0; k < kQuads; ++k)
+      quad[k] = has(k) ? row[place(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
   }
-  __device__ int place(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }  // index of quad[k] in the row
+  __device__ int place(int k) const {
+    return k * kWarp + static_cast<int>(threadIdx.x);
+  }  // index of quad[k] in the row
   __device__ bool has(int k) const { return place(k) < quads; }
 
   __device__ float maximum() const {
     float largest = quad[0].x;
 #pragma unroll
-    for (int k = 0; k < kQuads; ++k) largest = fmaxf(largest, fmaxf(fmaxf(quad[k].x, quad[k].y), fmaxf(quad[k].z, quad[k].w)));
+    for (int k = 0; k < kQuads; ++k)
+      largest = fmaxf(largest, fmaxf(fmaxf(quad[k].x, quad[k].y), fmaxf(quad[k].z, quad[k].w)));
     return maximum_of_lanes<kWarp>(largest);
   }
   __device__ float sum_of_exponentials(float largest) const {
@@ -123,7 +129,8 @@ struct Row<3> {
 #pragma unroll
     for (int k = 0; k < kQuads; ++k) {
       const int c = 4 * place(k);
-      before += places(own, c, quad[k].x) + places(own, c + 1, quad[k].y) + places(own, c + 2, quad[k].z) + places(own, c + 3, quad[k].w);
+      before += places(own, c, quad[k].x) + places(own, c + 1, quad[k].y) + places(own, c + 2, quad[k].z) +
+                places(own, c + 3, quad[k].w);
     }
     return sum_of_lanes<kWarp>(before);
   }
@@ -134,7 +141,8 @@ struct Row<3> {
       const int c = 4 * place(k);
       const float4 z = quad[k];
       if (has(k))
-        reinterpret_cast<float4*>(drow)[place(k)] = {gradient(c, z.x), gradient(c + 1, z.y), gradient(c + 2, z.z), gradient(c + 3, z.w)};
+        reinterpret_cast<float4*>(drow)[place(k)] = {gradient(c, z.x), gradient(c + 1, z.y), gradient(c + 2, z.z),
+                                                     gradient(c + 3, z.w)};
     }
   }
 
@@ -201,8 +209,8 @@ __global__ void loss_and_gradient_kernel(LossAndGradient a, unsigned* counter) {
   double sum = 0;
 #pragma unroll 1
   for (int64_t i = thread; i < a.n; i += kBlock)
-    sum +=
-        (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser * static_cast<double>(device::load_part(a.losses + i).of[0]);
+    sum += (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser *
+           static_cast<double>(device::load_part(a.losses + i).of[0]);
   sum = block_sum(sum, of_warps);
   if (thread > 0) return;
   *a.total = sum;
@@ -249,7 +257,8 @@ void launch(const LossAndGradient& a, void*, device::Stream stream) {
 template <int version>
 void launch(const Evaluate& a, void* workspace, device::Stream stream) {
   auto* const losses = static_cast<float*>(workspace);
-  evaluate_kernel<version><<<blocks<version>(a.n), block<version>(), 0, stream>>>(a, losses, losses + a.n, device::counters(stream));
+  evaluate_kernel<version>
+      <<<blocks<version>(a.n), block<version>(), 0, stream>>>(a, losses, losses + a.n, device::counters(stream));
   CUDA_LAUNCHED(evaluate_kernel);
 }
 

@@ -44,7 +44,8 @@ struct Inputs {
 // Labels include the last class and spread over the rest. With 32 samples of 1,024 classes they hit every register position.
 Labels labels_of(Shape shape) {
   Labels labels;
-  for (int64_t i = 0; i < shape.n; ++i) labels.push_back(static_cast<int32_t>(shape.classes - 1 - (128 * i + i / 8) % shape.classes));
+  for (int64_t i = 0; i < shape.n; ++i)
+    labels.push_back(static_cast<int32_t>(shape.classes - 1 - (128 * i + i / 8) % shape.classes));
   return labels;
 }
 
@@ -66,8 +67,9 @@ struct Outputs {
 
 Outputs reference(const Inputs& in, bool is_weighted) {
   Outputs out{Floats(in.labels.size()), Floats(in.logits.size())};
-  run_ref(LossAndGradient{in.n, in.classes, in.logits.data(), in.labels.data(), is_weighted ? in.weights.data() : nullptr, kNormaliser,
-                          out.losses.data(), out.dlogits.data(), &out.total});
+  run_ref(LossAndGradient{in.n, in.classes, in.logits.data(), in.labels.data(),
+                          is_weighted ? in.weights.data() : nullptr, kNormaliser, out.losses.data(), out.dlogits.data(),
+                          &out.total});
   return out;
 }
 
@@ -78,19 +80,26 @@ AlignedVector<T> copied(const DeviceArray<T>& array) {
 }
 
 // Returns false if the version rejects the problem.
-bool run(const device::Version<LossAndGradient>& version, const Inputs& in, bool is_weighted, bool is_in_place, Outputs& out) {
+bool run(const device::Version<LossAndGradient>& version, const Inputs& in, bool is_weighted, bool is_in_place,
+         Outputs& out) {
   DeviceArray<float> dlogits(std::ssize(in.logits)), losses(in.n), in_place(in.n * in.classes);
   device::copy_to_device(in_place.data(), in.logits.data(), 4 * in.n * in.classes, nullptr);
   const DeviceArray<float> logits(in.logits), weights(in.weights);
   const DeviceArray<int32_t> labels(in.labels);
   DeviceArray<double> total(1);
-  const LossAndGradient arguments{
-      in.n,        in.classes,    is_in_place ? in_place.data() : logits.data(),  labels.data(), is_weighted ? weights.data() : nullptr,
-      kNormaliser, losses.data(), is_in_place ? in_place.data() : dlogits.data(), total.data()};
+  const LossAndGradient arguments{in.n,
+                                  in.classes,
+                                  is_in_place ? in_place.data() : logits.data(),
+                                  labels.data(),
+                                  is_weighted ? weights.data() : nullptr,
+                                  kNormaliser,
+                                  losses.data(),
+                                  is_in_place ? in_place.data() : dlogits.data(),
+                                  total.data()};
   if (!version.why_not(arguments).empty()) return false;
   run_version(version, "loss", arguments);
-  EXPECT_TRUE(logits.intact() && weights.intact() && labels.intact() && losses.intact() && dlogits.intact() && in_place.intact() &&
-              total.intact());
+  EXPECT_TRUE(logits.intact() && weights.intact() && labels.intact() && losses.intact() && dlogits.intact() &&
+              in_place.intact() && total.intact());
   out = {copied(losses), copied(is_in_place ? in_place : dlogits), total.download()[0]};
   return true;
 }
@@ -99,7 +108,8 @@ bool run(const device::Version<Evaluate>& version, const Inputs& in, Evaluation&
   const DeviceArray<float> logits(in.logits);
   const DeviceArray<int32_t> labels(in.labels);
   DeviceArray<double> result(3);  // an Evaluation between guards
-  const Evaluate arguments{in.n, in.classes, logits.data(), labels.data(), reinterpret_cast<Evaluation*>(result.data())};
+  const Evaluate arguments{in.n, in.classes, logits.data(), labels.data(),
+                           reinterpret_cast<Evaluation*>(result.data())};
   if (!version.why_not(arguments).empty()) return false;
   run_version(version, "evaluation", arguments);
   EXPECT_TRUE(logits.intact() && labels.intact() && result.intact());
@@ -118,16 +128,18 @@ Magnitudes magnitudes_of(const Inputs& in, bool is_weighted, const Outputs& want
   const float of_sum = std::sqrt(static_cast<float>(in.classes)) / 4;
   for (std::size_t i = 0; i < want.losses.size(); ++i) {
     const std::size_t begin = i * static_cast<std::size_t>(in.classes);
-    const float largest =
-        *std::max_element(in.logits.begin() + static_cast<int64_t>(begin), in.logits.begin() + static_cast<int64_t>(begin) + in.classes);
+    const float largest = *std::max_element(in.logits.begin() + static_cast<int64_t>(begin),
+                                            in.logits.begin() + static_cast<int64_t>(begin) + in.classes);
     const float weight = std::fabs(is_weighted ? in.weights[i] : 1.0f) / static_cast<float>(kNormaliser);
-    result.losses[i] = 1 + of_sum + 2 * (largest - in.logits[begin + static_cast<std::size_t>(in.labels[i])]) + want.losses[i];
+    result.losses[i] =
+        1 + of_sum + 2 * (largest - in.logits[begin + static_cast<std::size_t>(in.labels[i])]) + want.losses[i];
     for (std::size_t c = 0; c < static_cast<std::size_t>(in.classes); ++c) {
       const bool is_label = static_cast<int32_t>(c) == in.labels[i];
       const float softmax =
-          std::fabs(want.dlogits[begin + c] + (is_label ? (is_weighted ? in.weights[i] : 1.0f) / static_cast<float>(kNormaliser) : 0));
-      result.dlogits[begin + c] =
-          softmax * (2 + of_sum + largest - in.logits[begin + c]) + (is_label ? weight : 0) + std::numeric_limits<float>::min();
+          std::fabs(want.dlogits[begin + c] +
+                    (is_label ? (is_weighted ? in.weights[i] : 1.0f) / static_cast<float>(kNormaliser) : 0));
+      result.dlogits[begin + c] = softmax * (2 + of_sum + largest - in.logits[begin + c]) + (is_label ? weight : 0) +
+                                  std::numeric_limits<float>::min();
     }
   }
   return result;
@@ -192,7 +204,8 @@ TEST_P(LossAndGradientCuda, IsExactForEqualLogits) {
     for (std::size_t i = 0; i < got.dlogits.size(); ++i) {
       const auto sample = i / static_cast<std::size_t>(classes), c = i % static_cast<std::size_t>(classes);
       const float weight = static_cast<float>(1 / kNormaliser), share = weight / static_cast<float>(classes);
-      EXPECT_EQ(got.dlogits[i], static_cast<int32_t>(c) == in.labels[sample] ? share - weight : share) << classes << " classes";
+      EXPECT_EQ(got.dlogits[i], static_cast<int32_t>(c) == in.labels[sample] ? share - weight : share)
+          << classes << " classes";
       EXPECT_FLOAT_EQ(got.losses[sample], std::log(static_cast<float>(classes)));
     }
   }
@@ -201,7 +214,8 @@ TEST_P(LossAndGradientCuda, IsExactForEqualLogits) {
 TEST_P(EvaluateCuda, IsExactForEqualLogits) {
   for (const int64_t classes : {4, 32, 128, 1024}) {
     Evaluation got;
-    ASSERT_TRUE(run(GetParam(), {3, classes, Floats(static_cast<std::size_t>(3 * classes), -1000.25f), {}, {0, 1, 2}}, got));
+    ASSERT_TRUE(
+        run(GetParam(), {3, classes, Floats(static_cast<std::size_t>(3 * classes), -1000.25f), {}, {0, 1, 2}}, got));
     EXPECT_EQ(got.loss_sum, 3 * double(std::log2(static_cast<float>(classes)) * 0.693147181f));
     EXPECT_EQ(got.correct, 1);
   }
@@ -221,7 +235,8 @@ TEST_P(LossAndGradientCuda, NanInfinityAndInvalidLabelsAreVisible) {
     for (std::size_t sample = 0; sample < 7; ++sample) {
       const bool is_lost = sample == 1 || sample == 2 || sample == 4 || sample == 5;
       EXPECT_EQ(std::isnan(got.losses[sample]), is_lost) << sample;
-      for (std::size_t k = 0; k < c; ++k) EXPECT_EQ(std::isnan(got.dlogits[sample * c + k]), is_lost) << sample << " " << k;
+      for (std::size_t k = 0; k < c; ++k)
+        EXPECT_EQ(std::isnan(got.dlogits[sample * c + k]), is_lost) << sample << " " << k;
     }
     EXPECT_EQ(got.dlogits[3 * c], 0);
     EXPECT_TRUE(std::isnan(got.total));
@@ -248,13 +263,17 @@ TEST_P(EvaluateCuda, TiesGoToTheLowestClassAndNanIsWrong) {
     const auto loss_sum = [&](auto change) { return evaluation_after(GetParam(), classes, change).loss_sum; };
     const auto last = static_cast<int32_t>(classes) - 1;
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = 2; }), 32);
-    EXPECT_EQ(correct([&](float* z, int32_t label) { z[label] = z[std::min(label + 1, last)] = 2; }), 32) << "a tie with the class above";
+    EXPECT_EQ(correct([&](float* z, int32_t label) { z[label] = z[std::min(label + 1, last)] = 2; }), 32)
+        << "a tie with the class above";
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = z[label - 1] = 2; }), 0) << "a tie with the class below";
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = 1, z[label - 1] = 2; }), 0);
     EXPECT_EQ(correct([](float*, int32_t& label) { label = 0; }), 32) << "all are equal";
     EXPECT_EQ(correct([&](float* z, int32_t& label) { label = 0, z[last] = std::nanf(""); }), 0);
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = std::nanf(""); }), 0);
-    EXPECT_EQ(correct([&](float* z, int32_t& label) { label = 0, std::fill_n(z, classes, -std::numeric_limits<float>::infinity()); }), 32);
+    EXPECT_EQ(correct([&](float* z, int32_t& label) {
+                label = 0, std::fill_n(z, classes, -std::numeric_limits<float>::infinity());
+              }),
+              32);
     EXPECT_EQ(correct([](float*, int32_t& label) { label = -1; }), 0);
     EXPECT_EQ(correct([&](float*, int32_t& label) { label = last + 1; }), 0);
     EXPECT_TRUE(std::isnan(loss_sum([](float*, int32_t& label) { label = -1; })));
@@ -268,9 +287,12 @@ TEST_P(EvaluateCuda, TopFive) {
     const auto top = [&](auto change) { return evaluation_after(GetParam(), classes, change).correct_top5; };
     const auto none = classes > 5 ? 0 : 32;  // with four classes, every label is in the top five
     EXPECT_EQ(top([](float*, int32_t& label) { label = std::min(label, 3); }), 32);
-    EXPECT_EQ(top([&](float*, int32_t& label) { label = static_cast<int32_t>(classes) - 1; }), none) << "the lowest classes win a tie";
+    EXPECT_EQ(top([&](float*, int32_t& label) { label = static_cast<int32_t>(classes) - 1; }), none)
+        << "the lowest classes win a tie";
     EXPECT_EQ(top([](float* z, int32_t& label) { label = 0, z[1] = z[2] = z[3] = 2; }), 32);
-    EXPECT_EQ(top([&](float* z, int32_t& label) { label = 0, std::fill_n(z + 1, std::min(classes - 1, int64_t{5}), 2.0f); }), none);
+    EXPECT_EQ(
+        top([&](float* z, int32_t& label) { label = 0, std::fill_n(z + 1, std::min(classes - 1, int64_t{5}), 2.0f); }),
+        none);
     EXPECT_EQ(top([](float* z, int32_t& label) { label = 0, z[1] = std::nanf(""); }), 0);
     EXPECT_EQ(top([](float* z, int32_t label) { z[label] = std::nanf(""); }), 0);
     EXPECT_EQ(top([](float*, int32_t& label) { label = -1; }), 0);
@@ -287,8 +309,10 @@ TEST(SoftmaxCrossEntropyCuda, RejectsInvalidArguments) {
     return refusal([&] { device::launch(loss_and_gradient_versions()[version], "loss", arguments, nullptr, nullptr); });
   };
   EXPECT_EQ(refused(0, 0, 3, a.data()), "loss v1 thread_per_sample: 0 samples of 3 classes: sizes must be positive");
-  EXPECT_EQ(refused(0, 1, 1 << 30 | 1, a.data()), "loss v1 thread_per_sample: 1073741825 classes: the limit is 268435456");
-  EXPECT_EQ(refused(1, int64_t{1} << 31, 4, a.data()), "loss v2 warp_per_sample: 2147483648 samples of 4 classes: too many for a grid");
+  EXPECT_EQ(refused(0, 1, 1 << 30 | 1, a.data()),
+            "loss v1 thread_per_sample: 1073741825 classes: the limit is 268435456");
+  EXPECT_EQ(refused(1, int64_t{1} << 31, 4, a.data()),
+            "loss v2 warp_per_sample: 2147483648 samples of 4 classes: too many for a grid");
   EXPECT_EQ(refused(2, 1, 10, a.data()), "loss v3 row_in_registers: 10 classes are not a multiple of 4");
   EXPECT_EQ(refused(2, 1, 1028, a.data()), "loss v3 row_in_registers: 1028 classes: the registers of a warp hold 1024");
   EXPECT_NE(refused(2, 1, 4, a.data() + 1).find("is not a multiple of 16"), std::string::npos);

@@ -21,7 +21,8 @@ template <class T>
 struct Case {
   Case(int64_t n_, int64_t classes_, double spread) : n(n_), classes(classes_) {
     Random random(9, static_cast<uint32_t>(n), static_cast<uint32_t>(classes), Purpose::probe);
-    for (int64_t i = 0; i < n * classes; ++i) logits.push_back(static_cast<T>(static_cast<float>(spread * random.normal())));
+    for (int64_t i = 0; i < n * classes; ++i)
+      logits.push_back(static_cast<T>(static_cast<float>(spread * random.normal())));
     for (int64_t i = 0; i < n; ++i) {
       labels.push_back(static_cast<int32_t>(random.below(static_cast<uint64_t>(classes))));
       weights.push_back(static_cast<T>(static_cast<float>(2 * random.uniform())));
@@ -66,15 +67,15 @@ TEST(SoftmaxCrossEntropy, HandComputed) {
 TEST(SoftmaxCrossEntropy, ReferenceMatchesCentralDifferences) {
   Case<double> c(5, 7, 2);
   std::vector<double> losses(5), gradient(35), unused(35);
-  total_loss<double>(kReference,
-                     {c.n, c.classes, c.logits.data(), c.labels.data(), c.weights.data(), 3.5, losses.data(), gradient.data(), nullptr});
+  total_loss<double>(kReference, {c.n, c.classes, c.logits.data(), c.labels.data(), c.weights.data(), 3.5,
+                                  losses.data(), gradient.data(), nullptr});
   const double step = 1e-5;
   for (std::size_t i = 0; i < c.logits.size(); ++i) {
     auto at = [&](double shift) {
       std::vector<double> moved = c.logits;
       moved[i] += shift;
-      return total_loss<double>(
-          kReference, {c.n, c.classes, moved.data(), c.labels.data(), c.weights.data(), 3.5, losses.data(), unused.data(), nullptr});
+      return total_loss<double>(kReference, {c.n, c.classes, moved.data(), c.labels.data(), c.weights.data(), 3.5,
+                                             losses.data(), unused.data(), nullptr});
     };
     // The error is step^2 / 6 times the third derivative (< 1), plus the loss's rounding error divided by the step.
     EXPECT_NEAR((at(step) - at(-step)) / (2 * step), gradient[i], 1e-9);
@@ -92,23 +93,27 @@ TEST(SoftmaxCrossEntropy, HostAgainstReference) {
         std::vector<float> gradient(size + 1, std::numeric_limits<float>::quiet_NaN());
         losses.back() = gradient.back() = kGuard;
         std::vector<double> want_losses(static_cast<std::size_t>(n) + 1, kGuard), want_gradient(size + 1, kGuard);
-        const double want = total_loss<double>(kReference, {n, classes, d.logits.data(), d.labels.data(), d.weights.data(), 32,
-                                                            want_losses.data(), want_gradient.data(), nullptr});
-        const double got = total_loss<float>(
-            kHost, {n, classes, c.logits.data(), c.labels.data(), c.weights.data(), 32, losses.data(), gradient.data(), nullptr});
+        const double want =
+            total_loss<double>(kReference, {n, classes, d.logits.data(), d.labels.data(), d.weights.data(), 32,
+                                            want_losses.data(), want_gradient.data(), nullptr});
+        const double got = total_loss<float>(kHost, {n, classes, c.logits.data(), c.labels.data(), c.weights.data(), 32,
+                                                     losses.data(), gradient.data(), nullptr});
         // Errors come from rounding the difference from the maximum (2^-24 of at most 10 spreads) and from summing `classes` terms.
         const double relative = (static_cast<double>(classes) + 4) * 0x1p-23, absolute = relative;
         const std::vector<double> losses_d(losses.begin(), losses.end()), gradient_d(gradient.begin(), gradient.end());
-        EXPECT_TRUE(compare(losses_d, want_losses, absolute, relative).ok) << compare(losses_d, want_losses, absolute, relative).summary;
+        EXPECT_TRUE(compare(losses_d, want_losses, absolute, relative).ok)
+            << compare(losses_d, want_losses, absolute, relative).summary;
         const double gradient_bound = (relative + 10 * spread * 0x1p-24) * 2 / 32;
         EXPECT_TRUE(compare(gradient_d, want_gradient, gradient_bound, 0).ok)
             << compare(gradient_d, want_gradient, gradient_bound, 0).summary;
         EXPECT_NEAR(got, want, (absolute + relative * 10 * spread) * 2 * static_cast<double>(n) / 32);
         const Evaluation evaluation = evaluate<float>(kHost, {n, classes, c.logits.data(), c.labels.data(), nullptr});
-        const Evaluation want_evaluation = evaluate<double>(kReference, {n, classes, d.logits.data(), d.labels.data(), nullptr});
+        const Evaluation want_evaluation =
+            evaluate<double>(kReference, {n, classes, d.logits.data(), d.labels.data(), nullptr});
         EXPECT_EQ(evaluation.correct, want_evaluation.correct);
         EXPECT_EQ(evaluation.correct_top5, want_evaluation.correct_top5);
-        EXPECT_NEAR(evaluation.loss_sum, want_evaluation.loss_sum, (absolute + relative * 10 * spread) * static_cast<double>(n));
+        EXPECT_NEAR(evaluation.loss_sum, want_evaluation.loss_sum,
+                    (absolute + relative * 10 * spread) * static_cast<double>(n));
       }
 }
 
@@ -117,13 +122,15 @@ TEST(SoftmaxCrossEntropy, NoWeightsMeansOnes) {
   const std::vector<float> ones(6, 1);
   for (const auto version : {kReference, kHost}) {
     std::vector<float> losses(6), got(60), want(60);
-    const double a = total_loss<float>(version, {6, 10, c.logits.data(), c.labels.data(), nullptr, 6, losses.data(), got.data(), nullptr});
-    const double b =
-        total_loss<float>(version, {6, 10, c.logits.data(), c.labels.data(), ones.data(), 6, losses.data(), want.data(), nullptr});
+    const double a = total_loss<float>(
+        version, {6, 10, c.logits.data(), c.labels.data(), nullptr, 6, losses.data(), got.data(), nullptr});
+    const double b = total_loss<float>(
+        version, {6, 10, c.logits.data(), c.labels.data(), ones.data(), 6, losses.data(), want.data(), nullptr});
     EXPECT_EQ(a, b);
     EXPECT_TRUE(compare_bits(got, want).ok);
     std::vector<float> in_place = c.logits;
-    total_loss<float>(version, {6, 10, in_place.data(), c.labels.data(), nullptr, 6, losses.data(), in_place.data(), nullptr});
+    total_loss<float>(version,
+                      {6, 10, in_place.data(), c.labels.data(), nullptr, 6, losses.data(), in_place.data(), nullptr});
     EXPECT_TRUE(compare_bits(in_place, want).ok) << "in place";
   }
 }
@@ -140,7 +147,8 @@ TEST(SoftmaxCrossEntropy, TiesGoToTheLowestClassAndNanIsWrong) {
   }
   for (const auto version : {kReference, kHost}) {
     float losses[2], gradient[6];
-    EXPECT_TRUE(std::isnan(total_loss<float>(version, {2, 3, logits + 6, labels + 2, nullptr, 1, losses, gradient, nullptr})));
+    EXPECT_TRUE(
+        std::isnan(total_loss<float>(version, {2, 3, logits + 6, labels + 2, nullptr, 1, losses, gradient, nullptr})));
     for (float value : gradient) EXPECT_TRUE(std::isnan(value));
   }
 }
@@ -151,7 +159,8 @@ TEST(SoftmaxCrossEntropy, TopFive) {
   const auto found = [&](auto version, int64_t row) {  // the labels that count as correct
     std::string labels;
     for (int32_t label = 0; label < 7; ++label)
-      if (evaluate<float>(version, {1, 7, logits + 7 * row, &label, nullptr}).correct_top5 == 1) labels += std::to_string(label);
+      if (evaluate<float>(version, {1, 7, logits + 7 * row, &label, nullptr}).correct_top5 == 1)
+        labels += std::to_string(label);
     return labels;
   };
   for (const auto version : {kReference, kHost}) {

@@ -38,7 +38,9 @@ constexpr device::Preferred kPreferred{{"row_in_registers", "warp_per_sample"}};
 
 }  // namespace
 
-device::Versions<LossAndGradient> loss_and_gradient_versions() { return {"loss_and_gradient", kVersions<LossAndGradient>, kPreferred}; }
+device::Versions<LossAndGradient> loss_and_gradient_versions() {
+  return {"loss_and_gradient", kVersions<LossAndGradient>, kPreferred};
+}
 device::Versions<Evaluate> evaluate_versions() { return {"evaluate", kVersions<Evaluate>, kPreferred}; }
 
 const device::Registered kRegistered(loss_and_gradient_versions(), evaluate_versions());

@@ -25,7 +25,8 @@ double run(const device::Version<Distance>& version, std::span<const float> a, s
 void expect_exact(std::span<const int64_t> counts, int limit) {
   for (const auto& version : distance_versions())
     for (const int64_t count : counts) {
-      const auto a = test_arrays::small_integers<float>(count, limit, 1), b = test_arrays::small_integers<float>(count, limit, 2);
+      const auto a = test_arrays::small_integers<float>(count, limit, 1),
+                 b = test_arrays::small_integers<float>(count, limit, 2);
       double want = 0;
       run_ref(Distance{count, a.data(), b.data(), &want});
       EXPECT_EQ(run(version, a, b), want) << version.idea << ", " << count;

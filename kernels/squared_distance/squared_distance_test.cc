@@ -23,12 +23,15 @@ TEST(SquaredDistance, HandComputed) {
   EXPECT_EQ(distance_of<float>({}, {}), 0);
 }
 
-TEST(SquaredDistance, DifferencesAreNotRoundedToFloat) { EXPECT_EQ(distance_of<float>({0x1p24f}, {-1}), (0x1p24 + 1) * (0x1p24 + 1)); }
+TEST(SquaredDistance, DifferencesAreNotRoundedToFloat) {
+  EXPECT_EQ(distance_of<float>({0x1p24f}, {-1}), (0x1p24 + 1) * (0x1p24 + 1));
+}
 
 TEST(SquaredDistance, IsZeroForEqualVectorsOnly) {
   const float tiny = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(distance_of<float>({1, 5}, {1, 5}), 0);
-  EXPECT_GT(distance_of<float>({0, 5}, {tiny, 5}), 0) << "the smallest float difference must not underflow when squared";
+  EXPECT_GT(distance_of<float>({0, 5}, {tiny, 5}), 0)
+      << "the smallest float difference must not underflow when squared";
   EXPECT_TRUE(std::isnan(distance_of<float>({1, NAN}, {1, NAN})));
 }
 

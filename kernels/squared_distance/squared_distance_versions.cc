@@ -4,7 +4,9 @@
 namespace skewbench::squared_distance {
 namespace {
 
-std::string any(const Distance& a) { return a.count < 1 ? fmt::format("{} elements: there must be at least one", a.count) : ""; }
+std::string any(const Distance& a) {
+  return a.count < 1 ? fmt::format("{} elements: there must be at least one", a.count) : "";
+}
 
 int64_t sum_of_each_block(const Distance& a) { return int64_t{a.blocks()} * static_cast<int64_t>(sizeof(double)); }
 

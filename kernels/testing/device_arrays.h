@@ -77,7 +77,9 @@ class DeviceArray {
 };
 
 /// Name generator for INSTANTIATE_TEST_SUITE_P over an operation's versions.
-inline constexpr auto version_name = [](const auto& info) { return fmt::format("v{}_{}", info.param.number, info.param.idea); };
+inline constexpr auto version_name = [](const auto& info) {
+  return fmt::format("v{}_{}", info.param.number, info.param.idea);
+};
 
 /// Fixture for tests that run on every version of an operation. Skips without a device.
 template <class Version>
@@ -100,7 +102,9 @@ class ExactInput {
     to_device(memory_.data(), given_);
   }
   const T* data() const { return memory_.data(); }
-  bool intact() const { return std::memcmp(to_host(memory_).data(), given_.data(), static_cast<std::size_t>(memory_.bytes())) == 0; }
+  bool intact() const {
+    return std::memcmp(to_host(memory_).data(), given_.data(), static_cast<std::size_t>(memory_.bytes())) == 0;
+  }
 
  private:
   std::vector<T> given_;
@@ -111,7 +115,9 @@ class ExactInput {
 /// loop takes more than twice the unroll factor (usually 4).
 class FewBlocks {
  public:
-  explicit FewBlocks(int64_t blocks) : before_(device::max_grid_stride_blocks) { device::max_grid_stride_blocks = blocks; }
+  explicit FewBlocks(int64_t blocks) : before_(device::max_grid_stride_blocks) {
+    device::max_grid_stride_blocks = blocks;
+  }
   ~FewBlocks() { device::max_grid_stride_blocks = before_; }
   FewBlocks(const FewBlocks&) = delete;
   FewBlocks& operator=(const FewBlocks&) = delete;

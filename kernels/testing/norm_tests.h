@@ -34,11 +34,13 @@ class OnDevice {
   const float* exact(std::span<const float> values) { return exact_.emplace_back(values).data(); }
 
   std::vector<float> get(const float* data) const {
-    return std::find_if(arrays_.begin(), arrays_.end(), [data](const auto& array) { return array.data() == data; })->download();
+    return std::find_if(arrays_.begin(), arrays_.end(), [data](const auto& array) { return array.data() == data; })
+        ->download();
   }
   bool intact() const {
     const auto is_intact = [](const auto& array) { return bool(array.intact()); };
-    return std::all_of(arrays_.begin(), arrays_.end(), is_intact) && std::all_of(exact_.begin(), exact_.end(), is_intact);
+    return std::all_of(arrays_.begin(), arrays_.end(), is_intact) &&
+           std::all_of(exact_.begin(), exact_.end(), is_intact);
   }
 
  private:

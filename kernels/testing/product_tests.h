@@ -38,7 +38,8 @@ inline Inputs integers(const Sizes& sizes, const Limits& limits = {}) {
 }
 inline Inputs randoms(const Sizes& sizes) {
   using test_arrays::normals;
-  return {normals<float>(sizes.x, 0), normals<float>(sizes.filter, 1), normals<float>(sizes.k, 2), normals<float>(sizes.y, 3)};
+  return {normals<float>(sizes.x, 0), normals<float>(sizes.filter, 1), normals<float>(sizes.k, 2),
+          normals<float>(sizes.y, 3)};
 }
 inline Inputs magnitudes(const Inputs& in) {
   using test_arrays::magnitudes;
@@ -54,20 +55,25 @@ inline constexpr Extras kWithBias{true, false};
 
 /// Builds the arguments of any direction from the inputs x, filter, bias and dy.
 template <class Arguments, class Case, class Input>
-Arguments arguments(const Case& at, const Input& x, const Input& filter, const Input& bias, const Input& dy, Extras extras, float* out,
-                    float* dbias) {
+Arguments arguments(const Case& at, const Input& x, const Input& filter, const Input& bias, const Input& dy,
+                    Extras extras, float* out, float* dbias) {
   if constexpr (requires { &Arguments::y; })
     return {at.problem, at.n, x.data(), filter.data(), extras.bias ? bias.data() : nullptr, out, extras.relu};
-  else if constexpr (requires { &Arguments::dx; }) return {at.problem, at.n, dy.data(), filter.data(), out};
-  else return {at.problem, at.n, x.data(), dy.data(), out, extras.bias ? dbias : nullptr};
+  else if constexpr (requires { &Arguments::dx; })
+    return {at.problem, at.n, dy.data(), filter.data(), out};
+  else
+    return {at.problem, at.n, x.data(), dy.data(), out, extras.bias ? dbias : nullptr};
 }
 
 /// Returns the sizes of a direction's output and of its bias gradient, which is 0 if there is none.
 template <class Arguments>
 std::pair<int64_t, int64_t> output_sizes(const Sizes& sizes, Extras extras) {
-  if constexpr (requires { &Arguments::y; }) return {sizes.y, 0};
-  else if constexpr (requires { &Arguments::dx; }) return {sizes.x, 0};
-  else return {sizes.filter, extras.bias ? sizes.k : 0};
+  if constexpr (requires { &Arguments::y; })
+    return {sizes.y, 0};
+  else if constexpr (requires { &Arguments::dx; })
+    return {sizes.x, 0};
+  else
+    return {sizes.filter, extras.bias ? sizes.k : 0};
 }
 
 /// Returns the reference's output, followed by the bias gradient.
@@ -83,13 +89,16 @@ Array reference(const Case& at, const Inputs& in, Extras extras) {
 template <int shift = 0, class Arguments, class Case>
 std::vector<float> run(const Version<Arguments>& version, const Case& at, const Inputs& in, Extras extras = kWithBias) {
   const auto input = [](const Array& values) {
-    if constexpr (shift == 0) return ExactInput<float>(values);
-    else return DeviceArray<float>(values, shift);
+    if constexpr (shift == 0)
+      return ExactInput<float>(values);
+    else
+      return DeviceArray<float>(values, shift);
   };
   const auto [size, biases] = output_sizes<Arguments>(sizes(at), extras);
   const auto x = input(in.x), filter = input(in.filter), bias = input(in.bias), dy = input(in.dy);
   DeviceArray<float> out(size, shift), dbias(biases, shift);
-  test_arrays::run_version(version, "product", arguments<Arguments>(at, x, filter, bias, dy, extras, out.data(), dbias.data()));
+  test_arrays::run_version(version, "product",
+                           arguments<Arguments>(at, x, filter, bias, dy, extras, out.data(), dbias.data()));
   EXPECT_TRUE(x.intact() && filter.intact() && bias.intact() && dy.intact() && out.intact() && dbias.intact());
   std::vector<float> result = out.download();
   for (const float value : dbias.download()) result.push_back(value);
@@ -107,7 +116,8 @@ bool is_tf32(const Version<Arguments>& version) {
 /// Tensor cores also truncate their sums (Fasi, Higham, Mikaitis and Pranesh, "Numerical behavior of NVIDIA tensor cores", 2021). With one
 /// guard bit, an mma loses up to 1/2 for each of 8 aligned terms and 1 for each of two normalisations. A step of 3xtf32 has two mma with
 /// large terms. The emulator rounds to nearest, so only a GPU can confirm this part.
-constexpr double kFloat = 4, kTruncatedSums = 2 * 6, kThreeTf32 = kFloat + 4 + kTruncatedSums, kTf32 = kFloat + 16384 + kTruncatedSums;
+constexpr double kFloat = 4, kTruncatedSums = 2 * 6, kThreeTf32 = kFloat + 4 + kTruncatedSums,
+                 kTf32 = kFloat + 16384 + kTruncatedSums;
 template <class Arguments>
 double bound_of(const Version<Arguments>& version) {
   return is_tf32(version) ? kTf32 : std::string_view(version.idea) == "3xtf32" ? kThreeTf32 : kFloat;
@@ -130,7 +140,8 @@ void exact_with_every_extra(const Version<Arguments>& version, const std::vector
   for (const auto& at : cases) {
     SCOPED_TRACE(text(at));
     const Inputs in = integers(sizes(at));
-    for (const Extras extras : kExtras) EXPECT_TRUE(same_numbers(run(version, at, in, extras), reference<Arguments>(at, in, extras)));
+    for (const Extras extras : kExtras)
+      EXPECT_TRUE(same_numbers(run(version, at, in, extras), reference<Arguments>(at, in, extras)));
   }
 }
 
@@ -157,7 +168,8 @@ void within_bound_and_deterministic(const Version<Arguments>& version, const std
     SCOPED_TRACE(text(at));
     const Inputs in = randoms(sizes(at));
     const auto got = run(version, at, in), again = run(version, at, in);
-    const Array want = reference<Arguments>(at, in, kWithBias), magnitude = reference<Arguments>(at, magnitudes(in), kWithBias);
+    const Array want = reference<Arguments>(at, in, kWithBias),
+                magnitude = reference<Arguments>(at, magnitudes(in), kWithBias);
     EXPECT_TRUE(within(got, want, magnitude, bound_of(version)));
     EXPECT_TRUE(same_bits(again, got));
     if (is_tf32(version)) {  // confirm that tf32 needs its wider bound
@@ -191,10 +203,12 @@ void nan_propagates(const Version<Arguments>& version, const Case& at, Array Inp
   for (std::size_t position = 0; position < (clean.*operand).size(); position += 9) {
     SCOPED_TRACE(fmt::format("NaN at {}", position));
     Inputs in = clean;
-    (in.*operand)[position] = std::bit_cast<float>(0x7FFFFFFF);  // a GPU's own NaN, which overflows if it is rounded as an integer
+    (in.*operand)[position] =
+        std::bit_cast<float>(0x7FFFFFFF);  // a GPU's own NaN, which overflows if it is rounded as an integer
     const auto got = run(version, at, in, {false, true});
     const Array want = reference<Arguments>(at, in, {false, true});
-    for (std::size_t i = 0; i < want.size(); ++i) ASSERT_TRUE(std::isnan(want[i]) ? std::isnan(got[i]) : got[i] == want[i]) << i;
+    for (std::size_t i = 0; i < want.size(); ++i)
+      ASSERT_TRUE(std::isnan(want[i]) ? std::isnan(got[i]) : got[i] == want[i]) << i;
   }
 }
 
@@ -210,11 +224,12 @@ void same_sums(const Version<Arguments>& one, const Version<Arguments>& other, c
 /// The shapes of an operation's tests.
 template <class Case>
 struct Shapes {
-  std::vector<Case> all;            ///< for small integers, where every version is exact
-  std::vector<Case> random, extra;  ///< one split sum per direction and one unsplit; `extra` is a smaller set for all Extras
-  std::vector<Case> unpadded;       ///< sums that end inside a step, for NaN
-  Case quads;                       ///< extents that allow 16-byte accesses
-  Case turns;                       ///< more outputs than a block has threads
+  std::vector<Case> all;  ///< for small integers, where every version is exact
+  std::vector<Case> random,
+      extra;                   ///< one split sum per direction and one unsplit; `extra` is a smaller set for all Extras
+  std::vector<Case> unpadded;  ///< sums that end inside a step, for NaN
+  Case quads;                  ///< extents that allow 16-byte accesses
+  Case turns;                  ///< more outputs than a block has threads
 };
 
 /// Registers the tests of one direction: per version, between versions, and for the vendor. NaNs go into the first operand for every
@@ -231,7 +246,8 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     std::function<void()> body;
   };
   const auto add = [&](const std::string& name, std::function<void()> test) {
-    ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, __FILE__, __LINE__, [=] { return new Made(test); });
+    ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, __FILE__, __LINE__,
+                            [=] { return new Made(test); });
   };
   for (const auto& version : versions) {
     const std::string name = fmt::format("/v{}_{}", version.number, version.idea);
@@ -249,10 +265,13 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     const test_arrays::FewBlocks one(1);
     exact_with_every_extra(device::find_version(versions, "direct"), std::vector<Case>{shapes.turns});
   });
-  add("AsyncCopiesSumInTheOrderOfRegisterTiles",
-      [=] { same_sums(device::find_version(versions, "async_copies"), device::find_version(versions, "register_tiles"), shapes.random); });
+  add("AsyncCopiesSumInTheOrderOfRegisterTiles", [=] {
+    same_sums(device::find_version(versions, "async_copies"), device::find_version(versions, "register_tiles"),
+              shapes.random);
+  });
   add("TheVendorIsExactOnIntegers", [=] { vendor_is_exact_on_integers(versions.vendor(), shapes.all); });
-  add("TheVendorWithTf32IsExactOnIntegers", [=] { vendor_is_exact_on_integers(tf32_vendor_of(Arguments{}), shapes.all); });
+  add("TheVendorWithTf32IsExactOnIntegers",
+      [=] { vendor_is_exact_on_integers(tf32_vendor_of(Arguments{}), shapes.all); });
   return true;
 }
 

@@ -30,7 +30,9 @@ inline int64_t random_case_count(int64_t sample, int64_t whole) {
 class Draw {
  public:
   explicit Draw(int64_t i) : random_(2111, 0, static_cast<uint32_t>(i), Purpose::probe) {}
-  int64_t from(int64_t low, int64_t high) { return low + static_cast<int64_t>(random_.below(static_cast<uint64_t>(high - low + 1))); }
+  int64_t from(int64_t low, int64_t high) {
+    return low + static_cast<int64_t>(random_.below(static_cast<uint64_t>(high - low + 1)));
+  }
 
  private:
   Random random_;
@@ -93,13 +95,15 @@ AlignedVector<T> magnitudes(const AlignedVector<T>& values) {
 /// Passes iff |got[i] - want[i]| <= factor * epsilon(float) * magnitude[i] for all i, NaN failing. With magnitude = the sum of
 /// the absolute terms, factor 4 is about ten times the expected error. Summing L terms of random sign has a rounding error of about
 /// epsilon/2 * sqrt(L/2) times a typical partial sum, which is about magnitude / sqrt(L).
-inline ::testing::AssertionResult within(std::span<const float> got, std::span<const float> want, std::span<const float> magnitude,
-                                         double factor = 4) {
-  if (got.size() != want.size() || got.size() != magnitude.size()) return ::testing::AssertionFailure() << "lengths differ";
+inline ::testing::AssertionResult within(std::span<const float> got, std::span<const float> want,
+                                         std::span<const float> magnitude, double factor = 4) {
+  if (got.size() != want.size() || got.size() != magnitude.size())
+    return ::testing::AssertionFailure() << "lengths differ";
   for (std::size_t i = 0; i < got.size(); ++i) {
     const double bound = factor * std::numeric_limits<float>::epsilon() * double(magnitude[i]);
     if (!(std::fabs(double(got[i]) - double(want[i])) <= bound))
-      return ::testing::AssertionFailure() << fmt::format("element {}: got {:.9g}, expected {:.9g}, bound {:g}", i, got[i], want[i], bound);
+      return ::testing::AssertionFailure()
+             << fmt::format("element {}: got {:.9g}, expected {:.9g}, bound {:g}", i, got[i], want[i], bound);
   }
   return ::testing::AssertionSuccess();
 }
@@ -130,7 +134,8 @@ template <class Loss>
     values[i] = kept;
     const double slope = (above - below) / (2 * kStep);
     if (!(std::fabs(slope - gradient[i]) <= tolerance * (1 + std::fabs(slope))))
-      return ::testing::AssertionFailure() << fmt::format("element {}: gradient {:.9g}, central difference {:.9g}", i, gradient[i], slope);
+      return ::testing::AssertionFailure()
+             << fmt::format("element {}: gradient {:.9g}, central difference {:.9g}", i, gradient[i], slope);
   }
   return ::testing::AssertionSuccess();
 }

@@ -45,7 +45,8 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
   /// The partner's answer is later by the latency of the request.
   void start_exchange(int i) {
     const std::span<const int> neighbours = graph.out(i);
-    Random random(ctx.hyper().seed, static_cast<uint32_t>(i), static_cast<uint32_t>(this->updates[i]), Purpose::partner);
+    Random random(ctx.hyper().seed, static_cast<uint32_t>(i), static_cast<uint32_t>(this->updates[i]),
+                  Purpose::partner);
     const int j = partner[i] = neighbours.empty() ? i : neighbours[random.below(neighbours.size())];
     const double there = this->arrival(i, j), back = this->arrival(j, i);
     this->schedule(i, j == i ? now : std::max(there, back + ctx.clock().network().link(i, j).latency));
@@ -73,7 +74,8 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
     for (const auto [i, j] : pairs) {
       if (!hosts(i) && !hosts(j)) continue;
       T* const mean = ctx.x(hosts(i) ? i : j);
-      ctx.combine_with_mixed_statistics({{0.5, this->received({i, j, ctx.x})}, {0.5, this->received({j, i, ctx.x})}}, mean);
+      ctx.combine_with_mixed_statistics({{0.5, this->received({i, j, ctx.x})}, {0.5, this->received({j, i, ctx.x})}},
+                                        mean);
       if (j != i && hosts(i) && hosts(j)) ctx.copy(mean, ctx.x(j), ctx.exchanged());
       if (hosts(i)) update(i);
     }
@@ -91,17 +93,21 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
   double step_seconds(int i) const {
     const topology::Network& network = ctx.clock().network();
     const double bytes = this->model_bytes();
-    const auto one_way = [&](int from, int to) { return topology::message_seconds(network, from, to, bytes, bytes, bytes); };
+    const auto one_way = [&](int from, int to) {
+      return topology::message_seconds(network, from, to, bytes, bytes, bytes);
+    };
     double seconds = this->batch_seconds(i);
     for (const int j : graph.out(i))
-      seconds += std::max(one_way(i, j), network.link(i, j).latency + one_way(j, i)) / static_cast<double>(graph.out(i).size());
+      seconds += std::max(one_way(i, j), network.link(i, j).latency + one_way(j, i)) /
+                 static_cast<double>(graph.out(i).size());
     return seconds;
   }
 };
 
 const Registered<AdPsgd> ad_psgd{
     {.name = "ad_psgd",
-     .sentence = "asynchronous gossip: after each gradient, a worker averages with one random neighbour (Lian et al. 2018)",
+     .sentence =
+         "asynchronous gossip: after each gradient, a worker averages with one random neighbour (Lian et al. 2018)",
      .paper = "https://arxiv.org/abs/1710.06952",
      .runs_on = one_undirected_graph,
      .own_topology = "ring",

@@ -67,7 +67,8 @@ struct Rejection {
   std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
 };
 
-inline constexpr const char* kOwnMomentum = "its update rule has momentum built in, so omit the option";  ///< a common reason
+inline constexpr const char* kOwnMomentum =
+    "its update rule has momentum built in, so omit the option";  ///< a common reason
 
 /// A method from the literature that is a special case of an algorithm, or another name for it.
 struct Alias {
@@ -87,7 +88,8 @@ struct AlgorithmEntry {
   std::string own_topology;  ///< taken if the default does not fit, and in tests; must exist for any number of workers
   std::vector<Parameter> parameters{};
   std::vector<Rejection> rejects{};
-  const char* before_mixing = nullptr;   ///< name of the vectors that still hold the local step's result after step(), for --eval-point
+  const char* before_mixing =
+      nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
   bool tolerates_message_loss = false;   ///< allows --drop; set it if the source defines how to handle a lost message
   bool tolerates_absence = false;        ///< allows --absence
   bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on the virtual clock
@@ -126,8 +128,10 @@ std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& cod
 
 template <class T>
 std::unique_ptr<Algorithm> make_algorithm(const AlgorithmEntry& entry, Context<T>& ctx) {
-  if constexpr (std::is_same_v<T, float>) return entry.make_float(ctx);
-  else return entry.make_double(ctx);
+  if constexpr (std::is_same_v<T, float>)
+    return entry.make_float(ctx);
+  else
+    return entry.make_double(ctx);
 }
 
 void register_algorithm(AlgorithmEntry entry);

@@ -8,15 +8,16 @@
 
 #include "bench/train/testing/formula_problem.h"
 #include "bench/train/testing/formulas.h"
-#include "bench/train/testing/variations.h"
 #include "bench/train/testing/short_run.h"
+#include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train {
 namespace {
 
-using formulas::kDimension, formulas::kFirstStatistic, formulas::kStepsPerEpoch, formulas::Matrix, formulas::Problem, formulas::Vector;
+using formulas::kDimension, formulas::kFirstStatistic, formulas::kStepsPerEpoch, formulas::Matrix, formulas::Problem,
+    formulas::Vector;
 
 void expect_equal(const Matrix& got, const Matrix& want) {
   double largest = 0;
@@ -29,13 +30,15 @@ void expect_equal(const Matrix& got, const Matrix& want) {
   }
 }
 
-std::string case_of(const AlgorithmEntry& entry, const std::string& algorithm, int workers, const std::string& options) {
-  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/weight-decay={}", entry.own_topology, workers, algorithm,
-                     options);
+std::string case_of(const AlgorithmEntry& entry, const std::string& algorithm, int workers,
+                    const std::string& options) {
+  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/weight-decay={}", entry.own_topology,
+                     workers, algorithm, options);
 }
 
 class EveryAlgorithm : public testing::TestWithParam<std::string> {};
-INSTANTIATE_TEST_SUITE_P(Algorithms, EveryAlgorithm, testing::ValuesIn(algorithm_names()), [](const auto& name) { return name.param; });
+INSTANTIATE_TEST_SUITE_P(Algorithms, EveryAlgorithm, testing::ValuesIn(algorithm_names()),
+                         [](const auto& name) { return name.param; });
 
 // Batch sizes may depend on the clock, and the formulas model only the time spent waiting for streams.
 constexpr const char* kStreams = "/lr=0.002/stream=uniform:8:40/sample-time=0/latency=0/bandwidth=1e15";
@@ -57,14 +60,15 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
         expect_equal(lossy.run(20), lossy.formula(formula->second, 20));
       }
       if (workers != 5) continue;
-      for (const std::string more : {"", "/optimizer=adam", entry.tolerates_message_loss ? "/drop=0.2" : "/clip-norm=2"}) {
+      for (const std::string more :
+           {"", "/optimizer=adam", entry.tolerates_message_loss ? "/drop=0.2" : "/clip-norm=2"}) {
         if (!entry.tolerates_absence || rejects(algorithm, more)) continue;
         Problem sparse(case_of(entry, algorithm, workers, "0.03/lr=0.01/epochs=20steps/absence=random:4:3" + more), 3);
         SCOPED_TRACE(sparse.settings.case_string);
         expect_equal(sparse.run(20), sparse.formula(formula->second, 20));
       }
-      for (const char* of_optimizer :
-           {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", "/lr=0.002/optimizer=adamw", kStreams, "/clip-norm=2"}) {
+      for (const char* of_optimizer : {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam",
+                                       "/lr=0.002/optimizer=adamw", kStreams, "/clip-norm=2"}) {
         if (rejects(algorithm, of_optimizer)) {
           EXPECT_THROW(parse_case(case_of(entry, algorithm, workers, std::string("0.03") + of_optimizer)), Error);
           continue;
@@ -77,11 +81,12 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
 }
 
 TEST(Algorithms, ScadlesParametersWorkTogether) {  // most of them have an effect only in combination
-  for (const char* parts :
-       {"cap=1000", "delta=0.6,share=0.3", "delta=0.5,form=code", "cap=9,buffer=truncated,sharers=0.4,shared=0.3,delta=0.7,form=code",
-        "batch=arrived,buffer=truncated,sharers=0.6"}) {
-    Problem problem(case_of(find_algorithm("scadles").entry, std::string("scadles:") + parts, 7, std::string("0.03") + kStreams), 3,
-                    {0.5, 2}, {1.5, 0});
+  for (const char* parts : {"cap=1000", "delta=0.6,share=0.3", "delta=0.5,form=code",
+                            "cap=9,buffer=truncated,sharers=0.4,shared=0.3,delta=0.7,form=code",
+                            "batch=arrived,buffer=truncated,sharers=0.6"}) {
+    Problem problem(
+        case_of(find_algorithm("scadles").entry, std::string("scadles:") + parts, 7, std::string("0.03") + kStreams), 3,
+        {0.5, 2}, {1.5, 0});
     SCOPED_TRACE(problem.settings.case_string);
     expect_equal(problem.run(20), problem.formula(formulas::table().at("scadles"), 20));
     if (parts[0] != 'd') continue;
@@ -116,7 +121,8 @@ TEST(Algorithms, LocalStepsSkipNoGraphAndSaveTheirBytes) {  // as many steps as 
     expect_equal(problem.run(12, false, &bytes), problem.formula(formulas::table().at(name), 12));
     Problem(case_of(entry, name, 8, "0.03"), 3).run(12, false, &bytes_of_every_step);
     EXPECT_EQ(3 * bytes, bytes_of_every_step);
-    EXPECT_EQ(problem.run(4, false, nullptr, name == "d_psgd" ? "half_step" : "x"), problem.run(4)) << "--eval-point before_mixing";
+    EXPECT_EQ(problem.run(4, false, nullptr, name == "d_psgd" ? "half_step" : "x"), problem.run(4))
+        << "--eval-point before_mixing";
   }
 }
 
@@ -127,7 +133,9 @@ TEST(Algorithms, ClippingHidesNoInfiniteGradient) {
 }
 
 TEST(Algorithms, OnlyTheBaselineWithoutCommunicationHasNoTopology) {
-  const auto parse = [](const std::string& part) { return parse_case("train:quadratics/quadratics/none/" + part + "/seed1"); };
+  const auto parse = [](const std::string& part) {
+    return parse_case("train:quadratics/quadratics/none/" + part + "/seed1");
+  };
   EXPECT_EQ(parse("ring/n4/iid/no_communication").case_string, parse("none/n4/iid/no_communication").case_string);
   EXPECT_NE(refusal([&] { parse("star/n4/iid/no_communication"); }).find("try --topology none"), std::string::npos);
   EXPECT_NE(refusal([&] { parse("none/n4/iid/d_psgd"); }).find("it needs links"), std::string::npos);
@@ -147,7 +155,9 @@ TEST_P(EveryAlgorithm, UsesOrRejectsMixingWeights) {
 TEST_P(EveryAlgorithm, UsesOrRejectsOptimizers) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   for (const std::string& algorithm : variations(entry)) {
-    const auto run = [&](const std::string& option) { return Problem(case_of(entry, algorithm, 5, "0.03/lr=0.002" + option), 3).run(9); };
+    const auto run = [&](const std::string& option) {
+      return Problem(case_of(entry, algorithm, 5, "0.03/lr=0.002" + option), 3).run(9);
+    };
     for (const auto& [option, other] : {std::pair{"/momentum-kind=heavy_ball", ""},
                                         {"/optimizer=adam", ""},
                                         {"/optimizer=adamw", "/optimizer=adam"},
@@ -178,9 +188,11 @@ TEST_P(EveryAlgorithm, KeepsRunningStatisticsLocalOrFrozen) {
     const Matrix identity = Matrix(8, 8).each([](auto i, auto j, double) { return i == j ? 1 : 0; });
     ctx.for_each_worker([&](int i) {
       const int batches = ctx.samples().is_uneven() ? static_cast<int>(ctx.updates_so_far(i)) : 9;
-      EXPECT_NEAR(ctx.x(i)[ctx.layout().statistics_begin()], statistics(local, identity, batches)[static_cast<std::size_t>(i)][0], 1e-12);
+      EXPECT_NEAR(ctx.x(i)[ctx.layout().statistics_begin()],
+                  statistics(local, identity, batches)[static_cast<std::size_t>(i)][0], 1e-12);
     });
-    expect_equal(Problem(case_of(entry, algorithm, 8, "0/running-stats=frozen")).run(9, true), Matrix(8, 1, kFirstStatistic));
+    expect_equal(Problem(case_of(entry, algorithm, 8, "0/running-stats=frozen")).run(9, true),
+                 Matrix(8, 1, kFirstStatistic));
   }
 }
 
@@ -219,7 +231,8 @@ TEST_P(EveryAlgorithm, MixedStatisticsAreAveragedLikeParameters) {
         ASSERT_GE(ctx.x(i)[at], 0) << "worker " << i << ", step " << step;
         mean += ctx.x(i)[at] / 8;
       }
-      ASSERT_TRUE(step == 0 || !all_agree(ctx, 0, at) || all_agree(ctx, at, at + 1)) << "only the parameters agree in step " << step;
+      ASSERT_TRUE(step == 0 || !all_agree(ctx, 0, at) || all_agree(ctx, at, at + 1))
+          << "only the parameters agree in step " << step;
       if (entry.runs_on == trees || !counts_all_batches) continue;  // relayed values arrive late
       ASSERT_NEAR(mean, exact_mean, 1e-6) << "step " << step;       // codecs send floats
     }
@@ -232,8 +245,9 @@ TEST(Algorithms, ThoseThatSendSamplesShareTheirStatistics) {  // they train a si
   const exchange::Communicator alone(MPI_COMM_SELF);
   for (const AlgorithmEntry& entry : algorithm_table()) {
     if (!entry.sends_samples) continue;
-    const Settings settings = parse_case(fmt::format(
-        "train:synthetic:12x12x1,3,60,20/lenet5/batch/{}/n3/iid/{}/seed1/batch=3/running-stats=mixed", entry.own_topology, entry.name));
+    const Settings settings = parse_case(
+        fmt::format("train:synthetic:12x12x1,3,60,20/lenet5/batch/{}/n3/iid/{}/seed1/batch=3/running-stats=mixed",
+                    entry.own_topology, entry.name));
     const CaseData data = load_case(settings);
     Trainer<float> trainer(settings, data.dataset, data.partition, alone);
     trainer.step(0);
@@ -251,10 +265,11 @@ TEST(Algorithms, GossipMixesStatisticsWithTheMixingWeights) {
 
 // One step with tensors of 7 and 3 doubles and 7 receivers. An index has 4 bytes, and messages are padded to whole doubles.
 TEST(Algorithms, SparseMessagesHaveTheExpectedSize) {
-  for (const auto& [algorithm, doubles] : {std::pair{"dgc:share=0.5,stage=0", 4 + 2},           // 3 and 1, with 4 indices
-                                           {"dgc:form=official,share=0.5,stage=0", 4 + 3 + 2},  // 4, and all of a bias without indices
-                                           {"gaia:threshold=0", 32},                            // the whole flat vector
-                                           {"gaia:threshold=1e30", 0}}) {
+  for (const auto& [algorithm, doubles] :
+       {std::pair{"dgc:share=0.5,stage=0", 4 + 2},           // 3 and 1, with 4 indices
+        {"dgc:form=official,share=0.5,stage=0", 4 + 3 + 2},  // 4, and all of a bias without indices
+        {"gaia:threshold=0", 32},                            // the whole flat vector
+        {"gaia:threshold=1e30", 0}}) {
     Problem problem(case_of(find_algorithm(algorithm).entry, algorithm, 8, "0"), 3);
     int64_t payload = 0;
     problem.run(1, false, &payload);
@@ -269,8 +284,8 @@ TEST(Algorithms, ChocoKeepsTheMeanWithEveryCodec) {
     Problem problem(case_of(entry, algorithm, 7, "0/lr=0.02/momentum=0" + options), 3);
     SCOPED_TRACE(problem.settings.case_string);
     const exchange::Communicator alone(MPI_COMM_SELF);
-    const Matrix before = problem.run(9, false, nullptr, "x", alone), after = problem.run(10, false, nullptr, "x", alone),
-                 mean = problem.world.mean();
+    const Matrix before = problem.run(9, false, nullptr, "x", alone),
+                 after = problem.run(10, false, nullptr, "x", alone), mean = problem.world.mean();
     problem.world.lr = 0.02;
     expect_equal(mean * after, mean * (before - problem.world.times_lr(problem.world.gradient(before))));
   }
@@ -294,7 +309,8 @@ TEST(Algorithms, HeterogeneityBiasesOnlyPlainGossip) {
     return largest_distance(problem.run(3000), quadratics_optimum(problem.data));
   };
   EXPECT_GT(error("d_psgd"), 0.01);
-  for (const char* name : {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg", "gradient_tracking:form=momentum"})
+  for (const char* name :
+       {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg", "gradient_tracking:form=momentum"})
     EXPECT_LT(error(name), 1e-9) << name;
 }
 
@@ -319,13 +335,16 @@ TEST(Algorithms, ALongRoundOfFedProxReachesTheProximalPoint) {  // where g_i(x_i
 }
 
 TEST(Algorithms, DiLoCoSpansNesterovSgdAndFedAvg) {
-  expect_equal(federated("diloco:every=1", "/lr=0.1/momentum=0").run(20), federated("all_reduce_sgd", "/lr=0.07/momentum=0.9").run(20));
-  expect_equal(federated("diloco:every=5,outer_rate=1,outer_momentum=0", "").run(20), federated("fedavg:every=5", "").run(20));
+  expect_equal(federated("diloco:every=1", "/lr=0.1/momentum=0").run(20),
+               federated("all_reduce_sgd", "/lr=0.07/momentum=0.9").run(20));
+  expect_equal(federated("diloco:every=5,outer_rate=1,outer_momentum=0", "").run(20),
+               federated("fedavg:every=5", "").run(20));
 }
 
 TEST(Algorithms, AWholeRoundAtARateOfZeroDoesNoHarm) {
   for (const char* algorithm : {"fedavg:every=1,nova=on", "scaffold:every=1", "scaffold:every=1,corrects=step"})
-    expect_equal(federated(algorithm, "/lr-schedule=warmup:2").run(9), federated("all_reduce_sgd", "/lr-schedule=warmup:2").run(9));
+    expect_equal(federated(algorithm, "/lr-schedule=warmup:2").run(9),
+                 federated("all_reduce_sgd", "/lr-schedule=warmup:2").run(9));
 }
 
 TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
@@ -339,7 +358,8 @@ TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheRate) {  // so only gradie
     Vector sum(2 * kDimension);  // the corrections, then their absolute values
     for (const Vector& row : problem.run(20, false, nullptr, "correction"))
       for (std::size_t k = 0; k < row.size(); ++k) sum[k] += row[k], sum[kDimension + k] += std::fabs(row[k]);
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sum.data(), 2 * kDimension, MPI_DOUBLE, MPI_SUM, exchange::test_communicator()->handle()));
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sum.data(), 2 * kDimension, MPI_DOUBLE, MPI_SUM,
+                           exchange::test_communicator()->handle()));
     for (std::size_t k = 0; k < kDimension; ++k) EXPECT_LT(std::fabs(sum[k]), 1e-12 * sum[kDimension + k]) << name;
   }
 }
@@ -350,7 +370,9 @@ TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
   expect_equal(problem.run(20, false, nullptr, "half_step"), problem.world.keep("x"));
 }
 
-TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {  // W x - x is not exactly 0, and these rules divide it by the rate
+TEST(
+    Algorithms,
+    ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {  // W x - x is not exactly 0, and these rules divide it by the rate
   for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
     AlgorithmEntry entry = find_algorithm(name).entry;
     entry.own_topology = "star";
@@ -370,7 +392,8 @@ TEST(Algorithms, MomentumTrackingPaysForOneExactMean) {
 }
 
 TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
-  const Settings settings = parse_case("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0");
+  const Settings settings =
+      parse_case("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0");
   const CaseData data = load_case(settings);
   const exchange::Communicator alone(MPI_COMM_SELF);
   Trainer<float> trainer(settings, data.dataset, data.partition, alone);
@@ -379,7 +402,8 @@ TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
   double corrections = 0, models = 0;  // 64 times the squared norms of the means
   for (std::size_t k = 0; k < static_cast<std::size_t>(ctx.layout().statistics_begin()); ++k) {
     double correction = 0, x = 0;
-    ctx.for_each_worker([&](int i) { correction += Vectors<float>(ctx.state(), "correction")(i)[k], x += ctx.x(i)[k]; });
+    ctx.for_each_worker(
+        [&](int i) { correction += Vectors<float>(ctx.state(), "correction")(i)[k], x += ctx.x(i)[k]; });
     corrections += correction * correction;
     models += x * x;
   }
@@ -388,9 +412,11 @@ TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
 
 TEST(Algorithms, EigenvaluesAtTheLimitOfD2GiveAWarning) {
   const auto warning = [](const std::string& topology, const std::string& algorithm, const std::string& options = "") {
-    return parse_case("train:quadratics/quadratics/none/" + topology + "/iid/" + algorithm + "/seed1" + options).warning;
+    return parse_case("train:quadratics/quadratics/none/" + topology + "/iid/" + algorithm + "/seed1" + options)
+        .warning;
   };
-  EXPECT_NE(warning("ring/n8", "d2").find("go down to -0.3333; with --weights lazy none is negative"), std::string::npos)
+  EXPECT_NE(warning("ring/n8", "d2").find("go down to -0.3333; with --weights lazy none is negative"),
+            std::string::npos)
       << warning("ring/n8", "d2");
   EXPECT_NE(warning("exponential/n8", "d2").find("are not symmetric"), std::string::npos);
   EXPECT_NE(warning("torus/n16", "d2:mu=0.5").find("above -0.5."), std::string::npos);  // its smallest is -0.6
@@ -406,11 +432,13 @@ TEST(Algorithms, MomentumOverGossipWarnsWhereItDiverges) {
   for (const char* name : {"decentlam", "dpa", "qg_gutm"})
     for (const std::string graph : {"ring", "torus", "exponential", "base"}) {
       AlgorithmEntry entry = find_algorithm(name).entry;
-      if (entry.name == "dpa" && (graph == "base" || graph == "exponential")) continue;  // rejected; stable despite the warning
+      if (entry.name == "dpa" && (graph == "base" || graph == "exponential"))
+        continue;  // rejected; stable despite the warning
       entry.own_topology = graph;
       Problem problem(case_of(entry, name, 16, "0/lr=0.01/momentum=0.95"), 3);
       const Matrix x = problem.run(600, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));
-      EXPECT_EQ(std::abs(x[0][0]) < 100, problem.settings.warning.empty()) << name << " on " << graph << " reaches " << x[0][0];
+      EXPECT_EQ(std::abs(x[0][0]) < 100, problem.settings.warning.empty())
+          << name << " on " << graph << " reaches " << x[0][0];
     }
 }
 

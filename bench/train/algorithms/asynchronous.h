@@ -44,9 +44,11 @@ class Asynchronous : public Algorithm {
       due_[i] = kNever;
     }
     ctx.samples().count_with([this](int64_t) { return busy * ctx.hyper().batch; });
-    ctx.record("staleness", "mean number of changes of a model between a worker's reading it and the worker's update", [this](int i) {
-      return updates[i] > 0 ? static_cast<double>(staleness_sum_[i]) / static_cast<double>(updates[i]) : std::nan("");
-    });
+    ctx.record("staleness", "mean number of changes of a model between a worker's reading it and the worker's update",
+               [this](int i) {
+                 return updates[i] > 0 ? static_cast<double>(staleness_sum_[i]) / static_cast<double>(updates[i])
+                                       : std::nan("");
+               });
   }
 
   void step() override {
@@ -67,12 +69,15 @@ class Asynchronous : public Algorithm {
     events_.push({seconds, worker});
   }
   bool is_idle(int worker) const { return due_[worker] == kNever; }
-  double batch_seconds(int worker) const { return ctx.clock().seconds_for(worker, static_cast<double>(ctx.hyper().batch)); }
+  double batch_seconds(int worker) const {
+    return ctx.clock().seconds_for(worker, static_cast<double>(ctx.hyper().batch));
+  }
   double model_bytes() const { return static_cast<double>(ctx.exchanged()) * sizeof(T); }
   /// Returns when a model arrives that is ready to leave now. It queues behind earlier ones.
   double arrival(int from, int to) {
     if (from == to) return now;
-    return topology::send_in_turn(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from], downlink_free_[to]);
+    return topology::send_in_turn(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from],
+                                  downlink_free_[to]);
   }
   void count_update(int worker, int64_t staleness) {
     ++updates[worker];
@@ -130,7 +135,8 @@ class Asynchronous : public Algorithm {
     }
   }
 
-  const ForAllWorkers<double> due_{ctx, "event_time"}, uplink_free_{ctx, "uplink_free"}, downlink_free_{ctx, "downlink_free"};
+  const ForAllWorkers<double> due_{ctx, "event_time"}, uplink_free_{ctx, "uplink_free"},
+      downlink_free_{ctx, "downlink_free"};
   const ForAllWorkers<int64_t> staleness_sum_{ctx, "staleness_sum"};
   const int channel_ = ctx.exchange().open({.name = "model",
                                             .addressing = exchange::Addressing::per_edge,

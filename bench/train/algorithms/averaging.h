@@ -20,8 +20,10 @@ class RelayAverage {
   /// Calls prepare(i) to write source(i), then sets destination(i) to the mean of all values. reference(i) replaces missing values (null
   /// means zero). Without a reference, the mean covers only the values that have arrived.
   template <class Prepare>
-  void average(Prepare prepare, const Vectors<T>& source, const Vectors<T>& destination, const exchange::VectorOf<const T>& reference) {
-    ctx_.exchange().overlap(ctx_.exchange().rounds(), prepare, [&] { relay_.begin(source); }, [&] { relay_.end(destination, reference); });
+  void average(Prepare prepare, const Vectors<T>& source, const Vectors<T>& destination,
+               const exchange::VectorOf<const T>& reference) {
+    ctx_.exchange().overlap(
+        ctx_.exchange().rounds(), prepare, [&] { relay_.begin(source); }, [&] { relay_.end(destination, reference); });
     ctx_.for_each_worker([&](int i) { ctx_.copy_unexchanged(source(i), destination(i)); });
   }
 
@@ -34,7 +36,8 @@ class RelayAverage {
 template <class T>
 class MeanOfAll {
  public:
-  explicit MeanOfAll(Context<T>& ctx) : ctx_(ctx), weight_(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers()) {
+  explicit MeanOfAll(Context<T>& ctx)
+      : ctx_(ctx), weight_(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers()) {
     const codec::Choice& codec = ctx.hyper().codec;
     if (codec.is_none()) {
       std::optional<all_reduce::Method> method;

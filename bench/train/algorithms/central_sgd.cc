@@ -22,16 +22,18 @@ struct CentralSgd : Algorithm {
     ctx.zero(mean, ctx.exchanged());
     server.reduce(gradient, mean);
     if (server.is_here()) ctx.copy(mean, gradient(0), ctx.exchanged());
-    ctx.for_each_worker([&](int i) { local.update(i, gradient(i), ctx.x(i)); });  // for i > 0 only the running statistics survive
+    ctx.for_each_worker(
+        [&](int i) { local.update(i, gradient(i), ctx.x(i)); });  // for i > 0 only the running statistics survive
     server.broadcast(ctx.exchanged());
   }
 };
 
-const Registered<CentralSgd> central_sgd{{.name = "central_sgd",
-                                          .sentence = "a parameter server averages the gradients and broadcasts its model",
-                                          .runs_on = star,
-                                          .own_topology = "star",
-                                          .has_own_weights = true,
-                                          .codecs = Codecs::sums}};
+const Registered<CentralSgd> central_sgd{
+    {.name = "central_sgd",
+     .sentence = "a parameter server averages the gradients and broadcasts its model",
+     .runs_on = star,
+     .own_topology = "star",
+     .has_own_weights = true,
+     .codecs = Codecs::sums}};
 
 }  // namespace skewbench::train

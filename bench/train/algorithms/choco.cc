@@ -19,14 +19,16 @@ struct Choco : Algorithm {
   explicit Choco(Context<T>& c) : ctx(c) {
     for (int i = 0; i < ctx.workers(); ++i) own.rows.push_back({{i}, {1.0}});
     if (ctx.parameters().word("hats") == "initial")
-      ctx.for_each_worker(
-          [&](int i) { ctx.copy(ctx.initial(), hat(i), ctx.exchanged()), ctx.copy(ctx.initial(), sum(i), ctx.exchanged()); });
+      ctx.for_each_worker([&](int i) {
+        ctx.copy(ctx.initial(), hat(i), ctx.exchanged()), ctx.copy(ctx.initial(), sum(i), ctx.exchanged());
+      });
   }
   Context<T>& ctx;
   LocalStep<T> local{ctx};
   compressed::Compressed<T> messages{ctx.exchange(), ctx.hyper().codec, /*has_feedback=*/false,
                                      ctx.layout(),   ctx.exchanged(),   ctx.hyper().seed};
-  Vectors<T> hat = ctx.vectors("hat"), sum = ctx.vectors("sum_of_hats"), difference = ctx.vectors("difference", Keep::scratch);
+  Vectors<T> hat = ctx.vectors("hat"), sum = ctx.vectors("sum_of_hats"),
+             difference = ctx.vectors("difference", Keep::scratch);
   topology::MixingMatrix weights = ctx.exchange().topology().mixing(0), own;
   const int64_t every = ctx.parameters().count("every");
 
@@ -34,11 +36,13 @@ struct Choco : Algorithm {
 
   void gossip() {
     const double step = ctx.parameters().number("step");
-    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i)); });
+    ctx.for_each_worker(
+        [&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i)); });
   }
 
   void send_differences() {
-    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i)); });
+    ctx.for_each_worker(
+        [&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i)); });
     messages.run(/*phase=*/0, difference);
     messages.add({{weights, sum}, {own, hat}});
   }
@@ -60,8 +64,10 @@ const Registered<Choco> choco{
      .known_as = {{"CHOCO-SGD", "choco --codec sign", "or another codec"}},
      .runs_on = one_graph,
      .own_topology = "ring",
-     .parameters = {{"step", "0.5", "(0, 1]", "gossip step size, smaller for lossier codecs (published: 0.04 for top_k, 0.45 for sign)"},
-                    {"order", "gossip_first", "gossip_first | compress_first", "order of the authors' code, or of the paper (as recalled)"},
+     .parameters = {{"step", "0.5", "(0, 1]",
+                     "gossip step size, smaller for lossier codecs (published: 0.04 for top_k, 0.45 for sign)"},
+                    {"order", "gossip_first", "gossip_first | compress_first",
+                     "order of the authors' code, or of the paper (as recalled)"},
                     {"hats", "zero", "zero | initial", "initial value of the estimates"},
                     gossip_period()},
      .codecs = Codecs::differences}};

@@ -33,8 +33,10 @@ std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology)
       double own = 1, *own_weight = nullptr;
       for (std::size_t k = 0; k < row.worker.size(); ++k) {
         double& weight = row.weight[k];
-        if (row.worker[k] == i) own_weight = &weight;
-        else own -= weight = std::ldexp(std::floor(std::ldexp(weight, 11 - std::ilogb(weight))), std::ilogb(weight) - 11);
+        if (row.worker[k] == i)
+          own_weight = &weight;
+        else
+          own -= weight = std::ldexp(std::floor(std::ldexp(weight, 11 - std::ilogb(weight))), std::ilogb(weight) - 11);
       }
       *own_weight = own;
       ++i;
@@ -59,7 +61,8 @@ struct D2 : Algorithm {
 
   void step() override {
     gossip.average([&](int i) { prepare(i, half(i), correction(i)); }, {{half, ctx.x}});
-    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, half(i)}, {mu, correction(i)}}, correction(i)); });
+    ctx.for_each_worker(
+        [&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, half(i)}, {mu, correction(i)}}, correction(i)); });
   }
 
   void prepare(int i, T* h, T* c) {
@@ -78,14 +81,16 @@ const Registered<D2> d2{
      .sentence = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
      .paper = "https://arxiv.org/abs/1803.07068",
      .known_as = {{"exact diffusion", "d2 --weights lazy --momentum 0"},
-                  {"EDM", "d2 --weights lazy --momentum-kind heavy_ball", "exact diffusion with momentum; not checked against its code"},
+                  {"EDM", "d2 --weights lazy --momentum-kind heavy_ball",
+                   "exact diffusion with momentum; not checked against its code"},
                   {"GUT", "d2:mu=0.9 --momentum 0", "Global Update Tracking; tune mu"}},
      .runs_on = any_graph,
      .own_topology = "ring",
      .parameters = {{"form", "update", "update | difference | slope",
                      "effect of a learning rate change on the correction; update (none) matches published runs, the "
                      "others were published without momentum"},
-                    {"mu", "1", "[0, 1]", "weight of the correction; below 1 this is Global Update Tracking (GUT, Aketi et al. 2023)"}},
+                    {"mu", "1", "[0, 1]",
+                     "weight of the correction; below 1 this is Global Update Tracking (GUT, Aketi et al. 2023)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); }}};

@@ -31,16 +31,17 @@ struct DPsgd : Algorithm {
   }
 };
 
-const Registered<DPsgd> d_psgd{
-    {.name = "d_psgd",
-     .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
-     .paper = "https://arxiv.org/abs/1705.09056",
-     .known_as = {{"DSGD", "d_psgd --momentum 0"}, {"DSGDm", "d_psgd --momentum-kind heavy_ball"}, {"DSGDm-N", "d_psgd"}},
-     .runs_on = any_graph,
-     .own_topology = "ring",
-     .parameters = {gossip_period()},
-     .before_mixing = "half_step",
-     .tolerates_message_loss = true,
-     .tolerates_absence = true}};
+const Registered<DPsgd> d_psgd{{.name = "d_psgd",
+                                .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
+                                .paper = "https://arxiv.org/abs/1705.09056",
+                                .known_as = {{"DSGD", "d_psgd --momentum 0"},
+                                             {"DSGDm", "d_psgd --momentum-kind heavy_ball"},
+                                             {"DSGDm-N", "d_psgd"}},
+                                .runs_on = any_graph,
+                                .own_topology = "ring",
+                                .parameters = {gossip_period()},
+                                .before_mixing = "half_step",
+                                .tolerates_message_loss = true,
+                                .tolerates_absence = true}};
 
 }  // namespace skewbench::train

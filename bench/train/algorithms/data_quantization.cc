@@ -30,26 +30,33 @@ struct DataQuantization : Algorithm {
             "data_quantization:select={} makes batches of one sample, where {}; use --norm group or none", share,
             ctx.task().why_no_batch_of_one());
     REQUIRE(!has_cache || !ctx.feed().changes_samples(),
-            "data_quantization:cache=on needs unmodified samples, so it excludes --augment, feature skew and cropped images");
+            "data_quantization:cache=on needs unmodified samples, so it excludes --augment, feature skew and cropped "
+            "images");
   }
   Context<T>& ctx;
   const partitions::Dataset& data = ctx.feed().dataset();
   const double share = ctx.parameters().number("select");
   const bool has_cache = ctx.parameters().word("cache") == "on", sends_difference = !ctx.hyper().codec.is_none();
-  SampleMessages samples{data.shape, data.classes, ctx.parameters().count("bits"), share < 1, has_cache ? &data.train : nullptr};
+  SampleMessages samples{data.shape, data.classes, ctx.parameters().count("bits"), share < 1,
+                         has_cache ? &data.train : nullptr};
   LocalStep<T> local{ctx};
   ParameterServer<T> server{ctx};
   Vectors<T> difference = ctx.vectors("difference", Keep::scratch), sum = ctx.vectors("sum", Keep::scratch);
-  const int sent = ctx.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
-  const int up = ctx.exchange().open(
-      {.name = "samples", .bound = samples.bytes(ctx.hyper().batch), .fixed_length = false, .location = Location::host});
-  std::vector<std::vector<std::byte>> messages = std::vector<std::vector<std::byte>>(static_cast<std::size_t>(ctx.last() - ctx.first()));
+  const int sent =
+      ctx.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
+  const int up = ctx.exchange().open({.name = "samples",
+                                      .bound = samples.bytes(ctx.hyper().batch),
+                                      .fixed_length = false,
+                                      .location = Location::host});
+  std::vector<std::vector<std::byte>> messages =
+      std::vector<std::vector<std::byte>>(static_cast<std::size_t>(ctx.last() - ctx.first()));
 
   void step() override {
     ctx.for_each_worker([&](int i) {
       const Batch& batch = ctx.draw(i);
       std::vector<std::byte>& message = messages[static_cast<std::size_t>(i - ctx.first())];
-      message = samples.encode(share < 1 ? chosen(i, batch).batch() : batch, ctx.state().template worker<int32_t>(sent, i));
+      message =
+          samples.encode(share < 1 ? chosen(i, batch).batch() : batch, ctx.state().template worker<int32_t>(sent, i));
       ctx.exchange().post(up, i, {message.data(), i == 0 ? 0 : std::ssize(message)});
       if (!sends_difference) return;
       ctx.loss_and_gradient(i, ctx.x(i), batch, difference(i));
@@ -63,7 +70,8 @@ struct DataQuantization : Algorithm {
     for (int j = 0; server.is_here() && j < ctx.workers(); ++j) {
       const exchange::Slice message =
           j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : ctx.exchange().received(up, j, 0);
-      ctx.record_loss(0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, ctx.gradient()));
+      ctx.record_loss(
+          0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, ctx.gradient()));
       ctx.combine_with_all_statistics({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient);
     }
     if (server.is_here()) local.update(0, gradient, ctx.x(0));
@@ -85,14 +93,18 @@ struct DataQuantization : Algorithm {
   Samples chosen(int worker, const Batch& batch) {
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)
-      loss.push_back(ctx.evaluate(worker, ctx.x(worker), {1, batch.samples + k * data.shape.bytes(), batch.labels + k}).loss_sum);
+      loss.push_back(
+          ctx.evaluate(worker, ctx.x(worker), {1, batch.samples + k * data.shape.bytes(), batch.labels + k}).loss_sum);
     const double mean = std::accumulate(loss.begin(), loss.end(), 0.0) / static_cast<double>(batch.count);
-    Random random(ctx.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx.step()), Purpose::importance);
+    Random random(ctx.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx.step()),
+                  Purpose::importance);
     Samples some;
     for (int64_t k = 0; k < batch.count; ++k) {
-      const double probability = std::min(1.0, share * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);
+      const double probability =
+          std::min(1.0, share * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);
       if (random.uniform() >= probability) continue;
-      some.values.insert(some.values.end(), batch.samples + k * data.shape.bytes(), batch.samples + (k + 1) * data.shape.bytes());
+      some.values.insert(some.values.end(), batch.samples + k * data.shape.bytes(),
+                         batch.samples + (k + 1) * data.shape.bytes());
       some.labels.push_back(batch.labels[k]);
       some.numbers.push_back(batch.numbers[k]);
       some.weights.push_back(static_cast<float>(1 / probability / static_cast<double>(batch.count)));
@@ -104,7 +116,8 @@ struct DataQuantization : Algorithm {
 
 const Registered<DataQuantization> data_quantization{
     {.name = "data_quantization",
-     .sentence = "workers send quantised samples to a server, which broadcasts its model (from the abstract of Hanna et al. 2020)",
+     .sentence = "workers send quantised samples to a server, which broadcasts its model (from the abstract of Hanna "
+                 "et al. 2020)",
      .paper = "https://arxiv.org/abs/2012.07913",
      .runs_on = star,
      .own_topology = "star",

@@ -16,10 +16,11 @@ using Vector = std::vector<double>;
 constexpr int kWorkers = 5, kValues = 36, kClasses = 3, kBatch = 12, kSteps = 6;  // a batch is a whole shard
 constexpr double kRate = 0.1, kMomentum = 0.5, kDecay = 0.01;
 
-Settings settings_of(const std::string& algorithm, const std::string& model = "logistic/none", const std::string& codec = "none",
+Settings settings_of(const std::string& algorithm, const std::string& model = "logistic/none",
+                     const std::string& codec = "none",
                      const std::string& optimizer = "/lr=0.1/momentum=0.5/weight-decay=0.01") {
-  return parse_case("train:synthetic:6x6x1,3,60,20/" + model + "/star/n5/label:60/" + algorithm + "/seed2/batch=12/codec=" + codec +
-                    optimizer);
+  return parse_case("train:synthetic:6x6x1,3,60,20/" + model + "/star/n5/label:60/" + algorithm +
+                    "/seed2/batch=12/codec=" + codec + optimizer);
 }
 
 Outcome outcome_of(const Settings& settings) {
@@ -39,7 +40,8 @@ struct Regression {
       sum += std::exp(score[c]);
     }
     for (int c = 0; c < kClasses; ++c)
-      for (int e = 0; e <= kValues; ++e) g[c * (kValues + 1) + e] += weight * (std::exp(score[c]) / sum - (c == label)) * sample[e];
+      for (int e = 0; e <= kValues; ++e)
+        g[c * (kValues + 1) + e] += weight * (std::exp(score[c]) / sum - (c == label)) * sample[e];
     return std::log(sum) - score[label];
   }
 };
@@ -53,8 +55,9 @@ Vector formula(const Settings& settings, int bits, double select) {
     Vector sample;
     const double step = 255 / (std::exp2(in_bits) - 1);
     for (int e = 0; e < kValues; ++e)
-      sample.push_back((std::round(std::round(std::to_integer<int>(values[e]) / step) * step) - data.dataset.channel_mean[0]) /
-                       data.dataset.channel_std[0]);
+      sample.push_back(
+          (std::round(std::round(std::to_integer<int>(values[e]) / step) * step) - data.dataset.channel_mean[0]) /
+          data.dataset.channel_std[0]);
     sample.push_back(1);
     return sample;
   };
@@ -73,7 +76,8 @@ Vector formula(const Settings& settings, int bits, double select) {
       Random random(settings.hyper.seed, i, t, Purpose::importance);
       for (int k = 0; k < kBatch; ++k) {
         const double p = select < 1 ? std::min(1.0, select * (0.5 + 0.5 * loss[k] / mean)) : 1;
-        if (random.uniform() < p) model.learn(seen(batch.samples + k * kValues, bits), batch.labels[k], 1 / (p * kBatch * kWorkers), g);
+        if (random.uniform() < p)
+          model.learn(seen(batch.samples + k * kValues, bits), batch.labels[k], 1 / (p * kBatch * kWorkers), g);
       }
     }
     for (std::size_t e = 0; e < g.size(); ++e) {
@@ -86,15 +90,16 @@ Vector formula(const Settings& settings, int bits, double select) {
 }
 
 TEST(DataQuantization, MatchesItsFormula) {
-  for (const auto& [algorithm, codec, bits, select] : {std::tuple{"data_quantization:bits=1", "none", 1, 1.0},
-                                                       {"data_quantization:bits=2", "none", 2, 1.0},
-                                                       {"data_quantization:bits=3", "none", 3, 1.0},
-                                                       {"data_quantization:bits=7", "none", 7, 1.0},
-                                                       {"data_quantization:bits=2,select=0.5", "none", 2, 0.5},
-                                                       {"data_quantization:bits=2,cache=on", "none", 2, 1.0},
-                                                       {"data_quantization:bits=2,select=0.5,cache=on", "none", 2, 0.5},
-                                                       {"data_quantization:bits=1", "top_k:share=1", 8, 1.0},  // exact correction
-                                                       {"data_quantization:bits=1,select=0.3", "top_k:share=1", 8, 1.0}}) {
+  for (const auto& [algorithm, codec, bits, select] :
+       {std::tuple{"data_quantization:bits=1", "none", 1, 1.0},
+        {"data_quantization:bits=2", "none", 2, 1.0},
+        {"data_quantization:bits=3", "none", 3, 1.0},
+        {"data_quantization:bits=7", "none", 7, 1.0},
+        {"data_quantization:bits=2,select=0.5", "none", 2, 0.5},
+        {"data_quantization:bits=2,cache=on", "none", 2, 1.0},
+        {"data_quantization:bits=2,select=0.5,cache=on", "none", 2, 0.5},
+        {"data_quantization:bits=1", "top_k:share=1", 8, 1.0},  // exact correction
+        {"data_quantization:bits=1,select=0.3", "top_k:share=1", 8, 1.0}}) {
     SCOPED_TRACE(std::string(algorithm) + " " + codec);
     const Settings settings = settings_of(algorithm, "logistic/none", codec);
     const Vector want = formula(settings, bits, select);
@@ -102,12 +107,14 @@ TEST(DataQuantization, MatchesItsFormula) {
       for (int c = 0; c < kClasses; ++c)
         for (int e = 0; e <= kValues; ++e) {
           const int at = e < kValues ? c * kValues + e : 112 + c;  // tensors begin at multiples of 16
-          EXPECT_NEAR(x[static_cast<std::size_t>(at)], want[c * (kValues + 1) + e], 1e-5) << "class " << c << ", value " << e;
+          EXPECT_NEAR(x[static_cast<std::size_t>(at)], want[c * (kValues + 1) + e], 1e-5)
+              << "class " << c << ", value " << e;
         }
   }
 }
 
-TEST(DataQuantization, EightBitsLoseNothing) {  // the server computes exactly the gradients that the workers would have sent
+TEST(DataQuantization,
+     EightBitsLoseNothing) {  // the server computes exactly the gradients that the workers would have sent
   for (const char* model : {"logistic/none", "mlp/none"}) {
     const Outcome samples = outcome_of(settings_of("data_quantization:bits=8", model)),
                   gradients = outcome_of(settings_of("central_sgd", model));
@@ -121,14 +128,18 @@ TEST(DataQuantization, WorkersSendSamplesAndTheServerItsModel) {
     const Outcome outcome = outcome_of(settings_of("data_quantization:bits=" + std::to_string(bits)));
     const int64_t up = (12 * (36 * bits + 2) + 7) / 8;  // 3 classes in 2 bits
     const int64_t down = 4 * 4 * 128;                   // floats to 4 workers: 108 weights and 3 biases, padded to 16
-    EXPECT_EQ(outcome.payload, (std::vector<int64_t>{kSteps * down, kSteps * up, kSteps * up, kSteps * up, kSteps * up}));
+    EXPECT_EQ(outcome.payload,
+              (std::vector<int64_t>{kSteps * down, kSteps * up, kSteps * up, kSteps * up, kSteps * up}));
   }
 }
 
 TEST(DataQuantization, ACachedSampleIsSentOnce) {
-  const Outcome outcome = outcome_of(settings_of("data_quantization:bits=8,cache=on"));  // each batch is the worker's whole shard
-  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8, later = 12 * (1 + 7) / 8;       // 60 indices take the minimum of 7 bits
-  for (int i = 1; i < kWorkers; ++i) EXPECT_EQ(outcome.payload[static_cast<std::size_t>(i)], first + (kSteps - 1) * later);
+  const Outcome outcome =
+      outcome_of(settings_of("data_quantization:bits=8,cache=on"));  // each batch is the worker's whole shard
+  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8,
+                later = 12 * (1 + 7) / 8;  // 60 indices take the minimum of 7 bits
+  for (int i = 1; i < kWorkers; ++i)
+    EXPECT_EQ(outcome.payload[static_cast<std::size_t>(i)], first + (kSteps - 1) * later);
 }
 
 /// The mean of many sampled steps from one point equals the step with all samples, within the sampling error.

@@ -37,13 +37,14 @@ struct DecentLam : Algorithm {
   }
 };
 
-const Registered<DecentLam> decentlam{{.name = "decentlam",
-                                       .sentence = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
-                                       .paper = "https://arxiv.org/abs/2104.11981",
-                                       .runs_on = any_graph,
-                                       .own_topology = "ring",
-                                       .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
-                                       .tolerates_absence = true,
-                                       .eigenvalues_above = [](const Parameters&) { return -1.0; }}};
+const Registered<DecentLam> decentlam{
+    {.name = "decentlam",
+     .sentence = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
+     .paper = "https://arxiv.org/abs/2104.11981",
+     .runs_on = any_graph,
+     .own_topology = "ring",
+     .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
+     .tolerates_absence = true,
+     .eigenvalues_above = [](const Parameters&) { return -1.0; }}};
 
 }  // namespace skewbench::train

@@ -27,10 +27,12 @@ struct Dgc : Algorithm {
   explicit Dgc(Context<T>& c) : ctx(c) {}
   Context<T>& ctx;
   const bool is_official = ctx.parameters().word("form") == "official";
-  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // weight of a worker's step in quagmire
+  const double share =
+      ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // weight of a worker's step in quagmire
   LocalStep<T> local{ctx};
   SparseUpdates<T> updates{ctx};
-  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"), decay_momentum = ctx.vectors("decay_momentum");
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"),
+             decay_momentum = ctx.vectors("decay_momentum");
 
   void step() override {
     const std::vector<SparsePart> parts = parts_of_step();
@@ -43,8 +45,9 @@ struct Dgc : Algorithm {
     T* const sum = ctx.gradient();  // the same for all workers
     ctx.zero(sum, ctx.exchanged());
     updates.add(ctx.first(), /*with_own=*/true, [&](int64_t) { return parts; }, sum);
-    ctx.for_each_worker(
-        [&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i)); });
+    ctx.for_each_worker([&](int i) {
+      ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i));
+    });
   }
 
   void accumulate_step(int i) {
@@ -67,7 +70,8 @@ struct Dgc : Algorithm {
     const double last = ctx.parameters().number("share"), length = ctx.parameters().number("stage");
     const double stage = length > 0 ? std::floor(ctx.epoch() / length) : 5;
     if (is_official) return stage < 5 ? std::pow(last, (stage + 1) / 6) : last;
-    return stage < 4 ? std::max(last, std::array{0.25, 0.0625, 0.015625, 0.004}[static_cast<std::size_t>(stage)]) : last;
+    return stage < 4 ? std::max(last, std::array{0.25, 0.0625, 0.015625, 0.004}[static_cast<std::size_t>(stage)])
+                     : last;
   }
 
   std::vector<SparsePart> parts_of_step() const {
@@ -75,8 +79,10 @@ struct Dgc : Algorithm {
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
       const double wanted = sent_share() * static_cast<double>(tensor.length);
-      const bool is_whole = tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
-      const int64_t k = is_whole ? tensor.length : std::max<int64_t>(1, static_cast<int64_t>(is_official ? std::ceil(wanted) : wanted));
+      const bool is_whole =
+          tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
+      const int64_t k = is_whole ? tensor.length
+                                 : std::max<int64_t>(1, static_cast<int64_t>(is_official ? std::ceil(wanted) : wanted));
       parts.push_back({tensor.offset, tensor.length, k, is_whole});
     }
     return parts;
@@ -89,7 +95,8 @@ const Registered<Dgc> dgc{
      .paper = "https://arxiv.org/abs/1712.01887",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = {{"form", "quagmire", "quagmire | official", "follow the skew study of Hsieh et al. 2020, or the authors' code"},
+     .parameters = {{"form", "quagmire", "quagmire | official",
+                     "follow the skew study of Hsieh et al. 2020, or the authors' code"},
                     {"share", "0.001", "(0, 1]", "fraction of each tensor's coordinates to send"},
                     {"stage", "1", "[0, inf)", "epochs per warm-up stage; published: 1 (official), 2 to 16 (quagmire)"},
                     {"masking", "on", "on | off", "reset the momentum of the sent coordinates"},
@@ -98,6 +105,7 @@ const Registered<Dgc> dgc{
      .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"}},
      .has_own_weights = true,
      .tunable = {"stage",
-                 {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // 8 to 1: SkewScout's list, from memory; the rest is for short runs
+                 {"8", "4", "3", "2", "1", "0.5", "0.2",
+                  "0.1"}}}};  // 8 to 1: SkewScout's list, from memory; the rest is for short runs
 
 }  // namespace skewbench::train

@@ -32,8 +32,9 @@ const Registered<DiLoCo> diloco{
      .paper = "https://arxiv.org/abs/2311.08105",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = round_parameters("100", {{"outer_rate", "0.7", "(0, 10]", "learning rate of the outer step"},
-                                            {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}}),
+     .parameters =
+         round_parameters("100", {{"outer_rate", "0.7", "(0, 10]", "learning rate of the outer step"},
+                                  {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}}),
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true}};

@@ -42,15 +42,18 @@ struct Dpa : Algorithm {
 
   void follow_iterate(int i, double a) {
     ctx.combine_parameters({{1, y(i)}, {-1, averaged(i)}}, y(i));  // rounded once
-    if (ctx.lr() > 0) ctx.combine_parameters({{1 - beta2, momentum(i)}, {beta2, y(i), Context<T>::Times::per_rate}}, momentum(i));
+    if (ctx.lr() > 0)
+      ctx.combine_parameters({{1 - beta2, momentum(i)}, {beta2, y(i), Context<T>::Times::per_rate}}, momentum(i));
     ctx.copy(averaged(i), y(i));
-    ctx.combine_parameters({{1 - a, ctx.x(i)}, {a, y(i)}}, sent(i));  // keeps the running statistics of the first round's message
+    ctx.combine_parameters({{1 - a, ctx.x(i)}, {a, y(i)}},
+                           sent(i));  // keeps the running statistics of the first round's message
   }
 };
 
 const Registered<Dpa> dpa{
     {.name = "dpa",
-     .sentence = "Decentralized Primal Averaging: the model is a gossiped moving average of the iterates (Ghaderyan and Werner 2026)",
+     .sentence = "Decentralized Primal Averaging: the model is a gossiped moving average of the iterates (Ghaderyan "
+                 "and Werner 2026)",
      .paper = "https://arxiv.org/abs/2611.16871",
      .runs_on = one_graph,  // on a changing graph, each of the two rounds might see only every second graph
      .own_topology = "ring",
@@ -58,9 +61,11 @@ const Registered<Dpa> dpa{
                     {"a_start", "0.005", "(0, 1]", "initial weight of the iterate in the moving average"},
                     {"a_end", "0.0001", "(0, 1]", "its final weight"},
                     {"a_epochs", "100", "[0, 1e9]", "epochs from a_start to a_end; the authors use the whole run"},
-                    {"b_start", "0.3", "(0, 1]", "initial weight of the iterate in the point where the gradient is taken"},
+                    {"b_start", "0.3", "(0, 1]",
+                     "initial weight of the iterate in the point where the gradient is taken"},
                     {"b_end", "0.1", "(0, 1]", "its final weight"},
-                    {"b_epochs", "15", "[0, 1e9]", "epochs from b_start to b_end; the authors use 15 or 30 % of the run"}},
+                    {"b_epochs", "15", "[0, 1e9]",
+                     "epochs from b_start to b_end; the authors use 15 or 30 % of the run"}},
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
      .eigenvalues_above = [](const Parameters& of) { return (of.number("beta2") - 2) / (of.number("beta2") + 2); }}};
 

@@ -31,7 +31,9 @@ struct FedAvg : LocalRounds<T> {
     LocalRounds<T>::local_step(i, optimizer);
     if (!is_nova) return;
     const double g = 1 - mu * reach(i), m = reach_momentum(i) = optimizer.momentum * reach_momentum(i) + g;
-    reach(i) += optimizer.lr * (ctx.hyper().is_adam ? 1 : optimizer.nesterov ? g + optimizer.momentum * m : m);  // Adam moves by the rate
+    reach(i) += optimizer.lr * (ctx.hyper().is_adam  ? 1
+                                : optimizer.nesterov ? g + optimizer.momentum * m
+                                                     : m);  // Adam moves by the rate
   }
 
   const T* end_round() override {
@@ -60,9 +62,10 @@ const Registered<FedAvg> fedavg{
                   {"FedNova", "fedavg:epochs=1,momentum=reset,nova=on --momentum-kind heavy_ball"}},
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = round_parameters(
-         "50", {{"mu", "0", "[0, inf)", "FedProx: strength of the pull towards the last average"},
-                {"nova", "off", "off | on", "FedNova: normalise each update by its local steps, which differ only with epochs"}}),
+     .parameters =
+         round_parameters("50", {{"mu", "0", "[0, inf)", "FedProx: strength of the pull towards the last average"},
+                                 {"nova", "off", "off | on",
+                                  "FedNova: normalise each update by its local steps, which differ only with epochs"}}),
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true,

@@ -31,23 +31,30 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   using Base::ctx, Base::busy, Base::now, Base::hosts, Base::free_wave;
   static constexpr int kServer = 0;  // x(kServer) is z
 
-  explicit FedBuff(Context<T>& c) : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
-    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().spelling(), busy, ctx.workers());
+  explicit FedBuff(Context<T>& c)
+      : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
+    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().spelling(), busy,
+            ctx.workers());
     ctx.for_each_worker([&](int i) { ctx.copy(ctx.x(i), trained(i)), ctx.copy(ctx.x(i), taken(i)); });
-    const std::vector<int64_t> order = permutation(ctx.workers(), Random(ctx.hyper().seed, 1, 0, Purpose::participation));
-    for (const int64_t i : std::span(order).first(static_cast<std::size_t>(busy))) start_training(static_cast<int>(i), 0);
+    const std::vector<int64_t> order =
+        permutation(ctx.workers(), Random(ctx.hyper().seed, 1, 0, Purpose::participation));
+    for (const int64_t i : std::span(order).first(static_cast<std::size_t>(busy)))
+      start_training(static_cast<int>(i), 0);
     ctx.complete_models = [this] { spread_server_model(); };
   }
   const int64_t every = ctx.parameters().count("every"), capacity = ctx.parameters().count("buffer");
   const bool resets = ctx.parameters().word("momentum") == "reset";
   LocalStep<T> local{ctx};
-  Vectors<T> trained = ctx.vectors("local_model"), taken = ctx.vectors("taken_model");  // y; and z_taken, which becomes d
-  const int buffer = ctx.state().declare_edges("server_buffer", scalar_type<T>(), ctx.layout().size(), {{kServer, kServer}});
+  Vectors<T> trained = ctx.vectors("local_model"),
+             taken = ctx.vectors("taken_model");  // y; and z_taken, which becomes d
+  const int buffer =
+      ctx.state().declare_edges("server_buffer", scalar_type<T>(), ctx.layout().size(), {{kServer, kServer}});
   const ForAllWorkers<int64_t> steps_left{ctx, "steps_left"}, taken_version{ctx, "taken_version"};
   int64_t& arrivals = ctx.template shared_record<int64_t>("arrivals")[0];
   std::size_t server_wave = 0;  // the earliest wave of this step that may use z or B
   exchange::Meter uncounted;
-  all_reduce::AllReduce<T> broadcast{ctx.exchange().transport(), ctx.exchange().placement(), uncounted, ctx.exchanged()};
+  all_reduce::AllReduce<T> broadcast{ctx.exchange().transport(), ctx.exchange().placement(), uncounted,
+                                     ctx.exchanged()};
 
   int64_t version() const { return arrivals / capacity; }
 
@@ -78,7 +85,8 @@ struct FedBuff : Asynchronous<T, ServerWave> {
     const int64_t staleness = version() - taken_version[i];
     this->count_update(i, staleness);
     server_wave = std::max(server_wave, free_wave(i));
-    this->wave(server_wave).arrivals.push_back({i, std::pow(1.0 + static_cast<double>(staleness), -ctx.parameters().number("discount"))});
+    this->wave(server_wave)
+        .arrivals.push_back({i, std::pow(1.0 + static_cast<double>(staleness), -ctx.parameters().number("discount"))});
     if (++arrivals % capacity == 0) this->wave(server_wave++).updates_server = true;
   }
 
@@ -141,34 +149,40 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
   void update_server() {
     const double share = 1 / static_cast<double>(capacity);
-    ctx.combine_parameters({{1, ctx.x(kServer)}, {-ctx.parameters().number("server_rate") * share, sum()}}, ctx.x(kServer));
+    ctx.combine_parameters({{1, ctx.x(kServer)}, {-ctx.parameters().number("server_rate") * share, sum()}},
+                           ctx.x(kServer));
     ctx.combine_mixed_statistics({{share, sum()}}, ctx.x(kServer));
     ctx.zero(sum(), ctx.layout().size());
   }
 
   void spread_server_model() {
     const T* z = broadcast.combine_among({kServer}, {1.0}, ctx.x);
-    ctx.for_each_worker([&](int i) { ctx.copy(z, ctx.x(i), ctx.exchanged()), ctx.copy_unexchanged(trained(i), ctx.x(i)); });
+    ctx.for_each_worker(
+        [&](int i) { ctx.copy(z, ctx.x(i), ctx.exchanged()), ctx.copy_unexchanged(trained(i), ctx.x(i)); });
   }
 
   std::string closing_warning() override {
     if (version() > 0) return "";
-    return fmt::format("the server of fedbuff still has the initial model: {} of the {} updates of its buffer have arrived", arrivals,
-                       capacity);
+    return fmt::format(
+        "the server of fedbuff still has the initial model: {} of the {} updates of its buffer have arrived", arrivals,
+        capacity);
   }
 };
 
 const Registered<FedBuff> fedbuff{
     {.name = "fedbuff",
-     .sentence = "asynchronous federated learning: a server applies the updates in groups as they arrive (Nguyen et al. 2022)",
+     .sentence =
+         "asynchronous federated learning: a server applies the updates in groups as they arrive (Nguyen et al. 2022)",
      .paper = "https://arxiv.org/abs/2106.06639",
      .runs_on = star,
      .own_topology = "star",
-     .parameters = {{"every", "10", "1 ..", "local steps of a worker between taking the model and delivering its update"},
+     .parameters = {{"every", "10", "1 ..",
+                     "local steps of a worker between taking the model and delivering its update"},
                     {"buffer", "10", "1 ..", "updates that the server collects for one step"},
                     {"busy", "0", "0 ..", "workers that train at any time; 0: all"},
                     {"momentum", "keep", "keep | reset", "whether a worker's moments survive its taking the model"},
-                    {"discount", "0.5", "[0, inf)", "an update that is s server steps old has the weight (1 + s)^-discount"},
+                    {"discount", "0.5", "[0, inf)",
+                     "an update that is s server steps old has the weight (1 + s)^-discount"},
                     {"server_rate", "1", "(0, 100]", "learning rate of the server's step"}},
      .rejects = {kNoStreams},
      .is_asynchronous = true,

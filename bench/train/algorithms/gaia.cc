@@ -28,7 +28,9 @@ struct Gaia : Algorithm {
   double threshold() const {
     const double first = ctx.parameters().number("threshold");
     const std::string& decay = ctx.parameters().word("decay");
-    return decay == "rate" ? first * ctx.lr_factor() : decay == "sqrt" ? first / std::sqrt(static_cast<double>(ctx.step() + 1)) : first;
+    return decay == "rate"   ? first * ctx.lr_factor()
+           : decay == "sqrt" ? first / std::sqrt(static_cast<double>(ctx.step() + 1))
+                             : first;
   }
 
   void step() override {
@@ -55,7 +57,8 @@ const Registered<Gaia> gaia{
      .parameters = {{"threshold", "0.2", "[0, inf)", "relative change at which a parameter is sent"},
                     {"decay", "rate", "rate | sqrt | none",
                      "threshold decay: with the learning rate, or as 1/sqrt(step) (recalled from the paper)"},
-                    {"updates", "published", "published | mean", "sum the updates (n times all_reduce_sgd's step), or average them"}},
+                    {"updates", "published", "published | mean",
+                     "sum the updates (n times all_reduce_sgd's step), or average them"}},
      .has_own_weights = true,
      .tunable = {"threshold", {"0.02", "0.05", "0.1", "0.2", "0.3", "0.4", "0.5"}}}};  // SkewScout's list, from memory
 

@@ -21,7 +21,8 @@ struct GradientTracking : Algorithm {
     if (tracks_momentum) mean.emplace(ctx);
   }
   Context<T>& ctx;
-  const bool tracks_updates = ctx.parameters().word("form") == "relaysgd", tracks_momentum = ctx.parameters().word("form") == "momentum";
+  const bool tracks_updates = ctx.parameters().word("form") == "relaysgd",
+             tracks_momentum = ctx.parameters().word("form") == "momentum";
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx};
   std::optional<MeanOfAll<T>> mean;
@@ -30,12 +31,17 @@ struct GradientTracking : Algorithm {
 
   void step() override {
     if (tracks_momentum && ctx.step() == 0) start_momentum();
-    if (tracks_updates) gossip.average([&](int i) { track_update(i); }, {{moved, ctx.x}, {tracked, averaged}});
-    else gossip.average([&](int i) { tracks_momentum ? track_momentum(i) : track_gradient(i); }, {{ctx.x, moved}, {tracked, averaged}});
+    if (tracks_updates)
+      gossip.average([&](int i) { track_update(i); }, {{moved, ctx.x}, {tracked, averaged}});
+    else
+      gossip.average([&](int i) { tracks_momentum ? track_momentum(i) : track_gradient(i); },
+                     {{ctx.x, moved}, {tracked, averaged}});
     ctx.for_each_worker([&](int i) {
       ctx.combine_parameters({{1, averaged(i)}, {-1, tracked(i)}, {1, correction(i)}}, correction(i));
-      if (tracks_momentum) ctx.descend(moved(i), tracked(i), ctx.x(i));
-      else if (!tracks_updates) local.update_from(i, moved(i), tracked(i), ctx.x(i));
+      if (tracks_momentum)
+        ctx.descend(moved(i), tracked(i), ctx.x(i));
+      else if (!tracks_updates)
+        local.update_from(i, moved(i), tracked(i), ctx.x(i));
     });
   }
 
@@ -73,11 +79,13 @@ const Registered<GradientTracking> gradient_tracking{
     {.name = "gradient_tracking",
      .sentence = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
      .paper = "https://arxiv.org/abs/1602.00591",
-     .known_as = {{"DIGing", "gradient_tracking:form=qg --momentum 0"}, {"Momentum Tracking", "gradient_tracking:form=momentum"}},
+     .known_as = {{"DIGing", "gradient_tracking:form=qg --momentum 0"},
+                  {"Momentum Tracking", "gradient_tracking:form=momentum"}},
      .runs_on = any_graph,
      .own_topology = "ring",
      .parameters = {{"form", "relaysgd", "relaysgd | qg | momentum",
-                     "what is tracked: whole updates, gradients before momentum is applied, or the momentum (Momentum Tracking, Takezawa "
+                     "what is tracked: whole updates, gradients before momentum is applied, or the momentum (Momentum "
+                     "Tracking, Takezawa "
                      "et al. 2023)"}},
      .rejects = {{"optimizer", kOwnMomentum, "form=momentum"}, {"momentum-kind", kOwnMomentum, "form=momentum"}},
      .tolerates_message_loss = true}};

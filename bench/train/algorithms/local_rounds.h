@@ -21,13 +21,15 @@ namespace skewbench::train {
 
 /// Returns the parameters that LocalRounds reads, followed by the algorithm's `own`. `every` is the default length of a round.
 inline std::vector<Parameter> round_parameters(const char* every, std::vector<Parameter> own) {
-  own.insert(own.begin(),
-             {{"every", every, "1 ..", "steps between two averages"},
-              {"epochs", "0", "0 ..", "local passes between two averages, which are then weighted by shard size; 0: use every"},
-              {"fraction", "1", "(0, 1]", "share of the workers that is sampled for a round, rounded, and at least one"},
-              {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
-              {"last", "auto", "auto | drop | merge",
-               "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
+  own.insert(
+      own.begin(),
+      {{"every", every, "1 ..", "steps between two averages"},
+       {"epochs", "0", "0 ..",
+        "local passes between two averages, which are then weighted by shard size; 0: use every"},
+       {"fraction", "1", "(0, 1]", "share of the workers that is sampled for a round, rounded, and at least one"},
+       {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
+       {"last", "auto", "auto | drop | merge",
+        "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
   return own;
 }
 
@@ -37,11 +39,15 @@ class LocalRounds : public Algorithm {
  public:
   /// Throws if the parameters set both `every` and `epochs`, or if the task cannot train on a shard.
   explicit LocalRounds(Context<T>& c) : ctx(c) {
-    const std::string& spelling = ctx.parameters().spelling();  // `every`, or a wrapping algorithm, would come before `epochs`
-    REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos, "{} sets the length of a round by every, so omit epochs", spelling);
+    const std::string& spelling =
+        ctx.parameters().spelling();  // `every`, or a wrapping algorithm, would come before `epochs`
+    REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos,
+            "{} sets the length of a round by every, so omit epochs", spelling);
     const int64_t every = ctx.parameters().count("every");
-    REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}", split_argument(spelling).name, every);
-    REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name, epochs_);
+    REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}", split_argument(spelling).name,
+            every);
+    REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name,
+            epochs_);
     for (int i = 0; i < ctx.workers() && epochs_ > 0; ++i)
       REQUIRE(ctx.feed().shard_size(i) != 1 || why_not_one_.empty(),
               "{}: worker {} has only one sample, but {}; use another --skew or --seed", spelling, i, why_not_one_);
@@ -54,7 +60,8 @@ class LocalRounds : public Algorithm {
   int64_t steps_since_average() const override { return round_.members.empty() ? 0 : since_average_; }
 
   std::string note() const override {
-    if (epochs_ == 0 && last_ != "auto") return fmt::format("last={} has no effect without the algorithm's parameter epochs", last_);
+    if (epochs_ == 0 && last_ != "auto")
+      return fmt::format("last={} has no effect without the algorithm's parameter epochs", last_);
     int affected = 0;
     for (int i = 0; i < ctx.workers() && epochs_ > 0; ++i) affected += joins_last_batch(ctx.feed().shard_size(i));
     if (affected == 0) return "";
@@ -71,15 +78,18 @@ class LocalRounds : public Algorithm {
     int64_t empty = 0;
     for (Round round; round.end <= ctx.step(); empty += round.members.empty()) move_to(round.end, round);
     if (empty == 0) return "";
-    return fmt::format("in {} of {} rounds no worker was present in all steps, so nobody trained", empty, round_.number + 1);
+    return fmt::format("in {} of {} rounds no worker was present in all steps, so nobody trained", empty,
+                       round_.number + 1);
   }
 
   void step() override {
     move_to(ctx.step(), round_);
     if (round_.members.empty()) ctx.let_step_pass();
     if (is_partial && since_average_ == 0) for_each_member([&](int i) { join_round(i); });
-    if (epochs_ > 0) for_each_member([&](int i) { train_by_epochs(i); });
-    else for_each_member([&](int i) { train_one_batch(i); }, /*in_parallel=*/true);
+    if (epochs_ > 0)
+      for_each_member([&](int i) { train_by_epochs(i); });
+    else
+      for_each_member([&](int i) { train_one_batch(i); }, /*in_parallel=*/true);
     since_average_ = ctx.step() + 1 == round_.end ? 0 : since_average_ + 1;
     if (since_average_ > 0 || round_.members.empty()) return;
     const T* model = end_round();
@@ -101,7 +111,9 @@ class LocalRounds : public Algorithm {
   /// Calls action(i) for the local members of this round. See Context::for_each_worker_in_parallel() for the flag.
   void for_each_member(const std::function<void(int)>& action, bool in_parallel = false) {
     const std::vector<int>& all = round_.members;
-    const auto place = [&](int worker) { return static_cast<int>(std::ranges::lower_bound(all, worker) - all.begin()); };
+    const auto place = [&](int worker) {
+      return static_cast<int>(std::ranges::lower_bound(all, worker) - all.begin());
+    };
     device::take_turns(in_parallel ? ctx.memory() : Memory(), place(ctx.first()), place(ctx.last()),
                        [&](int k) { action(all[static_cast<std::size_t>(k)]); });
   }
@@ -156,7 +168,8 @@ class LocalRounds : public Algorithm {
   void prepare_partial_rounds() {
     remember_start();
     rounds_taken_ = ctx.state().declare_worker("rounds_taken", ScalarType::i64, 1, Location::host);
-    ctx.record("rounds", "rounds in which a worker has taken part", [this](int i) { return static_cast<double>(rounds_taken(i)); });
+    ctx.record("rounds", "rounds in which a worker has taken part",
+               [this](int i) { return static_cast<double>(rounds_taken(i)); });
     ctx.samples().count_with([this, round = Round{}](int64_t step) mutable {
       move_to(step, round);
       int64_t samples = 0;
@@ -179,7 +192,8 @@ class LocalRounds : public Algorithm {
   /// Makes `round` the one that contains the step.
   void move_to(int64_t step, Round& round) const {
     const int64_t every = ctx.parameters().count("every");  // skewscout may change it in any step
-    const double length = std::max(1.0, epochs_ > 0 ? ctx.samples().full_steps_in(static_cast<double>(epochs_)) : every);
+    const double length =
+        std::max(1.0, epochs_ > 0 ? ctx.samples().full_steps_in(static_cast<double>(epochs_)) : every);
     const auto begin_of = [&](int64_t number) { return std::llround(static_cast<double>(number) * length); };
     auto number = static_cast<int64_t>(static_cast<double>(step) / length);
     while (begin_of(number + 1) <= step) ++number;
@@ -212,7 +226,8 @@ class LocalRounds : public Algorithm {
     return epochs_ * batches_per_pass(i) * (step - round.begin) / (round.end - round.begin);
   }
   int64_t samples_before(int i, const Round& round, int64_t step) const {
-    return epochs_ > 0 ? samples_in_batches(i, batches_before(i, round, step)) : (step - round.begin) * ctx.hyper().batch;
+    return epochs_ > 0 ? samples_in_batches(i, batches_before(i, round, step))
+                       : (step - round.begin) * ctx.hyper().batch;
   }
   int64_t samples_in_batches(int i, int64_t batches) const {
     const int64_t per_pass = batches_per_pass(i);

@@ -17,12 +17,13 @@ struct NoCommunication : Algorithm {
   }
 };
 
-const Registered<NoCommunication> no_communication{{.name = "no_communication",
-                                                    .sentence = "each worker trains alone on its own data, the baseline that sends nothing",
-                                                    .runs_on = no_edges,
-                                                    .own_topology = "none",
-                                                    .rejects = {{"running-stats=mixed", "it exchanges nothing"}},
-                                                    .tolerates_absence = true,
-                                                    .has_own_weights = true}};
+const Registered<NoCommunication> no_communication{
+    {.name = "no_communication",
+     .sentence = "each worker trains alone on its own data, the baseline that sends nothing",
+     .runs_on = no_edges,
+     .own_topology = "none",
+     .rejects = {{"running-stats=mixed", "it exchanges nothing"}},
+     .tolerates_absence = true,
+     .has_own_weights = true}};
 
 }  // namespace skewbench::train

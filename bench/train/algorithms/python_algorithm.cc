@@ -7,8 +7,8 @@
 #include <limits>
 #include <map>
 
-#include "bench/train/step/agreed_error.h"
 #include "bench/train/settings/settings.h"
+#include "bench/train/step/agreed_error.h"
 #include "bench/train/tasks/python_process.h"
 #include "comm/all_reduce/all_reduce.h"
 
@@ -34,7 +34,8 @@ template <class T>
 class LocalWork {
  public:
   explicit LocalWork(Context<T>& ctx)
-      : argument(ctx.memory(), ctx.layout().size()), result(ctx.memory(), ctx.layout().size()), ctx_(ctx), local_(ctx) {}
+      : argument(ctx.memory(), ctx.layout().size()), result(ctx.memory(), ctx.layout().size()), ctx_(ctx), local_(ctx) {
+  }
 
   Buffer<T> argument;  ///< Python writes a point or a gradient here
   Buffer<T> result;
@@ -95,9 +96,9 @@ class PythonAlgorithm : public Algorithm {
   PythonAlgorithm(Context<T>& ctx, const Settings& settings)
       : ctx_(ctx), settings_(settings), file_(settings.algorithm_file->file),
         python_(file_, {"algorithm", file_, settings.algorithm_file->arguments}, settings.threads) {
-    std::istringstream reply =
-        call(fmt::format("load {} {} {} {} {} {} {} {}", ctx.hyper().seed, settings.threads, ctx.workers(), 8 * sizeof(T), ctx.exchanged(),
-                         ctx.layout().size(), address(work_.argument.data()), address(work_.result.data())));
+    std::istringstream reply = call(fmt::format("load {} {} {} {} {} {} {} {}", ctx.hyper().seed, settings.threads,
+                                                ctx.workers(), 8 * sizeof(T), ctx.exchanged(), ctx.layout().size(),
+                                                address(work_.argument.data()), address(work_.result.data())));
     reply >> python_.python_version >> python_.pytorch_version;
     const std::vector<std::string> logs(std::istream_iterator<std::string>(reply), {});
     const int logged = ctx.state().declare_worker("logged", ScalarType::f64, std::max<int64_t>(1, std::ssize(logs)));
@@ -112,13 +113,15 @@ class PythonAlgorithm : public Algorithm {
       std::ranges::fill(values, std::numeric_limits<double>::quiet_NaN());
       call(fmt::format("worker {} {} {} {}", i, ctx.feed().shard_size(i), address(ctx.x(i)), address(values.data())));
     });
-    ctx.state().declare_growing({"python_state", [this](int i) { return save(i); }, [this](int i, auto words) { restore(i, words); }});
+    ctx.state().declare_growing(
+        {"python_state", [this](int i) { return save(i); }, [this](int i, auto words) { restore(i, words); }});
     ctx.meter().seconds.mix = 0;  // starting Python is no part of a step
   }
 
   void step() override {
     Yield yield = advance(fmt::format("step {} {}", ctx_.step(), ctx_.lr()));
-    while (yield.kind != Yield::end_of_step) yield = advance(yield.kind == Yield::mean ? average(yield.bytes) : send(yield.bytes));
+    while (yield.kind != Yield::end_of_step)
+      yield = advance(yield.kind == Yield::mean ? average(yield.bytes) : send(yield.bytes));
     work_.end_step();
   }
 
@@ -137,7 +140,8 @@ class PythonAlgorithm : public Algorithm {
       if (ctx_.exchange().placement().hosts(0)) std::getline(call("unchanged 0") >> std::ws, state);
     });
     if (state.empty()) return "";
-    return fmt::format("worker 0 never changed {}; `s = ...` does not change a state s, but `s.copy_(...)` does", state);
+    return fmt::format("worker 0 never changed {}; `s = ...` does not change a state s, but `s.copy_(...)` does",
+                       state);
   }
 
   /// Collective.
@@ -146,8 +150,8 @@ class PythonAlgorithm : public Algorithm {
     const Hyperparameters& hyper = ctx_.hyper();
     if (std::ranges::max(uses) > 0 || (hyper.momentum == 0 && !hyper.is_adam)) return "";
     const char* const option = hyper.is_adam ? "optimizer" : "momentum";
-    return fmt::format("--{} {} had no effect, because the algorithm never called w.local_step(); pass {}--momentum 0", option,
-                       settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
+    return fmt::format("--{} {} had no effect, because the algorithm never called w.local_step(); pass {}--momentum 0",
+                       option, settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
   }
 
   /// Collective. Runs every local worker up to its next `yield`. All ranks throw if one fails, or if the workers do not yield alike.
@@ -180,8 +184,8 @@ class PythonAlgorithm : public Algorithm {
         actions.push_back(text.substr(end + 1));
       }
     }
-    throw AgreedError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks, kEndOfTraceback, file_,
-                                  ctx_.step() + 1, fmt::join(actions, " and ")));
+    throw AgreedError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks,
+                                  kEndOfTraceback, file_, ctx_.step() + 1, fmt::join(actions, " and ")));
   }
 
   /// Has Python write each worker's message. They start at aligned addresses.
@@ -206,7 +210,9 @@ class PythonAlgorithm : public Algorithm {
       const topology::MixingRow& row = exchange.topology().mixing(phase).rows[static_cast<std::size_t>(i)];
       for (std::size_t k = 0; k < row.worker.size(); ++k) {
         const int from = row.worker[k];
-        if (from != i) request += fmt::format(" {} {} {} {}", i, from, row.weight[k], address(exchange.received(channel_, from, i).data));
+        if (from != i)
+          request +=
+              fmt::format(" {} {} {} {}", i, from, row.weight[k], address(exchange.received(channel_, from, i).data));
       }
     });
     return request;
@@ -218,9 +224,11 @@ class PythonAlgorithm : public Algorithm {
     exchange::Exchange& exchange = ctx_.exchange();
     if (all_reduces_.size() >= kMostLengths) all_reduces_.clear();
     const int64_t count = bytes / int64_t{sizeof(T)};
-    auto& all_reduce = all_reduces_.try_emplace(count, exchange.transport(), exchange.placement(), ctx_.meter(), count).first->second;
+    auto& all_reduce =
+        all_reduces_.try_emplace(count, exchange.transport(), exchange.placement(), ctx_.meter(), count).first->second;
     const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
-    return "mean " + address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message_of(i)); }));
+    return "mean " +
+           address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message_of(i)); }));
   }
 
   /// A checkpoint holds a worker's w.state() as Python has serialised it.
@@ -273,8 +281,8 @@ class PythonAlgorithm : public Algorithm {
   LocalWork<T> work_{ctx_};
   const int uses_optimizer_ = ctx_.state().declare_worker("uses_optimizer", ScalarType::i64, 1, Location::host);
   Buffer<std::byte> outbox_{ctx_.memory()};
-  int64_t stride_ = 0;                                       // of the messages in the outbox
-  int channel_ = -1;                                         // opened at first use, since a large complete graph has only the mean
+  int64_t stride_ = 0;  // of the messages in the outbox
+  int channel_ = -1;    // opened at first use, since a large complete graph has only the mean
   std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
   PythonProcess python_;
 };
@@ -282,11 +290,12 @@ class PythonAlgorithm : public Algorithm {
 }  // namespace
 
 const AlgorithmEntry& python_algorithm_entry() {
-  static const AlgorithmEntry entry{.name = "an algorithm in Python",
-                                    .sentence = "",
-                                    .runs_on = one_lane_with_weights,
-                                    .own_topology = "ring",
-                                    .rejects = {{"running-stats=mixed", "it decides itself what is sent, so let it yield w.statistics"}}};
+  static const AlgorithmEntry entry{
+      .name = "an algorithm in Python",
+      .sentence = "",
+      .runs_on = one_lane_with_weights,
+      .own_topology = "ring",
+      .rejects = {{"running-stats=mixed", "it decides itself what is sent, so let it yield w.statistics"}}};
   return entry;
 }
 

@@ -20,7 +20,8 @@ namespace skewbench::train {
 template <class T>
 struct QgDsgdmN : Algorithm {
   explicit QgDsgdmN(Context<T>& c) : ctx(c) {
-    REQUIRE(is_adam || ctx.hyper().momentum > 0, "qg_dsgdm_n needs momentum: --momentum must be positive, not {}", ctx.hyper().momentum);
+    REQUIRE(is_adam || ctx.hyper().momentum > 0, "qg_dsgdm_n needs momentum: --momentum must be positive, not {}",
+            ctx.hyper().momentum);
   }
   Context<T>& ctx;
   const bool is_adam = ctx.hyper().is_adam, has_local_first = ctx.parameters().word("adam") == "local_first";
@@ -36,8 +37,10 @@ struct QgDsgdmN : Algorithm {
       T *x = ctx.x(i), *momentum = local.momentum(i);
       const double length = is_adam ? ctx.distance(x, averaged(i)) : 0;
       ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, x);  // rounded once
-      if (is_adam) follow(i, length);
-      else ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
+      if (is_adam)
+        follow(i, length);
+      else
+        ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
       ctx.copy(averaged(i), x);
     });
   }
@@ -60,14 +63,16 @@ struct QgDsgdmN : Algorithm {
 
 const Registered<QgDsgdmN> qg_dsgdm_n{
     {.name = "qg_dsgdm_n",
-     .sentence = "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
+     .sentence =
+         "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
      .paper = "https://arxiv.org/abs/2102.04761",
      .known_as = {{"QG-DSGDm", "qg_dsgdm_n --momentum-kind heavy_ball", "DPA's table means qg_gutm:mu=0"}},
      .runs_on = any_graph,
      .own_topology = "ring",
      .parameters = {{"mu", "0.9", "[0, 1)", "decay factor of the quasi-global momentum"},
                     {"adam", "published", "published | local_first",
-                     "with --optimizer adam: the paper's variant (per its author), or the code's later default with a local first moment"}},
+                     "with --optimizer adam: the paper's variant (per its author), or the code's later default with a "
+                     "local first moment"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .tolerates_absence = true}};

@@ -17,7 +17,8 @@ struct QgGutm : Algorithm {
   const double mu = ctx.parameters().number("mu");
   GossipAverage<T> gossip{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), momentum = ctx.vectors("momentum");
-  Vectors<T> gap = ctx.vectors("gap"), direction = ctx.vectors("direction"), reference = ctx.vectors("reference");  // h - x, d, r
+  Vectors<T> gap = ctx.vectors("gap"), direction = ctx.vectors("direction"),
+             reference = ctx.vectors("reference");  // h - x, d, r
 
   void step() override {
     gossip.average([&](int i) { prepare(i, ctx.x(i), direction(i), reference(i)); }, {{half, ctx.x}});

@@ -42,9 +42,9 @@ const Registered<RelaySgd> relaysgd{
      .known_as = {{"RelaySum", "relaysgd --topology double_binary_trees", "or another tree"}},
      .runs_on = trees,
      .own_topology = "binary_tree",
-     .parameters =
-         {{"missing", "initial", "initial | own | previous | counts",
-           "substitute for missing models: the initial model, the worker's own, its previous average, or none (divide by the count)"}},
+     .parameters = {{"missing", "initial", "initial | own | previous | counts",
+                     "substitute for missing models: the initial model, the worker's own, its previous average, or "
+                     "none (divide by the count)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .has_own_weights = true}};

@@ -19,7 +19,7 @@ struct RelaySgdGrad : Algorithm {
   void step() override {
     const auto prepare = [&](int i) {
       local.take(i, update(i));
-      ctx.copy(update(i), mean(i));                     // The substitute for missing values: the worker's own running statistics,
+      ctx.copy(update(i), mean(i));  // The substitute for missing values: the worker's own running statistics,
       ctx.combine_parameters({{0, mean(i)}}, mean(i));  // and zero for the parameters.
       ctx.combine_parameters({{1, update(i)}, {-1, ctx.x(i)}}, update(i));
     };
@@ -31,12 +31,13 @@ struct RelaySgdGrad : Algorithm {
   }
 };
 
-const Registered<RelaySgdGrad> relaysgd_grad{{.name = "relaysgd_grad",
-                                              .sentence = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
-                                              .paper = "https://arxiv.org/abs/2110.04175",
-                                              .runs_on = trees,
-                                              .own_topology = "binary_tree",
-                                              .tolerates_message_loss = true,
-                                              .has_own_weights = true}};
+const Registered<RelaySgdGrad> relaysgd_grad{
+    {.name = "relaysgd_grad",
+     .sentence = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
+     .paper = "https://arxiv.org/abs/2110.04175",
+     .runs_on = trees,
+     .own_topology = "binary_tree",
+     .tolerates_message_loss = true,
+     .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -49,23 +49,30 @@ class SampleMessages {
                  const partitions::Split* cache = nullptr)
       : shape_(shape), bits_(static_cast<int>(bits)), label_bits_(std::bit_width(static_cast<unsigned>(classes - 1))),
         has_weights_(has_weights), cache_(cache),
-        number_bits_(cache ? std::max(7, static_cast<int>(std::bit_width(static_cast<uint64_t>(cache->count - 1)))) : 0) {
-    REQUIRE(shape.type == partitions::SampleType::u8 || bits == 8, "only byte samples can be quantised, but these values have {} bytes",
+        number_bits_(cache ? std::max(7, static_cast<int>(std::bit_width(static_cast<uint64_t>(cache->count - 1))))
+                           : 0) {
+    REQUIRE(shape.type == partitions::SampleType::u8 || bits == 8,
+            "only byte samples can be quantised, but these values have {} bytes",
             partitions::element_bytes(shape.type));
     REQUIRE(bits >= 1 && bits <= 8, "samples are quantised to 1 to 8 bits, not {}", bits);
-    REQUIRE(bits_of_sample() >= 8, "a sample of {} values at {} bits each is too short: it must fill at least one byte", shape.elements(),
-            bits);
+    REQUIRE(bits_of_sample() >= 8, "a sample of {} values at {} bits each is too short: it must fill at least one byte",
+            shape.elements(), bits);
     const int last = (1 << bits_) - 1;
-    for (int v = 0; v < 256; ++v) level_[static_cast<std::size_t>(v)] = static_cast<uint8_t>((2 * v * last + 255) / 510);
-    for (int q = 0; q <= last; ++q) value_[static_cast<std::size_t>(q)] = static_cast<std::byte>((510 * q + last) / (2 * last));
+    for (int v = 0; v < 256; ++v)
+      level_[static_cast<std::size_t>(v)] = static_cast<uint8_t>((2 * v * last + 255) / 510);
+    for (int q = 0; q <= last; ++q)
+      value_[static_cast<std::size_t>(q)] = static_cast<std::byte>((510 * q + last) / (2 * last));
   }
 
-  int64_t bytes(int64_t count) const { return (count * bits_of_sample() + 7) / 8; }  ///< message size for `count` samples
+  int64_t bytes(int64_t count) const {
+    return (count * bits_of_sample() + 7) / 8;
+  }  ///< message size for `count` samples
 
   /// Encodes a batch. Throws if its augmentation is still pending (--augment on a device). With a cache, `sent` has one bit per training
   /// sample, which is set once the sample has been sent.
   std::vector<std::byte> encode(const Batch& batch, std::span<int32_t> sent = {}) const {
-    REQUIRE(!batch.changes, "cannot send {} samples before the device has augmented them: --augment requires --device host here",
+    REQUIRE(!batch.changes,
+            "cannot send {} samples before the device has augmented them: --augment requires --device host here",
             batch.count);
     std::vector<std::byte> message;
     message.reserve(static_cast<std::size_t>(bytes(batch.count)) + 8);
@@ -121,7 +128,9 @@ class SampleMessages {
   }
 
  private:
-  int64_t bits_of_sample() const { return (has_weights_ ? 32 : 0) + (cache_ ? 1 : 0) + label_bits_ + shape_.bytes() * bits_; }
+  int64_t bits_of_sample() const {
+    return (has_weights_ ? 32 : 0) + (cache_ ? 1 : 0) + label_bits_ + shape_.bytes() * bits_;
+  }
 
   partitions::SampleShape shape_;
   int bits_, label_bits_;

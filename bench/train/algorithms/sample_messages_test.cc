@@ -61,7 +61,8 @@ TEST(SampleMessages, WeightsAreExactAndMessagesConcatenate) {
 }
 
 TEST(SampleMessages, CachedSamplesAreSentAsIndices) {
-  partitions::Split training{.samples = AlignedVector<std::byte>(200 * 90), .labels = std::vector<int32_t>(200, 7), .count = 200};
+  partitions::Split training{
+      .samples = AlignedVector<std::byte>(200 * 90), .labels = std::vector<int32_t>(200, 7), .count = 200};
   for (std::size_t k = 0; k < training.samples.size(); ++k) training.samples[k] = static_cast<std::byte>(k * k % 251);
   const int64_t numbers[] = {199, 31, 0};
   Samples batch;

@@ -26,17 +26,20 @@ class Injection {
  public:
   /// Requires a complete graph and batches of at most `largest` samples. Records the bytes sent.
   Injection(Context<T>& ctx, double sharers, double shared, int64_t largest)
-      : ctx_(ctx), sharers_(sharers), shared_(shared), messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
-        channel_(ctx.exchange().open(
-            {.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false, .location = Location::host})),
+      : ctx_(ctx), sharers_(sharers), shared_(shared),
+        messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
+        channel_(ctx.exchange().open({.name = "injected",
+                                      .bound = messages_.bytes(largest),
+                                      .fixed_length = false,
+                                      .location = Location::host})),
         bytes_(ctx.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
     ctx.record("injected_bytes", "bytes of samples sent so far", [this](int i) { return *bytes(i); });
   }
 
   /// Returns the local workers' batches, extended by the samples they receive. Valid until the next call.
   std::vector<Batch> add_to(const std::vector<Batch>& own) {
-    std::vector<int64_t> order =
-        permutation(ctx_.workers(), Random(ctx_.hyper().seed, 0, static_cast<uint32_t>(ctx_.step()), Purpose::injection));
+    std::vector<int64_t> order = permutation(
+        ctx_.workers(), Random(ctx_.hyper().seed, 0, static_cast<uint32_t>(ctx_.step()), Purpose::injection));
     order.resize(static_cast<std::size_t>(std::ceil(sharers_ * ctx_.workers())));
     sent_.clear();
     for (int i = ctx_.first(); i < ctx_.last(); ++i) {
@@ -45,7 +48,8 @@ class Injection {
       sent_.push_back(messages_.encode(part));
       *bytes(i) += static_cast<double>((ctx_.workers() - 1) * std::ssize(sent_.back()));
     }
-    ctx_.for_each_worker([&](int i) { ctx_.exchange().post(channel_, i, {sent_[index(i)].data(), std::ssize(sent_[index(i)])}); });
+    ctx_.for_each_worker(
+        [&](int i) { ctx_.exchange().post(channel_, i, {sent_[index(i)].data(), std::ssize(sent_[index(i)])}); });
     ctx_.exchange().run(/*phase=*/0, {channel_});
     together_.assign(own.size(), {});
     std::vector<Batch> batches;
@@ -122,7 +126,9 @@ class AdaptiveTopK {
   }
 
  private:
-  double* of(int worker) const { return ctx_.state().template worker<double>(record_, worker).data(); }  // moving mean, steps cut
+  double* of(int worker) const {
+    return ctx_.state().template worker<double>(record_, worker).data();
+  }  // moving mean, steps cut
 
   Context<T>& ctx_;
   double delta_;
@@ -137,7 +143,8 @@ template <class T>
 struct Scadles : Algorithm {
   explicit Scadles(Context<T>& c) : ctx(c) {
     const Parameters& p = ctx.parameters();
-    if (p.number("sharers") > 0) injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMost, ctx.hyper().batch));
+    if (p.number("sharers") > 0)
+      injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMost, ctx.hyper().batch));
     if (p.number("delta") > 0) cut.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
   }
   Context<T>& ctx;
@@ -162,12 +169,14 @@ struct Scadles : Algorithm {
 
     std::vector<double> weight;
     double total = 0;
-    for (const int64_t size : ctx.all_gather(sizes)) weight.push_back(static_cast<double>(size)), total += weight.back();
+    for (const int64_t size : ctx.all_gather(sizes))
+      weight.push_back(static_cast<double>(size)), total += weight.back();
     for (double& w : weight) w /= total;
     const T* average = cut ? cut->sum_of(gradient, weight) : nullptr;
     if (!average) average = mean.of(gradient, weight);
     sgd::Options optimizer = ctx.optimizer();
-    optimizer.lr *= std::min(ctx.parameters().number("cap"), total / static_cast<double>(ctx.workers() * ctx.hyper().batch));
+    optimizer.lr *=
+        std::min(ctx.parameters().number("cap"), total / static_cast<double>(ctx.workers() * ctx.hyper().batch));
     ctx.for_each_worker([&](int i) {
       ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
       ctx.step_of(optimizer, ctx.x(i), gradient(i), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
@@ -177,20 +186,25 @@ struct Scadles : Algorithm {
   int64_t size_of_batch(int i) {
     const Streams* const streams = ctx.feed().streams();
     if (!streams) return ctx.hyper().batch;
-    return std::clamp<int64_t>(ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kLeast,
-                               kMost);
+    return std::clamp<int64_t>(
+        ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kLeast,
+        kMost);
   }
 };
 
 const Registered<Scadles> scadles{
     {.name = "scadles",
-     .sentence = "SGD on streams, with rate-proportional batches, weighted gradients and shared samples (Tyagi and Swany 2022)",
+     .sentence =
+         "SGD on streams, with rate-proportional batches, weighted gradients and shared samples (Tyagi and Swany 2022)",
      .paper = "https://arxiv.org/abs/2301.08897",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = {{"batch", "second", "second | arrived", "one second of the stream (published), or all buffered samples; 8 to 1024"},
-                    {"cap", "1", "(0, inf)", "limit on scaling the learning rate with the total batch size; published: none"},
-                    {"buffer", "kept", "kept | truncated", "keep or drop the samples that are left after drawing a batch"},
+     .parameters = {{"batch", "second", "second | arrived",
+                     "one second of the stream (published), or all buffered samples; 8 to 1024"},
+                    {"cap", "1", "(0, inf)",
+                     "limit on scaling the learning rate with the total batch size; published: none"},
+                    {"buffer", "kept", "kept | truncated",
+                     "keep or drop the samples that are left after drawing a batch"},
                     {"sharers", "0", "[0, 1]", "fraction of the workers that send samples to all others"},
                     {"shared", "0.5", "[0, 1]", "fraction of its batch that such a worker sends"},
                     {"delta", "0", "[0, 1]", "error up to which gradients are sparsified; 0: never; published: 0.3"},

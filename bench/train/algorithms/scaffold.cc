@@ -29,14 +29,18 @@ struct Scaffold : LocalRounds<T> {
       ctx.combine_parameters({{1, g}, {-1, control(i)}, {1, mean_control}}, g);
     }
     LocalRounds<T>::local_step(i, optimizer);
-    if (corrects_step) ctx.combine_parameters({{lr, control(i)}, {-lr, mean_control}, {1, x}}, x);  // c_i includes the tensor's multiplier
+    if (corrects_step)
+      ctx.combine_parameters({{lr, control(i)}, {-lr, mean_control}, {1, x}},
+                             x);  // c_i includes the tensor's multiplier
     rate_sum(i) += lr;
   }
 
   const T* end_round() override {
     this->for_each_member([&](int i) { update_control(i); });
-    if (this->is_partial) ctx.combine_parameters({{1, mean_control}, {this->share_of_members(), this->mean(moved)}}, mean_control);
-    else ctx.copy(this->mean(control), mean_control, ctx.exchanged());
+    if (this->is_partial)
+      ctx.combine_parameters({{1, mean_control}, {this->share_of_members(), this->mean(moved)}}, mean_control);
+    else
+      ctx.copy(this->mean(control), mean_control, ctx.exchanged());
     this->for_each_member([&](int i) { ctx.zero(moved(i), ctx.layout().size()); });
     return this->mean(ctx.x);
   }
@@ -46,7 +50,8 @@ struct Scaffold : LocalRounds<T> {
     const double sum = std::exchange(rate_sum(i), 0.0);
     T* const before = ctx.gradient();
     if (this->is_partial) ctx.copy(control(i), before);
-    if (corrects_step) ctx.combine_parameters({{1, start}, {-1, ctx.x(i)}, {sum, control(i)}, {-sum, mean_control}}, moved(i));
+    if (corrects_step)
+      ctx.combine_parameters({{1, start}, {-1, ctx.x(i)}, {sum, control(i)}, {-sum, mean_control}}, moved(i));
     if (sum > 1e-30) ctx.combine_parameters({{1 / sum, moved(i)}}, control(i));  // a round at a rate of 0 keeps c_i
     if (this->is_partial) ctx.combine_parameters({{1, control(i)}, {-1, before}}, moved(i));
   }
@@ -58,8 +63,8 @@ const Registered<Scaffold> scaffold{
      .paper = "https://arxiv.org/abs/1910.06378",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters =
-         round_parameters("50", {{"corrects", "gradient", "gradient | step", "correct before the optimiser, or after it like NIID-Bench"}}),
+     .parameters = round_parameters("50", {{"corrects", "gradient", "gradient | step",
+                                            "correct before the optimiser, or after it like NIID-Bench"}}),
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true}};

@@ -30,8 +30,10 @@ struct Sgp : Algorithm {
   int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
 
   void step() override {
-    if (steps_since_average() == 0) step_and_push();
-    else ctx.for_each_worker_in_parallel([&](int i) { step_numerator(i), ctx.copy(y(i), ctx.x(i)); });
+    if (steps_since_average() == 0)
+      step_and_push();
+    else
+      ctx.for_each_worker_in_parallel([&](int i) { step_numerator(i), ctx.copy(y(i), ctx.x(i)); });
     ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
   }
 
@@ -46,8 +48,10 @@ struct Sgp : Algorithm {
     for (int64_t k = 0; k < exchanges; ++k) {
       const int64_t phase = as_published ? t * (exchanges + k) : t * exchanges + k;
       const auto prepare = [&](int i) {
-        if (k == 0) step_numerator(i);
-        else ctx.copy(ctx.x(i), y(i), ctx.exchanged());
+        if (k == 0)
+          step_numerator(i);
+        else
+          ctx.copy(ctx.x(i), y(i), ctx.exchanged());
       };
       push.average(prepare, {{y, ctx.x}}, phase, [&](int i) { return w(i); });
     }
@@ -63,7 +67,8 @@ const Registered<Sgp> sgp{
      .own_topology = "exponential_one_peer",
      .parameters = {{"exchanges", "2", "1 | 2", "averaging rounds per step"},
                     {"offsets", "published", "intended | published",
-                     "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a misplaced bracket)"},
+                     "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a "
+                     "misplaced bracket)"},
                     gossip_period()},
      .tolerates_message_loss = true,
      .has_own_weights = true}};

@@ -47,19 +47,23 @@ class TravellingModels {
     ctx_.for_each_worker([&](int i) {
       const Batch& batch = draw_probe_batch(i, samples);
       const T* visitor = ctx_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
-      probes[static_cast<std::size_t>(i - ctx_.first())].loss = accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
+      probes[static_cast<std::size_t>(i - ctx_.first())].loss =
+          accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
     });
     Probe mean;
-    for (const Probe& of_worker : ctx_.all_gather(probes)) mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
+    for (const Probe& of_worker : ctx_.all_gather(probes))
+      mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
     ctx_.for_each_worker([&](int i) { before(i) = sent(i); });
     return mean;
   }
 
  private:
   const Batch& draw_probe_batch(int worker, int64_t count) {
-    Random random(ctx_.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx_.step()), Purpose::travelling);
+    Random random(ctx_.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx_.step()),
+                  Purpose::travelling);
     std::vector<int64_t> numbers(static_cast<std::size_t>(count));
-    for (int64_t& number : numbers) number = static_cast<int64_t>(random.below(static_cast<uint64_t>(ctx_.feed().shard_size(worker))));
+    for (int64_t& number : numbers)
+      number = static_cast<int64_t>(random.below(static_cast<uint64_t>(ctx_.feed().shard_size(worker))));
     return ctx_.feed().batch_of(worker, numbers);
   }
 
@@ -88,7 +92,8 @@ struct SkewScout : Algorithm {
   TravellingModels<T> models{ctx};
   int64_t& theta = ctx.template shared_record<int64_t>("theta")[0];  // index into the list
   double& loss = ctx.template shared_record<double>("accuracy_loss")[0];
-  const std::span<double> seen = ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // the last J of each value
+  const std::span<double> seen =
+      ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // the last J of each value
   static constexpr double kNever = -1;
 
   int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
@@ -97,9 +102,11 @@ struct SkewScout : Algorithm {
     const int64_t period = ctx.parameters().count("travel");
     if ((ctx.step() + 1) % period == 0 && ctx.workers() > 1) {
       const auto [lost, sent] = models.travel(ctx.parameters().count("probe"));
-      const double whole_models = static_cast<double>(period * (ctx.workers() - 1) * ctx.exchanged() * int64_t{sizeof(T)});
+      const double whole_models =
+          static_cast<double>(period * (ctx.workers() - 1) * ctx.exchanged() * int64_t{sizeof(T)});
       loss = lost;
-      seen[place(theta)] = number("loss_weight") * std::max(0.0, loss - number("bound")) + number("bytes_weight") * sent / whole_models;
+      seen[place(theta)] =
+          number("loss_weight") * std::max(0.0, loss - number("bound")) + number("bytes_weight") * sent / whole_models;
       theta = chosen();
     }
     ctx.set_parameter(tunable.parameter, tunable.values[place(theta)]);
@@ -114,11 +121,13 @@ struct SkewScout : Algorithm {
 
   int64_t chosen() const {
     const std::string& controller = ctx.parameters().word("controller");
-    const int64_t tighter = std::max<int64_t>(theta - 1, 0), looser = std::min<int64_t>(theta + 1, std::ssize(seen) - 1);
+    const int64_t tighter = std::max<int64_t>(theta - 1, 0),
+                  looser = std::min<int64_t>(theta + 1, std::ssize(seen) - 1);
     Random random(ctx.hyper().seed, 0, static_cast<uint32_t>(ctx.step()), Purpose::control);
     const bool takes_looser = controller == "climb" ? expected(looser) < expected(tighter) : random.uniform() < 0.5;
     const int64_t to = controller == "none" ? theta : takes_looser ? looser : tighter;
-    const double worse = expected(to) - expected(theta), travels = static_cast<double>(ctx.step() + 1) / number("travel");
+    const double worse = expected(to) - expected(theta),
+                 travels = static_cast<double>(ctx.step() + 1) / number("travel");
     const double temperature = controller == "anneal" ? number("bytes_weight") / travels : 0;
     return worse < 0 || random.uniform() < std::exp(-worse / temperature) ? to : theta;
   }
@@ -129,11 +138,13 @@ struct SkewScout : Algorithm {
 
 const Registered<SkewScout> skewscout{
     {.name = "skewscout",
-     .sentence = "tunes another algorithm's communication by the accuracy that models lose on other shards (Hsieh et al. 2020)",
+     .sentence =
+         "tunes another algorithm's communication by the accuracy that models lose on other shards (Hsieh et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00189",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = {{"over", "gaia", "", "the algorithm to tune; its parameters may follow, including the initial theta"},
+     .parameters = {{"over", "gaia", "",
+                     "the algorithm to tune; its parameters may follow, including the initial theta"},
                     {"travel", "20", "1 ..", "steps between probes, in which each model visits the next worker"},
                     {"probe", "100", "1 ..", "training samples per worker on which the two models are compared"},
                     {"bound", "0.05", "[0, inf)", "tolerated accuracy loss, as a fraction"},

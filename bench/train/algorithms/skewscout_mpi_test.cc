@@ -35,15 +35,18 @@ Outcome expect_thetas(const std::string& algorithm, const std::vector<double>& w
 
 TEST(SkewScout, TightensWhileTheLossIsBeyondTheBound) {
   const std::vector<double> want = {50, 50, 50, 20, 20, 20, 20, 10, 10, 10, 10, 5, 5, 5, 5};
-  const Outcome got = expect_thetas("skewscout:over=fedavg,travel=4,bound=0", want);  // with one class each, every probe finds a loss
+  const Outcome got =
+      expect_thetas("skewscout:over=fedavg,travel=4,bound=0", want);  // with one class each, every probe finds a loss
   EXPECT_GT(got.recorded.at("accuracy_loss")[0], 0);
   expect_payload(got, 3, after(1, "fedavg:every=1"), 2);  // averages after 10 and 15 steps
 }
 
 TEST(SkewScout, LoosensWhileItIsWithin) {
   // Steps 4, 9 and 19 end with an average. The probes of steps 4 and 19 see no traffic, so no theta can be better.
-  const std::vector<double> want = {5, 5, 5, 5, 5, 5, 5, 5, 5, 10, 10, 10, 10, 10, 20, 20, 20, 20, 20, 20, 20, 20, 20, 20, 50};
-  const Outcome got = expect_thetas("skewscout:over=fedavg,travel=5,bound=1,every=5", want);  // the loss cannot exceed 1
+  const std::vector<double> want = {5,  5,  5,  5,  5,  5,  5,  5,  5,  10, 10, 10, 10,
+                                    10, 20, 20, 20, 20, 20, 20, 20, 20, 20, 20, 50};
+  const Outcome got =
+      expect_thetas("skewscout:over=fedavg,travel=5,bound=1,every=5", want);  // the loss cannot exceed 1
   expect_payload(got, 5, after(1, "fedavg:every=1"), 3);
 }
 
@@ -53,17 +56,20 @@ TEST(SkewScout, TravellingChangesNothingButBytes) {
     const std::string name = entry.name, parameters = entry.tunable.parameter + "=" + entry.tunable.values[0],
                       over = name + ":" + parameters;
     SCOPED_TRACE(over);
-    const Outcome plain = after(12, over), travelling = after(12, "skewscout:over=" + name + ",controller=none,travel=3," + parameters);
+    const Outcome plain = after(12, over),
+                  travelling = after(12, "skewscout:over=" + name + ",controller=none,travel=3," + parameters);
     expect_payload(travelling, 4, plain);
-    EXPECT_TRUE(name != "dgc" || travelling.recorded.at("accuracy_loss")[0] == 0) << "its models are equal at every step";
+    EXPECT_TRUE(name != "dgc" || travelling.recorded.at("accuracy_loss")[0] == 0)
+        << "its models are equal at every step";
     expect_same_models(travelling, plain);
   }
 }
 
 TEST(SkewScout, RejectsUntunableAlgorithmsAndValues) {
-  for (const auto& [text, sentence] : {std::pair{"skewscout:threshold=0.15", "Known: 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5"},
-                                       {"skewscout:over=d_psgd", "'d_psgd'"},
-                                       {"skewscout:over=fedavg,threshold=0.1", "parameter of skewscout 'threshold'"}}) {
+  for (const auto& [text, sentence] :
+       {std::pair{"skewscout:threshold=0.15", "Known: 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5"},
+        {"skewscout:over=d_psgd", "'d_psgd'"},
+        {"skewscout:over=fedavg,threshold=0.1", "parameter of skewscout 'threshold'"}}) {
     const std::string message = refusal([name = text] { find_algorithm(name); });
     EXPECT_NE(message.find(sentence), std::string::npos) << message;
   }

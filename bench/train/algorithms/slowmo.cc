@@ -14,7 +14,8 @@ template <class T>
 struct SlowMo : Algorithm {
   explicit SlowMo(Context<T>& c) : ctx(c) { ctx.copy(ctx.initial(), slow_model); }
   Context<T>& ctx;
-  const int64_t every = ctx.parameters().count("every"), fires_at = ctx.parameters().word("fires") == "first" ? 0 : every - 1;
+  const int64_t every = ctx.parameters().count("every"),
+                fires_at = ctx.parameters().word("fires") == "first" ? 0 : every - 1;
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx};
   MeanOfAll<T> mean{ctx};
@@ -27,14 +28,17 @@ struct SlowMo : Algorithm {
   void step() override {
     ++since_average;
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
-    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;  // nothing moves at a learning rate of 0, and we divide by it
+    if (ctx.step() % every != fires_at || ctx.lr() == 0)
+      return;  // nothing moves at a learning rate of 0, and we divide by it
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();
     const T* average = mean.of(ctx.x);
     ctx.combine_parameters({{1, slow_model}, {-1, average}}, moved);  // rounded once
-    ctx.combine_parameters({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}}, slow_momentum);
-    ctx.combine_parameters({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::rate}}, slow_model);
+    ctx.combine_parameters({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}},
+                           slow_momentum);
+    ctx.combine_parameters({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::rate}},
+                           slow_model);
     ctx.for_each_worker([&](int i) {
       ctx.copy(average, ctx.x(i), ctx.exchanged());  // mixed running statistics take the mean, without momentum
       ctx.combine_parameters({{1, slow_model}}, ctx.x(i));
@@ -52,7 +56,8 @@ const Registered<SlowMo> slowmo{
                     {"slow_momentum", "0.5", "[0, 1)",
                      "momentum of the slow steps; the authors found 0.2 best for 4 workers and 0.6 for 16"},
                     {"slow_rate", "1", "(0, 10]", "slow step size, as a multiple of the learning rate"},
-                    {"fires", "first", "first | last", "take the slow step after the first or the last step of each period"}},
+                    {"fires", "first", "first | last",
+                     "take the slow step after the first or the last step of each period"}},
      .uses_all_reduce = true}};
 
 }  // namespace skewbench::train

@@ -29,18 +29,19 @@ class SparseUpdates {
  public:
   /// Covers the exchanged elements. Requires a complete graph.
   explicit SparseUpdates(Context<T>& ctx)
-      : ctx_(ctx), memory_(ctx.memory()), indices_(memory_, ctx.exchanged()), found_(memory_, 1), ignored_(memory_, ctx.exchanged()),
-        messages_(static_cast<std::size_t>(ctx.last() - ctx.first())) {
+      : ctx_(ctx), memory_(ctx.memory()), indices_(memory_, ctx.exchanged()), found_(memory_, 1),
+        ignored_(memory_, ctx.exchanged()), messages_(static_cast<std::size_t>(ctx.last() - ctx.first())) {
     for (Message& message : messages_) message.data = Buffer<T>(memory_);
-    channel_ =
-        ctx.exchange().open({.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
+    channel_ = ctx.exchange().open(
+        {.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
   /// sum += share (to - from) over the exchanged elements. Running statistics always get the weight 1/n, because a sum over workers
   /// could make a variance negative.
   void accumulate(double share, const T* from, const T* to, T* sum) {
     const int64_t begin = ctx_.layout().statistics_begin();
-    const auto add_to = [&](int64_t at, int64_t count, T weight) {  // this order keeps the difference of close vectors exact
+    const auto add_to = [&](int64_t at, int64_t count,
+                            T weight) {  // this order keeps the difference of close vectors exact
       mix({{to + at, 1, weight}, {from + at, 1, -weight}, {sum + at, 1, 1}}, count, sum + at);
     };
     add_to(0, begin, static_cast<T>(share));
@@ -71,14 +72,16 @@ class SparseUpdates {
     int64_t found = 0;
     run(quantize::Significant<T>{{count, threshold}, v, w, indices_.data(), found_.data()});
     memory_.download(&found, found_.data(), sizeof found);
-    take(worker, significant_parts(statistics + (2 * found >= ctx_.layout().parameters() ? count : elements(found, found))), v);
+    take(worker,
+         significant_parts(statistics + (2 * found >= ctx_.layout().parameters() ? count : elements(found, found))), v);
   }
 
   /// Infers the parts from the length of a take_significant() message.
   std::vector<SparsePart> significant_parts(int64_t length) const {
     const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count, size = sizeof(T);
     length -= statistics;
-    return {{0, count, length == count ? count : length * size / (size + 4), length == count}, {count, statistics, statistics, true}};
+    return {{0, count, length == count ? count : length * size / (size + 4), length == count},
+            {count, statistics, statistics, true}};
   }
 
   /// Zeroes `vector` at the indices in the worker's message.
@@ -99,15 +102,17 @@ class SparseUpdates {
   template <class PartsOf>
   void add(int to, bool with_own, PartsOf parts_of, T* out) {
     for (int from = 0; from < ctx_.workers(); ++from) {
-      const exchange::Slice slice =
-          from == to ? exchange::Slice{of(to).data.data(), of(to).length} : ctx_.exchange().received(channel_, from, to);
+      const exchange::Slice slice = from == to ? exchange::Slice{of(to).data.data(), of(to).length}
+                                               : ctx_.exchange().received(channel_, from, to);
       REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
               ctx_.parameters().spelling(), to, from);
       walk(parts_of(slice.count), slice.as<T>(), [&](const SparsePart& part, const T* values, const int32_t* indices) {
         if (from == to && !with_own && part.offset < ctx_.layout().statistics_begin()) return;
         T* const at = out + part.offset;
-        if (!indices) mix({{at, 1, 1}, {values, 1, 1}}, part.count, at);
-        else run(quantize::Scatter<T>{{part.count, part.k}, indices, values, at, true});
+        if (!indices)
+          mix({{at, 1, 1}, {values, 1, 1}}, part.count, at);
+        else
+          run(quantize::Scatter<T>{{part.count, part.k}, indices, values, at, true});
       });
     }
   }
@@ -120,8 +125,10 @@ class SparseUpdates {
   };
   template <class Arguments>
   void run(const Arguments& arguments) {
-    if constexpr (std::is_same_v<T, float>) device::run(memory_, arguments);
-    else quantize::run_host(arguments);  // doubles are always on the host
+    if constexpr (std::is_same_v<T, float>)
+      device::run(memory_, arguments);
+    else
+      quantize::run_host(arguments);  // doubles are always on the host
   }
   void mix(std::initializer_list<mix::Input<T>> inputs, int64_t count, T* out) {
     mix::mix<T>(memory_, std::span(inputs.begin(), inputs.size()), count, out, 1);
@@ -129,7 +136,9 @@ class SparseUpdates {
   Message& of(int worker) { return messages_[static_cast<std::size_t>(worker - ctx_.first())]; }
 
   /// The length of a message, in elements.
-  static int64_t elements(int64_t values, int64_t indices) { return values + (4 * indices + int64_t{sizeof(T)} - 1) / int64_t{sizeof(T)}; }
+  static int64_t elements(int64_t values, int64_t indices) {
+    return values + (4 * indices + int64_t{sizeof(T)} - 1) / int64_t{sizeof(T)};
+  }
 
   /// action(part, values, indices) for each part with coordinates; indices are null where it is sent whole.
   template <class Action>
@@ -155,7 +164,8 @@ class SparseUpdates {
     Message& message = of(worker);
     message.length = elements(values, indices);
     if (message.data.size() < message.length)
-      message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // headroom makes reallocation rare
+      message.data.at_least(
+          std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // headroom makes reallocation rare
     T* const data = message.data.data();
     memory_.copy(data + values, indices_.data(), 4 * indices);
     walk(parts, data, [&](const SparsePart& part, const T* at, const int32_t* chosen) {

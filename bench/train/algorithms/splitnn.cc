@@ -23,8 +23,10 @@ struct SplitNN : Algorithm {
     const int64_t statistics = ctx.layout().statistics_begin();
     also("first_layers", cut.parameters, ctx.x);
     also("first_statistics", cut.statistics - statistics, [=, this](int i) { return ctx.x(i) + statistics; });
-    if (local.momentum(ctx.first())) also("first_momentum", cut.parameters, [this](int i) { return local.momentum(i); });
-    if (local.second_moment(ctx.first())) also("first_second_moment", cut.parameters, [this](int i) { return local.second_moment(i); });
+    if (local.momentum(ctx.first()))
+      also("first_momentum", cut.parameters, [this](int i) { return local.momentum(i); });
+    if (local.second_moment(ctx.first()))
+      also("first_second_moment", cut.parameters, [this](int i) { return local.second_moment(i); });
     ctx.complete_models = [this] {
       std::vector<double> of_server(static_cast<std::size_t>(ctx.workers()));
       of_server[0] = 1;
@@ -53,8 +55,10 @@ struct SplitNN : Algorithm {
   const int64_t batch = ctx.hyper().batch, crossing = batch * network.architecture().shape(cut.layers).size();
   LocalStep<T> local{ctx};
   exchange::Meter uncounted;
-  all_reduce::AllReduce<T> server{ctx.exchange().transport(), ctx.exchange().placement(), uncounted, ctx.layout().size()};
-  const int activations = open("activations", crossing), labels = open("labels", batch, sizeof(int32_t), Location::host);
+  all_reduce::AllReduce<T> server{ctx.exchange().transport(), ctx.exchange().placement(), uncounted,
+                                  ctx.layout().size()};
+  const int activations = open("activations", crossing),
+            labels = open("labels", batch, sizeof(int32_t), Location::host);
   struct Part {
     int channel;
     int64_t count;
@@ -80,9 +84,9 @@ struct SplitNN : Algorithm {
       const Batch& own = ctx.draw(j);
       of_samples = own.labels;
       h = ctx.compute(j, work * cut.work / 3, [&] {
-        return network.forward_to(
-            cut.layers, ctx.x(j),
-            {batch, reinterpret_cast<const uint8_t*>(own.samples), own.labels, nullptr, own.changes, own.change, j, before});
+        return network.forward_to(cut.layers, ctx.x(j),
+                                  {batch, reinterpret_cast<const uint8_t*>(own.samples), own.labels, nullptr,
+                                   own.changes, own.change, j, before});
       });
     }
     send(j, 0, {{activations, crossing, h}, {labels, batch, of_samples}});
@@ -92,8 +96,9 @@ struct SplitNN : Algorithm {
       clear_gradient();
       double loss = 0;
       dh = ctx.compute(0, work * (1 - cut.work), [&] {
-        const T* const back = network.learn_from(cut.layers, ctx.x(0), h, {batch, nullptr, of_samples, nullptr, nullptr, {}, j, before},
-                                                 ctx.gradient(), loss);
+        const T* const back =
+            network.learn_from(cut.layers, ctx.x(0), h, {batch, nullptr, of_samples, nullptr, nullptr, {}, j, before},
+                               ctx.gradient(), loss);
         network.settle();
         return back;
       });
@@ -120,7 +125,8 @@ struct SplitNN : Algorithm {
   /// Sends the first layers with their moments and statistics.
   void hand_over(int from, int to) {
     std::vector<Message> messages;
-    for (const auto& [channel, count, of] : handed_over) messages.push_back({channel, count, is_here(from) ? of(from) : nullptr});
+    for (const auto& [channel, count, of] : handed_over)
+      messages.push_back({channel, count, is_here(from) ? of(from) : nullptr});
     send(from, to, messages);
     if (!is_here(to)) return;
     for (const auto& [channel, count, of] : handed_over) ctx.copy(received<T>(channel, from, to), of(to), count);
@@ -139,7 +145,8 @@ struct SplitNN : Algorithm {
       channels.push_back(channel);
       for (const topology::Edge& edge : ctx.exchange().topology().graph(0).edges()) {
         const bool is_active = edge.from == from && edge.to == to;
-        if (is_here(edge.from)) ctx.exchange().post(channel, edge.from, edge.to, {is_active ? data : ctx.initial(), is_active ? count : 0});
+        if (is_here(edge.from))
+          ctx.exchange().post(channel, edge.from, edge.to, {is_active ? data : ctx.initial(), is_active ? count : 0});
       }
     }
     ctx.exchange().run(/*phase=*/0, channels);
@@ -152,11 +159,13 @@ struct SplitNN : Algorithm {
 
 const Registered<SplitNN> splitnn{
     {.name = "splitnn",
-     .sentence = "workers hold the first layers and a server the rest; they exchange activations and gradients (Vepakomma et al. 2018)",
+     .sentence = "workers hold the first layers and a server the rest; they exchange activations and gradients "
+                 "(Vepakomma et al. 2018)",
      .paper = "https://arxiv.org/abs/1812.00564",
      .runs_on = star,
      .own_topology = "star",
-     .parameters = {{"layers", "3", "1 ..", "maximum number of layers on a worker; only one activation may cross the cut"}},
+     .parameters = {{"layers", "3", "1 ..",
+                     "maximum number of layers on a worker; only one activation may cross the cut"}},
      .rejects = {{"clip-norm", "neither a worker nor the server has the whole gradient"}},
      .has_own_weights = true,
      .sends_samples = true}};

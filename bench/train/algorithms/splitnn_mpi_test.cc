@@ -11,8 +11,8 @@ namespace {
 constexpr int kWorkers = 4, kBatch = 5, kSteps = 3;
 
 Settings settings_of(const std::string& model, int layers, const std::string& options = "") {
-  return parse_case(fmt::format("train:synthetic:{}/star/n{}/label:60/splitnn:layers={}/seed2/batch={}/lr=0.05{}", model, kWorkers, layers,
-                                kBatch, options));
+  return parse_case(fmt::format("train:synthetic:{}/star/n{}/label:60/splitnn:layers={}/seed2/batch={}/lr=0.05{}",
+                                model, kWorkers, layers, kBatch, options));
 }
 
 /// Trains a single network with a single set of moments.
@@ -25,7 +25,8 @@ std::vector<float> train_unsplit(const Settings& settings, const CaseData& data)
   task->initial_parameters(settings.hyper.seed, x.data());
   for (int turn = 0; turn < kSteps * kWorkers; ++turn) {
     task->loss_and_gradient(x.data(), feed.draw(turn % kWorkers, kBatch), gradient.data());
-    sgd::Options optimizer{.lr = settings.hyper.lr, .momentum = settings.hyper.momentum, .weight_decay = settings.hyper.weight_decay};
+    sgd::Options optimizer{
+        .lr = settings.hyper.lr, .momentum = settings.hyper.momentum, .weight_decay = settings.hyper.weight_decay};
     optimizer.correct_moments(turn);
     run_host(sgd::Step{{&layout},
                        optimizer,
@@ -40,11 +41,12 @@ std::vector<float> train_unsplit(const Settings& settings, const CaseData& data)
 }
 
 TEST(SplitNN, MatchesTheWholeNetwork) {
-  for (const auto& [model, layers, options] : {std::tuple{"6x6x1,3,60,20/logistic/none", 1, ""},
-                                               {"6x6x1,3,60,20/mlp/none", 1, "/optimizer=adam"},
-                                               {"12x12x2,3,60,20/lenet/none", 5, "/augment=mirror+crop:2"},
-                                               {"12x12x2,3,60,20/lenet/batch", 3, ""},
-                                               {"8x8x2,3,60,20/resnet20/batch", 11, ""}}) {  // within a block, so that the cut is before it
+  for (const auto& [model, layers, options] :
+       {std::tuple{"6x6x1,3,60,20/logistic/none", 1, ""},
+        {"6x6x1,3,60,20/mlp/none", 1, "/optimizer=adam"},
+        {"12x12x2,3,60,20/lenet/none", 5, "/augment=mirror+crop:2"},
+        {"12x12x2,3,60,20/lenet/batch", 3, ""},
+        {"8x8x2,3,60,20/resnet20/batch", 11, ""}}) {  // within a block, so that the cut is before it
     const Settings settings = settings_of(model, layers, std::string("/init=fan-in") + options);
     SCOPED_TRACE(settings.case_string);
     const CaseData data = load_case(settings);
@@ -56,7 +58,8 @@ TEST(SplitNN, MatchesTheWholeNetwork) {
 }
 
 TEST(SplitNN, SendsActivationsTheirGradientsAndTheFirstLayers) {
-  for (const auto& [layers, activation, first_layers] : {std::tuple{1, 128, 36 * 128 + 128}, {2, 3, 4736 + 3 * 128 + 3}})
+  for (const auto& [layers, activation, first_layers] :
+       {std::tuple{1, 128, 36 * 128 + 128}, {2, 3, 4736 + 3 * 128 + 3}})
     for (const int moments : {0, 1}) {
       const Settings settings = settings_of("6x6x1,3,60,20/mlp/none", layers, moments ? "" : "/momentum=0");
       const Outcome outcome = train(settings, *exchange::test_communicator(), {.steps = kSteps, .evaluate = false});

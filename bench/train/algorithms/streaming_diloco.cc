@@ -18,17 +18,21 @@ template <class T>
 struct StreamingDiLoCo : Algorithm {
   explicit StreamingDiLoCo(Context<T>& c) : ctx(c) {
     const std::string& name = ctx.parameters().spelling();
-    REQUIRE(parts <= ctx.layout().parameters(), "{} needs {} parameters, but the model has {}", name, parts, ctx.layout().parameters());
+    REQUIRE(parts <= ctx.layout().parameters(), "{} needs {} parameters, but the model has {}", name, parts,
+            ctx.layout().parameters());
     REQUIRE(every % parts == 0, "{}: every={} must be a multiple of fragments={}", name, every, parts);
-    REQUIRE(delay < gap, "{}: delay={} must be below every / fragments = {}, the steps between two fragments", name, delay, gap);
+    REQUIRE(delay < gap, "{}: delay={} must be below every / fragments = {}, the steps between two fragments", name,
+            delay, gap);
     ctx.copy(ctx.initial(), outer);
     std::optional<all_reduce::Method> method;
     if (ctx.hyper().reduces_by_library) method = all_reduce::Method{all_reduce::Method::library};
     for (int64_t p = 0; p < parts; ++p)
-      reductions.emplace_back(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), begin_of(p + 1) - begin_of(p), method);
+      reductions.emplace_back(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(),
+                              begin_of(p + 1) - begin_of(p), method);
   }
   Context<T>& ctx;
-  const int64_t every = ctx.parameters().count("every"), parts = ctx.parameters().count("fragments"), gap = every / parts;
+  const int64_t every = ctx.parameters().count("every"), parts = ctx.parameters().count("fragments"),
+                gap = every / parts;
   const int64_t delay = ctx.parameters().count("delay");
   const double rate = ctx.parameters().number("outer_rate"), beta = ctx.parameters().number("outer_momentum");
   const double alpha = ctx.parameters().number("alpha");
@@ -65,7 +69,8 @@ struct StreamingDiLoCo : Algorithm {
   }
 
   void merge(int64_t p) {
-    const int64_t begin = begin_of(p), end = begin_of(p + 1), statistics = std::min(end, ctx.layout().statistics_begin());
+    const int64_t begin = begin_of(p), end = begin_of(p + 1),
+                  statistics = std::min(end, ctx.layout().statistics_begin());
     ctx.clock().await_collective();
     ctx.copy(mean + statistics, outer + statistics, end - statistics);
     T* const d = mean;
@@ -73,8 +78,10 @@ struct StreamingDiLoCo : Algorithm {
     ctx.combine_range({{1, d}, {beta, momentum}}, momentum, begin, statistics);
     ctx.combine_range({{-rate, d}, {-rate * beta, momentum}, {1, outer}}, outer, begin, statistics);
     ctx.for_each_worker([&](int i) {
-      if (alpha == 0) ctx.copy(outer + begin, ctx.x(i) + begin, end - begin);
-      else ctx.combine_range({{1 - alpha, outer}, {alpha, ctx.x(i)}}, ctx.x(i), begin, end);
+      if (alpha == 0)
+        ctx.copy(outer + begin, ctx.x(i) + begin, end - begin);
+      else
+        ctx.combine_range({{1 - alpha, outer}, {alpha, ctx.x(i)}}, ctx.x(i), begin, end);
     });
   }
 
@@ -97,7 +104,8 @@ const Registered<StreamingDiLoCo> streaming_diloco{
      .parameters = {{"every", "100", "1 ..", "steps between two averages of the same fragment"},
                     {"fragments", "4", "1 ..", "parts of the model, which take turns; must divide every"},
                     {"delay", "1", "0 ..", "steps that a fragment has for travelling; below every / fragments"},
-                    {"alpha", "0", "[0, 1)", "share of a worker's own fragment that it keeps when the outer one arrives"},
+                    {"alpha", "0", "[0, 1)",
+                     "share of a worker's own fragment that it keeps when the outer one arrives"},
                     {"outer_rate", "0.7", "(0, 10]", "learning rate of the outer step"},
                     {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}},
      .has_own_weights = true,

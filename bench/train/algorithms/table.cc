@@ -54,7 +54,8 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
     const AlgorithmEntry* below = find_below(entry, typed.argument);
     std::vector<Parameter> parameters = entry.parameters;
     for (Parameter parameter : below ? below->parameters : std::vector<Parameter>()) {
-      if (parameter.name == below->tunable.parameter) parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
+      if (parameter.name == below->tunable.parameter)
+        parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
       parameters.push_back(std::move(parameter));
     }
     return {entry, Parameters(entry.name, parameters, typed.argument), below};
@@ -98,35 +99,42 @@ void trees(const topology::Topology& topology) { relaysum::require_trees(topolog
 
 void star(const topology::Topology& topology) {
   const int n = topology.workers;
-  const bool is_star = topology.lanes == 1 && topology.period == 1 && std::ssize(topology.graph(0).edges()) == 2 * (n - 1) &&
+  const bool is_star = topology.lanes == 1 && topology.period == 1 &&
+                       std::ssize(topology.graph(0).edges()) == 2 * (n - 1) &&
                        std::ssize(topology.graph(0).in(0)) == n - 1 && std::ssize(topology.graph(0).out(0)) == n - 1;
   REQUIRE(is_star, "it needs a star around worker 0, which {} is not", topology.name);
 }
 
 void one_lane(const topology::Topology& topology) {
-  REQUIRE(topology.lanes == 1, "it sends whole vectors, but {} splits them over {} graphs", topology.name, topology.lanes);
+  REQUIRE(topology.lanes == 1, "it sends whole vectors, but {} splits them over {} graphs", topology.name,
+          topology.lanes);
 }
 
-void no_edges(const topology::Topology& topology) { REQUIRE(topology.name == "none", "it has no use for the links of {}", topology.name); }
+void no_edges(const topology::Topology& topology) {
+  REQUIRE(topology.name == "none", "it has no use for the links of {}", topology.name);
+}
 
 std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology) {
   const AlgorithmEntry& entry = algorithm.entry;
   try {
-    REQUIRE(topology.name != "none" || entry.runs_on == no_edges, "it needs links, and the topology none is for no_communication");
+    REQUIRE(topology.name != "none" || entry.runs_on == no_edges,
+            "it needs links, and the topology none is for no_communication");
     entry.runs_on(topology);
   } catch (const Error& error) {
     const bool has_named_tree = entry.runs_on == trees && topology.name == "social_network";
-    fail("{}: {}; try --topology {}", entry.name, error.what(), has_named_tree ? "social_network_tree" : entry.own_topology);
+    fail("{}: {}; try --topology {}", entry.name, error.what(),
+         has_named_tree ? "social_network_tree" : entry.own_topology);
   }
   if (!entry.eigenvalues_above) return "";
   const double bound = entry.eigenvalues_above(algorithm.parameters);
   const topology::Spectrum spectrum = topology::spectrum(topology);
   if (spectrum.smallest > bound + 1e-9) return "";  // false for asymmetric weights (NaN)
-  return fmt::format("{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}",
-                     algorithm.parameters.spelling(), bound, topology.name,
-                     spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
-                     : topology.period > 1 ? "change from step to step"
-                                           : "are not symmetric");
+  return fmt::format(
+      "{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}",
+      algorithm.parameters.spelling(), bound, topology.name,
+      spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
+      : topology.period > 1 ? "change from step to step"
+                            : "are not symmetric");
 }
 
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec) {
@@ -134,10 +142,11 @@ std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& cod
   std::string known;
   for (const AlgorithmEntry& other : table())
     if (other.codecs != Codecs::none) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
-  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.spelling(), entry.name, known);
+  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.spelling(),
+          entry.name, known);
   const bool is_difference = entry.codecs == Codecs::differences;
-  REQUIRE(!is_difference || codec.parameters().word("feedback") != "on", "--codec {}: {} has built-in error feedback; omit feedback=on",
-          codec.spelling(), entry.name);
+  REQUIRE(!is_difference || codec.parameters().word("feedback") != "on",
+          "--codec {}: {} has built-in error feedback; omit feedback=on", codec.spelling(), entry.name);
   return is_difference || codec.has_feedback() ? codec.objection() : "";
 }
 

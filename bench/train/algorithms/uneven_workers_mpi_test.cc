@@ -16,14 +16,17 @@ using formulas::Matrix, formulas::Problem, formulas::Vector;
 constexpr int64_t kModelBytes = 32 * 8;
 constexpr const char* kUnevenSpeeds = "/sample-time=uniform:0.001:0.02/latency=uniform:0:0.004/bandwidth=1e5";
 
-std::string on_quadratics(const std::string& algorithm, int workers, const std::string& options = "", std::string topology = "") {
+std::string on_quadratics(const std::string& algorithm, int workers, const std::string& options = "",
+                          std::string topology = "") {
   if (topology.empty()) topology = find_algorithm(algorithm).entry.own_topology;
-  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/lr=0.01{}", topology, workers, algorithm, options);
+  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/lr=0.01{}", topology, workers, algorithm,
+                     options);
 }
 
 /// A run of some steps, whose records and bytes every rank can read.
 struct SteppedRun {
-  SteppedRun(const std::string& text, int steps) : problem(text, 3), trainer(problem.make_trainer(*exchange::test_communicator())) {
+  SteppedRun(const std::string& text, int steps)
+      : problem(text, 3), trainer(problem.make_trainer(*exchange::test_communicator())) {
     for (int step = 0; step < steps; ++step) trainer.step(0);
   }
   Vector recorded(const std::string& name) {
@@ -48,7 +51,8 @@ struct AbsenceFile {
   }
   ~AbsenceFile() { std::filesystem::remove_all(folder); }
   Absence read(int workers) const { return {"file:" + (folder / "absence.csv").string(), workers, 1}; }
-  const std::filesystem::path folder = std::filesystem::temp_directory_path() / fmt::format("skewbench_absence_{}", getpid());
+  const std::filesystem::path folder =
+      std::filesystem::temp_directory_path() / fmt::format("skewbench_absence_{}", getpid());
 };
 
 double sum_of(const Vector& values) { return std::accumulate(values.begin(), values.end(), 0.0); }
@@ -75,12 +79,14 @@ TEST(Participation, ARoundTakesItsSlowestMemberAndTheWayThroughTheHub) {
   const Vector took_part = run.recorded("rounds");
   double slowest = 0;
   for (std::size_t i = 0; i < 6; ++i) slowest = std::max(slowest, took_part[i] * std::pow(2, i));
-  EXPECT_DOUBLE_EQ(run.seconds(), 3 * slowest + 2 * (0.25 + 3 - took_part[5]));  // a model takes the hub's links one second
+  EXPECT_DOUBLE_EQ(run.seconds(),
+                   3 * slowest + 2 * (0.25 + 3 - took_part[5]));  // a model takes the hub's links one second
 }
 
 TEST(Participation, EpochsCountTheSamplesThatUnequalShardsDraw) {
   const Settings settings = parse_case(
-      "train:synthetic:6x6x1,3,300,40/logistic/none/complete/n9/dirichlet:0.5/fedavg:epochs=2,fraction=0.4/seed2/batch=7/epochs=6"
+      "train:synthetic:6x6x1,3,300,40/logistic/none/complete/n9/dirichlet:0.5/fedavg:epochs=2,fraction=0.4/seed2/"
+      "batch=7/epochs=6"
       "/absence=random:40:4");
   const CaseData data = load_case(settings);
   const exchange::Communicator alone(MPI_COMM_SELF);
@@ -160,7 +166,9 @@ TEST(Absence, AWorkerWithoutNeighboursReturnsInThePresentToo) {
 TEST(Absence, AnOutageTakesTimeButNoPartOfTheSchedule) {
   for (const char* algorithm : {"d_psgd", "fedavg:every=2"}) {
     Problem problem(
-        on_quadratics(algorithm, 3, "/epochs=8/lr-schedule=ramp:2,cosine/sample-time=1/latency=0/bandwidth=1e15/absence=random:1:1"), 3);
+        on_quadratics(algorithm, 3,
+                      "/epochs=8/lr-schedule=ramp:2,cosine/sample-time=1/latency=0/bandwidth=1e15/absence=random:1:1"),
+        3);
     problem.settings.hyper.absence = AbsenceFile("worker,from,until\n0,4,24\n1,4,24\n2,4,24\n").read(3);
     Trainer<double> trainer = problem.make_trainer(*exchange::test_communicator());
     Context<double>& ctx = trainer.context();
@@ -180,7 +188,8 @@ TEST(Absence, ARunThatCannotEndIsRefused) {
   Problem problem(on_quadratics("d_psgd", 3, "/epochs=10"), 3);
   problem.settings.hyper.absence = AbsenceFile("worker,from,until\n0,2\n1,3\n2,4\n").read(3);
   const exchange::Communicator alone(MPI_COMM_SELF);
-  EXPECT_NE(refusal([&] { problem.make_trainer(alone).planned_steps(); }).find("stays at epoch 3 of 10"), std::string::npos);
+  EXPECT_NE(refusal([&] { problem.make_trainer(alone).planned_steps(); }).find("stays at epoch 3 of 10"),
+            std::string::npos);
 }
 
 TEST(Absence, WhatHasNoRuleIsRefused) {
@@ -206,7 +215,8 @@ TEST(Asynchrony, WavesEqualTheEventsOneByOneAtUnevenSpeeds) {
       const std::string text = on_quadratics(algorithm, 7, std::string(kUnevenSpeeds) + options, topology);
       SCOPED_TRACE(text);
       Problem problem(text, 3);
-      const Matrix got = problem.run(30), want = problem.formula(formulas::table().at(find_algorithm(algorithm).entry.name), 30);
+      const Matrix got = problem.run(30),
+                   want = problem.formula(formulas::table().at(find_algorithm(algorithm).entry.name), 30);
       SteppedRun run(text, 30);
       const Vector staleness = run.recorded("staleness"), samples = run.recorded("samples_seen");
       EXPECT_EQ(run.seconds(), problem.world.now);
@@ -231,7 +241,10 @@ TEST(Asynchrony, AWorkerCountsByItsSpeedAndWavesShareRounds) {
 
 TEST(Asynchrony, ARateByStepTimeRemovesTheBiasOfUnevenSpeeds) {
   const auto error = [](const std::string& algorithm) {
-    Problem problem(on_quadratics(algorithm, 4, "/momentum=0/weight-decay=0/lr-schedule=inverse:100/sample-time=1,10,1,10", "complete"), 3);
+    Problem problem(
+        on_quadratics(algorithm, 4, "/momentum=0/weight-decay=0/lr-schedule=inverse:100/sample-time=1,10,1,10",
+                      "complete"),
+        3);
     const Matrix x = problem.run(6000, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));
     const Vector optimum = quadratics_optimum(problem.data), mean = (problem.world.mean() * x)[0];
     double square = 0;
@@ -249,7 +262,9 @@ TEST(Asynchrony, FedBuffsMessagesQueueAtTheServer) {
 }
 
 TEST(Asynchrony, AMessageFromAfarKeepsNoLinkWaiting) {
-  SteppedRun run(on_quadratics("fedbuff:every=1,buffer=1", 3, "/sample-time=1000,0.01,0.01/latency=0.001,0.001,1/bandwidth=1e15"), 100);
+  SteppedRun run(
+      on_quadratics("fedbuff:every=1,buffer=1", 3, "/sample-time=1000,0.01,0.01/latency=0.001,0.001,1/bandwidth=1e15"),
+      100);
   EXPECT_EQ(run.recorded("samples_seen"), (Vector{0, 296, 4}));  // a round takes 0.012 and 1.011 s
 }
 
@@ -278,7 +293,8 @@ TEST(StreamingDiLoCo, OneFragmentWithoutDelayHasTheBitsOfDiLoCo) {
 TEST(StreamingDiLoCo, AFragmentTravelsWhileTheWorkersCompute) {
   const auto seconds = [](int delay) {  // a step takes 1 s, and the way through the hub 2.5 s
     const std::string algorithm = fmt::format("streaming_diloco:every=8,fragments=2,delay={}", delay);
-    return SteppedRun(on_quadratics(algorithm, 4, "/sample-time=1/latency=1.25/bandwidth=1e15/mean-route=hub"), 16).seconds();
+    return SteppedRun(on_quadratics(algorithm, 4, "/sample-time=1/latency=1.25/bandwidth=1e15/mean-route=hub"), 16)
+        .seconds();
   };
   EXPECT_NEAR(seconds(0), 16 + 4 * 2.5, 1e-9);
   EXPECT_NEAR(seconds(2), 16 + 4 * 0.5, 1e-9);

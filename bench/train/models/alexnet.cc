@@ -30,15 +30,17 @@ void alexnet(Architecture& net, int classes) {
   conv(96, 3);
   conv(64, 3);
   pool("pool3");
-  at = net.linear("ip1", at,
-                  {.outputs = 512, .relu = true, .initial = Initial::xavier(net.shape(at).size()), .bias_multipliers = {.lr = 2}});
+  at = net.linear(
+      "ip1", at,
+      {.outputs = 512, .relu = true, .initial = Initial::xavier(net.shape(at).size()), .bias_multipliers = {.lr = 2}});
   at = net.dropout("dropout", at, 0.5);
   net.linear("ip2", at, {.outputs = classes});
 }
 
-const RegisteredModel kAlexnet({"alexnet",
-                                "five small convolutions and two linear layers with dropout, as in the quagmire paper; needs 12x12 pixels",
-                                alexnet});
+const RegisteredModel kAlexnet(
+    {"alexnet",
+     "five small convolutions and two linear layers with dropout, as in the quagmire paper; needs 12x12 pixels",
+     alexnet});
 
 }  // namespace
 }  // namespace skewbench::train

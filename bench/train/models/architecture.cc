@@ -11,8 +11,8 @@ namespace skewbench::train {
 
 Architecture::Architecture(Shape input, const Norm& norm, int64_t groups, bool frozen_statistics)
     : norm_(&norm), groups_(groups), frozen_statistics_(frozen_statistics) {
-  REQUIRE(input.h > 0 && input.w > 0 && input.c > 0, "a network for images of {} x {} x {}: sizes must be positive", input.h, input.w,
-          input.c);
+  REQUIRE(input.h > 0 && input.w > 0 && input.c > 0, "a network for images of {} x {} x {}: sizes must be positive",
+          input.h, input.w, input.c);
   REQUIRE(!frozen_statistics || norm.can_freeze, "running statistics cannot be frozen with --norm {}", norm.name);
   shapes_.push_back(input);
 }
@@ -23,7 +23,8 @@ int Architecture::add_tensor(const std::string& name, TensorKind kind, int64_t r
   return layout_.add(name, kind, rows, columns, multipliers.lr, multipliers.decay);
 }
 
-int Architecture::add_node(const std::string& name, LayerKind kind, LayerFactory factory, int input, int residual, const Shape& output) {
+int Architecture::add_node(const std::string& name, LayerKind kind, LayerFactory factory, int input, int residual,
+                           const Shape& output) {
   shapes_.push_back(output);
   nodes_.push_back({name, std::move(kind), factory, input, residual, activations() - 1});
   return activations() - 1;
@@ -61,7 +62,8 @@ const LayerNode* Architecture::batch_norm_of_one_pixel(bool is_evaluation) const
   for (const LayerNode& node : nodes_) {
     const auto* norm = std::get_if<NormLayer>(&node.kind);
     if (!norm || shape(node.input).pixels() > 1) continue;
-    const bool uses_batch = is_evaluation ? norm->statistics == NormLayer::per_batch : norm->statistics != NormLayer::per_sample;
+    const bool uses_batch =
+        is_evaluation ? norm->statistics == NormLayer::per_batch : norm->statistics != NormLayer::per_sample;
     if (uses_batch && !frozen_statistics_) return &node;
   }
   return nullptr;
@@ -70,26 +72,32 @@ const LayerNode* Architecture::batch_norm_of_one_pixel(bool is_evaluation) const
 void Architecture::finish() {
   for (LayerNode& node : nodes_)
     if (auto* norm = std::get_if<NormLayer>(&node.kind); norm && norm->has_running_statistics()) {
-      norm->mean = add_tensor(node.name + ".running_mean", TensorKind::running_statistic, norm->c, 1, {Initial::constant, 0}, {});
-      norm->variance = add_tensor(node.name + ".running_variance", TensorKind::running_statistic, norm->c, 1, {Initial::constant, 1}, {});
+      norm->mean = add_tensor(node.name + ".running_mean", TensorKind::running_statistic, norm->c, 1,
+                              {Initial::constant, 0}, {});
+      norm->variance = add_tensor(node.name + ".running_variance", TensorKind::running_statistic, norm->c, 1,
+                                  {Initial::constant, 1}, {});
     }
 }
 
 Architecture::Cut Architecture::cut(int64_t max_layers) const {
   auto layers = static_cast<int>(std::min(max_layers, std::ssize(nodes_)));
   const auto prevents = [&](const LayerNode& node) {  // layer i writes activation i + 1
-    return node.output <= layers ? node.loss_weight > 0 : node.input < layers || (node.residual >= 0 && node.residual < layers);
+    return node.output <= layers ? node.loss_weight > 0
+                                 : node.input < layers || (node.residual >= 0 && node.residual < layers);
   };
   while (layers > 1 && std::ranges::any_of(nodes_, prevents)) --layers;
   const auto count = static_cast<std::size_t>(layers);
-  Cut cut{layers, 0, layout_.statistics_begin(), flops_per_sample(&conv2d::Problem::flops_forward, count) / flops_per_sample()};
+  Cut cut{layers, 0, layout_.statistics_begin(),
+          flops_per_sample(&conv2d::Problem::flops_forward, count) / flops_per_sample()};
   for (const Tensor& tensor : layout_.tensors())
-    if (std::any_of(nodes_.begin(), nodes_.begin() + layers, [&](auto& node) { return tensor.name.starts_with(node.name + "."); }))
+    if (std::any_of(nodes_.begin(), nodes_.begin() + layers,
+                    [&](auto& node) { return tensor.name.starts_with(node.name + "."); }))
       (tensor.kind == TensorKind::running_statistic ? cut.statistics : cut.parameters) = tensor.offset + tensor.length;
   return cut;
 }
 
-double Architecture::flops_per_sample(double (conv2d::Problem::*conv_flops)(int64_t n) const, std::size_t layers) const {
+double Architecture::flops_per_sample(double (conv2d::Problem::*conv_flops)(int64_t n) const,
+                                      std::size_t layers) const {
   double flops = 0;
   for (const LayerNode& node : std::span(nodes_).first(layers)) {
     double forward = 0;
@@ -103,7 +111,8 @@ double Architecture::flops_per_sample(double (conv2d::Problem::*conv_flops)(int6
 void Architecture::start_from_fan_in(bool with_biases) {
   for (std::size_t t = 0; t < initial_.size(); ++t) {
     const Tensor& tensor = layout_.tensors()[t];
-    if (tensor.kind == TensorKind::weight) initial_[t] = {Initial::uniform, 1 / std::sqrt(static_cast<double>(tensor.columns))};
+    if (tensor.kind == TensorKind::weight)
+      initial_[t] = {Initial::uniform, 1 / std::sqrt(static_cast<double>(tensor.columns))};
     if (tensor.kind == TensorKind::bias && with_biases) initial_[t] = initial_[t - 1];  // a bias follows its weight
   }
 }

@@ -54,7 +54,7 @@ struct Norm {
   const char* name;
   const char* sentence;
   int (*append)(Architecture&, const std::string& name, int input, const NormOptions&);  ///< null for `none`
-  bool can_freeze = true;                                                                ///< supports frozen running statistics
+  bool can_freeze = true;  ///< supports frozen running statistics
 };
 
 std::span<const Norm> norm_table();
@@ -92,7 +92,8 @@ struct DropoutLayer {
 };
 struct ConcatenationLayer {};
 
-using LayerKind = std::variant<ConvLayer, LinearLayer, NormLayer, PoolLayer, LrnLayer, ReluLayer, DropoutLayer, ConcatenationLayer>;
+using LayerKind =
+    std::variant<ConvLayer, LinearLayer, NormLayer, PoolLayer, LrnLayer, ReluLayer, DropoutLayer, ConcatenationLayer>;
 
 struct Backend;
 struct LayerNode;
@@ -138,17 +139,20 @@ class Architecture {
   int conv(const std::string& name, int input, const ConvOptions& options);
   int linear(const std::string& name, int input, const LinearOptions& options);  ///< flattens its input
   /// Appends the chosen norm. Requires has_norm().
-  int norm(const std::string& name, int input, const NormOptions& options) { return norm_->append(*this, name, input, options); }
+  int norm(const std::string& name, int input, const NormOptions& options) {
+    return norm_->append(*this, name, input, options);
+  }
   /// Appends convolution, norm, optional residual addition and optional ReLU. The convolution has a bias only if there is no norm.
   int conv_norm(const std::string& name, int input, ConvOptions options, int residual = -1);
   int pool(const std::string& name, int input, const PoolOptions& options);
   int response_norm(const std::string& name, int input, int64_t size, float alpha, float beta);  ///< across channels
-  int relu(const std::string& name, int input, int residual = -1);                               ///< relu(input + residual)
+  int relu(const std::string& name, int input, int residual = -1);  ///< relu(input + residual)
   int dropout(const std::string& name, int input, double probability);
   int concatenate(const std::string& name, int input, int other);  ///< along the channels
 
   /// For Norm::append: adds a norm layer with its scale and shift.
-  int add_norm(const std::string& name, int input, const NormOptions& options, LayerFactory factory, NormLayer::Statistics statistics);
+  int add_norm(const std::string& name, int input, const NormOptions& options, LayerFactory factory,
+               NormLayer::Statistics statistics);
 
   /// Replaces the published initialisation of weights by uniform +-1/sqrt(fan-in), which needs no long warm-up. Biases change only if
   /// `with_biases`; norms never do.
@@ -177,9 +181,10 @@ class Architecture {
 
   /// A point where the network can be split. Only one activation crosses it, and the layers before it need no labels.
   struct Cut {
-    int layers;                      ///< layers before the cut
-    int64_t parameters, statistics;  ///< their tensors are in [0, parameters) and [layout().statistics_begin(), statistics)
-    double work;                     ///< their share of flops_per_sample()
+    int layers;  ///< layers before the cut
+    int64_t parameters,
+        statistics;  ///< their tensors are in [0, parameters) and [layout().statistics_begin(), statistics)
+    double work;     ///< their share of flops_per_sample()
   };
   /// Returns the last cut within the first max_layers layers. A cut after the first layer is always possible.
   Cut cut(int64_t max_layers) const;
@@ -194,8 +199,12 @@ class Architecture {
   /// images. Taps on the padding count.
   double flops_per_sample() const { return flops_per_sample(&conv2d::Problem::flops_forward, nodes_.size()); }
   /// Lower bounds without the work that a kernel can skip, on a device and on the host.
-  double least_host_flops_per_sample() const { return flops_per_sample(&conv2d::Problem::least_host_flops_forward, nodes_.size()); }
-  double least_flops_per_sample() const { return flops_per_sample(&conv2d::Problem::least_flops_forward, nodes_.size()); }
+  double least_host_flops_per_sample() const {
+    return flops_per_sample(&conv2d::Problem::least_host_flops_forward, nodes_.size());
+  }
+  double least_flops_per_sample() const {
+    return flops_per_sample(&conv2d::Problem::least_flops_forward, nodes_.size());
+  }
 
   /// Writes [layout().size()] values, gaps zero: tensor t is drawn from the stream (seed, worker 0, step t,
   /// initial_parameters). Running means start at 0, running variances at 1.
@@ -204,8 +213,10 @@ class Architecture {
 
  private:
   double flops_per_sample(double (conv2d::Problem::*conv_flops)(int64_t n) const, std::size_t layers) const;
-  int add_node(const std::string& name, LayerKind kind, LayerFactory factory, int input, int residual, const Shape& output);
-  int add_tensor(const std::string& name, TensorKind kind, int64_t rows, int64_t columns, Initial initial, Multipliers multipliers);
+  int add_node(const std::string& name, LayerKind kind, LayerFactory factory, int input, int residual,
+               const Shape& output);
+  int add_tensor(const std::string& name, TensorKind kind, int64_t rows, int64_t columns, Initial initial,
+                 Multipliers multipliers);
 
   const Norm* norm_;
   int64_t groups_;

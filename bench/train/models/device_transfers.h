@@ -21,7 +21,8 @@ class DeviceTransfers {
 
   /// Copies the samples and the update's options to the worker's next staging buffer, and points them at their places on the device.
   /// `update` may be null. `results` is the device memory that download() copies.
-  void stage(LabelledImages<T>& samples, const Shape& image, sgd::BasicStep<T>* update, std::span<const Result> results) {
+  void stage(LabelledImages<T>& samples, const Shape& image, sgd::BasicStep<T>* update,
+             std::span<const Result> results) {
     auto& [older, newer] = of_worker_[samples.worker];
     older->settle();
     std::swap(older, newer);
@@ -52,10 +53,14 @@ class DeviceTransfers {
   }
 
   /// Gives each staging buffer its own graph, which is captured again after the buffer has grown.
-  void add_to(device::RoutineKey& key) const { key.arrays.push_back(current_), key.values.push_back(current_->memory.bytes()); }
+  void add_to(device::RoutineKey& key) const {
+    key.arrays.push_back(current_), key.values.push_back(current_->memory.bytes());
+  }
 
   void upload() { device::copy_to_device(inputs_.data(), staged_, input_bytes_, stream_); }
-  void download() { device::copy_to_host(staged_ + input_bytes_, results_.data(), static_cast<int64_t>(results_.size_bytes()), stream_); }
+  void download() {
+    device::copy_to_host(staged_ + input_bytes_, results_.data(), static_cast<int64_t>(results_.size_bytes()), stream_);
+  }
 
   /// Applies the changes of uploaded samples and returns the resulting images.
   const uint8_t* augmented(const LabelledImages<T>& staged) {

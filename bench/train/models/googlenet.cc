@@ -47,7 +47,8 @@ void googlenet(Architecture& net, int classes) {
   };
   const auto auxiliary_classifier = [&](const std::string& name, int input) {
     const int at = conv(name + ".conv", pool(name + ".pool", input, pooling::Kind::average, 2, 1), 128, 1);
-    const int hidden = linear(name + ".linear", at, {.outputs = 1024, .relu = true, .initial_bias = {Initial::constant, 0.2}});
+    const int hidden =
+        linear(name + ".linear", at, {.outputs = 1024, .relu = true, .initial_bias = {Initial::constant, 0.2}});
     linear(name + ".classifier", net.dropout(name + ".dropout", hidden, 0.7), {.outputs = classes, .loss_weight = 0.3});
   };
 
@@ -61,14 +62,15 @@ void googlenet(Architecture& net, int classes) {
     const int five = conv(name + ".5x5", conv(name + ".5x5.reduce", at, block.reduce5, 1), block.c5, 5);
     const int maximum = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 3, .pad = 1});
     const int pooled = conv(name + ".pooled", maximum, block.pooled, 1);
-    at = net.concatenate(name, net.concatenate(name + ".first", one, three), net.concatenate(name + ".last", five, pooled));
+    at = net.concatenate(name, net.concatenate(name + ".first", one, three),
+                         net.concatenate(name + ".last", five, pooled));
     if (name == "4a" || name == "4d") auxiliary_classifier("auxiliary" + name, at);
   }
   linear("classifier", at, {.outputs = classes});
 }
 
-const RegisteredModel kGooglenet({"googlenet", "Inception v1 for 32x32 images with two auxiliary classifiers, as in the quagmire paper",
-                                  googlenet});
+const RegisteredModel kGooglenet(
+    {"googlenet", "Inception v1 for 32x32 images with two auxiliary classifiers, as in the quagmire paper", googlenet});
 
 }  // namespace
 }  // namespace skewbench::train

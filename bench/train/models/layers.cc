@@ -22,7 +22,9 @@ struct Conv : Layer<T>, LayerContext {
     T *dfilter = tensor(a.gradient, layer.weight), *dbias = tensor(a.gradient, layer.bias);
     if (layer.relu) run(elementwise::BasicReluBackward<T>{a.n * shape.size(), a.y, a.dy, a.dy});
     run(conv2d::BasicBackwardFilter<T>{layer.problem, a.n, a.x, a.dy, dfilter, dbias, &plan});
-    if (a.dx) run(conv2d::BasicBackwardInput<T>{layer.problem, a.n, a.dy, tensor(a.parameters, layer.weight), a.dx, &plan, a.accumulate});
+    if (a.dx)
+      run(conv2d::BasicBackwardInput<T>{layer.problem, a.n, a.dy, tensor(a.parameters, layer.weight), a.dx, &plan,
+                                        a.accumulate});
   }
   bool can_accumulate() const override { return memory.on_device(); }
 };
@@ -37,11 +39,13 @@ int Architecture::conv(const std::string& name, int input, const ConvOptions& op
                                 .s = options.size,
                                 .stride = options.stride,
                                 .pad = options.pad};
-  const int weight = add_tensor(name + ".weight", TensorKind::weight, problem.k, problem.filter_size() / problem.k, options.initial,
-                                options.weight_multipliers);
-  const int bias =
-      options.bias ? add_tensor(name + ".bias", TensorKind::bias, problem.k, 1, options.initial_bias, options.bias_multipliers) : -1;
-  return add_node(name, ConvLayer{problem, options.relu, weight, bias}, kFactory<Conv>, input, -1, {problem.p(), problem.q(), problem.k});
+  const int weight = add_tensor(name + ".weight", TensorKind::weight, problem.k, problem.filter_size() / problem.k,
+                                options.initial, options.weight_multipliers);
+  const int bias = options.bias ? add_tensor(name + ".bias", TensorKind::bias, problem.k, 1, options.initial_bias,
+                                             options.bias_multipliers)
+                                : -1;
+  return add_node(name, ConvLayer{problem, options.relu, weight, bias}, kFactory<Conv>, input, -1,
+                  {problem.p(), problem.q(), problem.k});
 }
 
 template <class T>
@@ -63,9 +67,12 @@ struct Linear : Layer<T>, LayerContext {
 
 int Architecture::linear(const std::string& name, int input, const LinearOptions& options) {
   const linear::Problem problem{.c = shape(input).size(), .k = options.outputs};
-  const int weight = add_tensor(name + ".weight", TensorKind::weight, problem.k, problem.c, options.initial, options.weight_multipliers);
-  const int bias = add_tensor(name + ".bias", TensorKind::bias, problem.k, 1, options.initial_bias, options.bias_multipliers);
-  const int output = add_node(name, LinearLayer{problem, options.relu, weight, bias}, kFactory<Linear>, input, -1, {1, 1, problem.k});
+  const int weight = add_tensor(name + ".weight", TensorKind::weight, problem.k, problem.c, options.initial,
+                                options.weight_multipliers);
+  const int bias =
+      add_tensor(name + ".bias", TensorKind::bias, problem.k, 1, options.initial_bias, options.bias_multipliers);
+  const int output =
+      add_node(name, LinearLayer{problem, options.relu, weight, bias}, kFactory<Linear>, input, -1, {1, 1, problem.k});
   nodes_.back().loss_weight = options.loss_weight;
   return output;
 }
@@ -96,8 +103,8 @@ int Architecture::pool(const std::string& name, int input, const PoolOptions& op
                                  .ceil = options.ceil};
   const int64_t least = options.window - 2 * options.pad;
   REQUIRE(options.kind == pooling::Kind::global_average || std::min(from.h, from.w) >= least,
-          "images of {}x{} are too small for this network: {} gets {}x{} pixels but needs {}x{}", shapes_[0].h, shapes_[0].w, name, from.h,
-          from.w, least, least);
+          "images of {}x{} are too small for this network: {} gets {}x{} pixels but needs {}x{}", shapes_[0].h,
+          shapes_[0].w, name, from.h, from.w, least, least);
   problem.validate();
   return add_node(name, PoolLayer{problem}, kFactory<Pool>, input, -1, {problem.p(), problem.q(), from.c});
 }
@@ -118,7 +125,8 @@ struct ResponseNorm : Layer<T>, LayerContext {
 
 int Architecture::response_norm(const std::string& name, int input, int64_t size, float alpha, float beta) {
   const Shape from = shape(input);
-  const local_response_norm::Problem problem{.h = from.h, .w = from.w, .c = from.c, .size = size, .alpha = alpha, .beta = beta};
+  const local_response_norm::Problem problem{
+      .h = from.h, .w = from.w, .c = from.c, .size = size, .alpha = alpha, .beta = beta};
   return add_node(name, LrnLayer{problem}, kFactory<ResponseNorm>, input, -1, from);
 }
 
@@ -150,12 +158,15 @@ struct Dropout : Layer<T>, LayerContext {
 
   elementwise::Mask mask() const {
     const auto worker = static_cast<uint32_t>(last_pass.worker), sample = static_cast<uint32_t>(last_pass.before);
-    return {shape.size(), layer.probability, Draws(architecture.layer_seed, worker, sample, Purpose::dropout, layer.first)};
+    return {shape.size(), layer.probability,
+            Draws(architecture.layer_seed, worker, sample, Purpose::dropout, layer.first)};
   }
   void forward(const LayerCall<T>& a, const Pass& pass) override {
     last_pass = pass;
-    if (pass.is_evaluation) copy(a.y, a.x, a.n * shape.size());
-    else run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y});
+    if (pass.is_evaluation)
+      copy(a.y, a.x, a.n * shape.size());
+    else
+      run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y});
   }
   void backward(const LayerCall<T>& a) override {
     if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx});
@@ -188,7 +199,8 @@ struct Concatenation : Layer<T>, LayerContext {
 
 int Architecture::concatenate(const std::string& name, int input, int other) {
   const Shape one = shape(input), two = shape(other);
-  REQUIRE(one.h == two.h && one.w == two.w, "{}: cannot concatenate {}x{} and {}x{} pixels", name, one.h, one.w, two.h, two.w);
+  REQUIRE(one.h == two.h && one.w == two.w, "{}: cannot concatenate {}x{} and {}x{} pixels", name, one.h, one.w, two.h,
+          two.w);
   return add_node(name, ConcatenationLayer{}, kFactory<Concatenation>, input, other, {one.h, one.w, one.c + two.c});
 }
 

@@ -17,8 +17,10 @@ struct Backend {
 
   template <class Arguments>
   void run(const Arguments& arguments) const {
-    if (is_reference) run_ref(arguments);
-    else device::run(memory, arguments);
+    if (is_reference)
+      run_ref(arguments);
+    else
+      device::run(memory, arguments);
   }
   template <class T>
   void copy(T* to, const T* from, int64_t count) const {
@@ -61,10 +63,12 @@ class Layer {
   virtual ~Layer() = default;
   virtual void forward(const LayerCall<T>& call, const Pass& pass) = 0;
   virtual void backward(const LayerCall<T>& call) = 0;  ///< follows a training forward() on the same x and y
-  virtual void parameters_changed() {}                  ///< called once per gradient or evaluation, before the first forward()
+  virtual void parameters_changed() {}  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
-  virtual bool can_accumulate() const { return false; }       ///< can add to dx, which saves a pass if x has several readers
-  virtual bool depends_on_position() const { return false; }  ///< reads Pass::worker, before or progress, which a graph would freeze
+  virtual bool can_accumulate() const { return false; }  ///< can add to dx, which saves a pass if x has several readers
+  virtual bool depends_on_position() const {
+    return false;
+  }  ///< reads Pass::worker, before or progress, which a graph would freeze
 };
 
 /// The second base class of every layer: its backend and its place in the network.
@@ -84,7 +88,8 @@ struct LayerContext : Backend {
 };
 
 template <template <class> class Class, class T>
-std::unique_ptr<Layer<T>> construct_layer(const Backend& backend, const Architecture& architecture, const LayerNode& node) {
+std::unique_ptr<Layer<T>> construct_layer(const Backend& backend, const Architecture& architecture,
+                                          const LayerNode& node) {
   return std::make_unique<Class<T>>(backend, architecture, node);
 }
 

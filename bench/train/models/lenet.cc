@@ -50,7 +50,9 @@ void lenet(Architecture& net, int classes) {
 }
 
 const RegisteredModel kLenet(
-    {"lenet", "three 5x5 convolutions and a linear layer, as in the non-IID quagmire paper; norm none selects its response norm", lenet});
+    {"lenet",
+     "three 5x5 convolutions and a linear layer, as in the non-IID quagmire paper; norm none selects its response norm",
+     lenet});
 
 }  // namespace
 }  // namespace skewbench::train

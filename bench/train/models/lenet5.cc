@@ -13,13 +13,16 @@ namespace {
 
 void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
   const int64_t least = 16 - 2 * padding;
-  REQUIRE(std::min(net.shape(0).h, net.shape(0).w) >= least, "images of {}x{} are too small for this network: it needs {}x{} pixels",
-          net.shape(0).h, net.shape(0).w, least, least);
+  REQUIRE(std::min(net.shape(0).h, net.shape(0).w) >= least,
+          "images of {}x{} are too small for this network: it needs {}x{} pixels", net.shape(0).h, net.shape(0).w,
+          least, least);
   auto stage = [&](const std::string& name, int at, int64_t channels, int64_t pad) {
     const bool has_norm = net.has_norm();
     at = net.conv_norm(name, at, {.channels = channels, .size = 5, .pad = pad, .relu = has_norm});
     at = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 2, .stride = 2});
-    return has_norm ? at : net.relu(name + ".relu", at);  // ReLU commutes with the maximum and has a quarter of the work after it
+    return has_norm
+               ? at
+               : net.relu(name + ".relu", at);  // ReLU commutes with the maximum and has a quarter of the work after it
   };
 
   int at = stage("stage1", 0, 6, padding);
@@ -30,11 +33,12 @@ void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
   net.start_from_fan_in(/*with_biases=*/true);
 }
 
-const RegisteredModel kLenet5({"lenet5",
-                               "LeNet-5: convolutions of 6 and 16 channels, three linear layers; with norm none as in the DPA paper",
-                               [](Architecture& net, int classes) { lenet5_padded_by(2, net, classes); }});
-const RegisteredModel kLenet5Unpadded({"lenet5_unpadded", "LeNet-5 without padding; with norm none as in benchmarks of federated averaging",
-                                       [](Architecture& net, int classes) { lenet5_padded_by(0, net, classes); }});
+const RegisteredModel kLenet5(
+    {"lenet5", "LeNet-5: convolutions of 6 and 16 channels, three linear layers; with norm none as in the DPA paper",
+     [](Architecture& net, int classes) { lenet5_padded_by(2, net, classes); }});
+const RegisteredModel kLenet5Unpadded(
+    {"lenet5_unpadded", "LeNet-5 without padding; with norm none as in benchmarks of federated averaging",
+     [](Architecture& net, int classes) { lenet5_padded_by(0, net, classes); }});
 
 }  // namespace
 }  // namespace skewbench::train

@@ -6,7 +6,8 @@ namespace {
 
 void logistic(Architecture& net, int classes) { net.linear("output", 0, {.outputs = classes}); }
 
-const RegisteredModel kLogistic({"logistic", "linear softmax classifier; norm none only", logistic, /*has_norms=*/false});
+const RegisteredModel kLogistic({"logistic", "linear softmax classifier; norm none only", logistic,
+                                 /*has_norms=*/false});
 
 }  // namespace
 }  // namespace skewbench::train

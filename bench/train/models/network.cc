@@ -23,19 +23,21 @@ constexpr int64_t kDeviceMicroBatch = 256, kDeviceActivationBytes = int64_t{8} <
 
 template <class T>
 BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, Backend backend, int threads)
-    : architecture_(std::move(architecture)), transform_(transform), backend_(backend), mean_(memory(), std::ssize(transform.mean)),
-      scale_(memory(), std::ssize(transform.scale)), losses_(memory()), auxiliary_losses_(memory()), part_(memory()),
-      seconds_(architecture_.nodes().size()) {
+    : architecture_(std::move(architecture)), transform_(transform), backend_(backend),
+      mean_(memory(), std::ssize(transform.mean)), scale_(memory(), std::ssize(transform.scale)), losses_(memory()),
+      auxiliary_losses_(memory()), part_(memory()), seconds_(architecture_.nodes().size()) {
   const int64_t channels = mean_.size() == architecture_.shape(0).size() ? mean_.size() : architecture_.shape(0).c;
-  REQUIRE(mean_.size() == channels && scale_.size() == channels, "an input of {} channels needs as many means and scales, not {} and {}",
-          channels, mean_.size(), scale_.size());
+  REQUIRE(mean_.size() == channels && scale_.size() == channels,
+          "an input of {} channels needs as many means and scales, not {} and {}", channels, mean_.size(),
+          scale_.size());
   for (const auto& [values, buffer] : {std::pair(&transform.mean, &mean_), std::pair(&transform.scale, &scale_)}) {
     const std::vector<T> converted(values->begin(), values->end());
     memory().upload(buffer->data(), converted.data(), channels * static_cast<int64_t>(sizeof(T)));
   }
   if (memory().on_device()) {
     transfers_ = std::make_unique<DeviceTransfers<T>>(memory());
-    architecture_.micro_batch = std::clamp<int64_t>(kDeviceActivationBytes / (4 * architecture_.activation_size()), 1, kDeviceMicroBatch);
+    architecture_.micro_batch =
+        std::clamp<int64_t>(kDeviceActivationBytes / (4 * architecture_.activation_size()), 1, kDeviceMicroBatch);
   }
   for (const LayerNode& node : architecture_.nodes()) {
     Node& made = nodes_.emplace_back(Node{node, std::get<MakeLayer<T>>(node.factory)(backend_, architecture_, node)});
@@ -51,7 +53,8 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
   for (int i = 0; i < architecture_.activations(); ++i) activations_.emplace_back(memory());
   plan_gradients();
   for (std::size_t i = 0; i < slot_sizes_.size(); ++i) slots_.emplace_back(memory());
-  for (int i = 1; i < threads; ++i) replicas_.push_back(std::make_unique<BasicNetwork>(architecture_, transform, backend));
+  for (int i = 1; i < threads; ++i)
+    replicas_.push_back(std::make_unique<BasicNetwork>(architecture_, transform, backend));
 }
 
 template <class T>
@@ -67,8 +70,9 @@ template <class T>
 std::string BasicNetwork<T>::why_no_evaluation_of(int64_t samples) const {
   const LayerNode* const norm = architecture_.batch_norm_of_one_pixel(/*is_evaluation=*/true);
   if (!norm || samples % kCoupledEvaluation != 1) return "";
-  return fmt::format("batches of {} leave one sample over, for which the batch statistics of {} would cover one value per channel",
-                     kCoupledEvaluation, norm->name);
+  return fmt::format(
+      "batches of {} leave one sample over, for which the batch statistics of {} would cover one value per channel",
+      kCoupledEvaluation, norm->name);
 }
 
 template <class T>
@@ -106,8 +110,8 @@ void BasicNetwork<T>::begin_gradient(const T* parameters, int64_t samples, doubl
 }
 
 template <class T>
-void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss,
-                                  sgd::BasicStep<T>* update) {
+void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient,
+                                  T* losses, double& loss, sgd::BasicStep<T>* update) {
   allocate(count);
   const Job job{Work::gradient, all(), gradient, &loss, nullptr, update, first, samples.count};
   run(job, samples.part(first, count, architecture_.shape(0)), [&](const LabelledImages<T>& staged) {
@@ -117,7 +121,8 @@ void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t firs
 }
 
 template <class T>
-bool BasicNetwork<T>::enqueue_step(const LabelledImages<T>& samples, T* gradient, sgd::BasicStep<T> update, double& loss) {
+bool BasicNetwork<T>::enqueue_step(const LabelledImages<T>& samples, T* gradient, sgd::BasicStep<T> update,
+                                   double& loss) {
   if (!transfers_ || (samples.count > architecture_.micro_batch && !architecture_.couples_samples())) return false;
   BasicNetwork& network = on_stream();
   network.begin_gradient(update.x, samples.count, loss);
@@ -126,7 +131,8 @@ bool BasicNetwork<T>::enqueue_step(const LabelledImages<T>& samples, T* gradient
 }
 
 template <class T>
-void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss) {
+void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient,
+                                       double& loss) {
   if (&on_stream() != this) return on_stream().enqueue_gradient(parameters, samples, gradient, loss);
   const int64_t n = samples.count;
   begin_gradient(parameters, n, loss);
@@ -135,8 +141,9 @@ void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages
       n, architecture_.couples_samples() ? n : architecture_.micro_batch,
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
-        network.gradient_of(samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()), losses_.data(),
-                            replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);  // a device adds to it later
+        network.gradient_of(
+            samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()), losses_.data(),
+            replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);  // a device adds to it later
       },
       [&](int64_t first, int64_t count) {
         add_parts(first, count, 0, layout().statistics_begin(), gradient);
@@ -149,21 +156,23 @@ const T* BasicNetwork<T>::forward_to(int cut, const T* parameters, const Labelle
   const Layers first{0, static_cast<std::size_t>(cut)};
   allocate(samples.count);
   set_parameters(parameters, first);
-  run({Work::forward_to, first}, samples, [&](const LabelledImages<T>& staged) { forward(staged, first, /*is_evaluation=*/false); });
+  run({Work::forward_to, first}, samples,
+      [&](const LabelledImages<T>& staged) { forward(staged, first, /*is_evaluation=*/false); });
   return activation(cut);
 }
 
 template <class T>
-const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* crossing, const LabelledImages<T>& labels, T* gradient,
-                                     double& loss) {
+const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* crossing, const LabelledImages<T>& labels,
+                                     T* gradient, double& loss) {
   const Layers last{static_cast<std::size_t>(cut), nodes_.size()};
   const int64_t n = labels.count;
   allocate(n);
   losses_.at_least(n);
   set_parameters(parameters, last);
   if (crossing != activation(cut)) backend_.copy(activation(cut), crossing, n * architecture_.shape(cut).size());
-  run({Work::learn_from, last, gradient, &loss}, labels,
-      [&](const LabelledImages<T>& staged) { forward_and_backward(staged, static_cast<double>(n), last, gradient, losses_.data(), loss); });
+  run({Work::learn_from, last, gradient, &loss}, labels, [&](const LabelledImages<T>& staged) {
+    forward_and_backward(staged, static_cast<double>(n), last, gradient, losses_.data(), loss);
+  });
   return slot(nodes_[last.begin - 1].output);
 }
 
@@ -178,8 +187,8 @@ void BasicNetwork<T>::backward_from(int cut, const T* cut_gradient, int64_t n, T
 }
 
 template <class T>
-double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, const T* weights,
-                                          T* gradient, T* losses) {
+double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
+                                          const T* weights, T* gradient, T* losses) {
   double loss = 0;
   enqueue_gradient(parameters, {n, images, labels, weights}, gradient, loss);
   settle();
@@ -191,7 +200,8 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const 
 template <class T>
 void BasicNetwork<T>::read_hits(int64_t count, const int32_t* labels, uint8_t* hits) {
   std::vector<T> logits(static_cast<std::size_t>(count * classes()));
-  memory().download(logits.data(), activation(static_cast<int>(nodes_.size())), std::ssize(logits) * int64_t{sizeof(T)});
+  memory().download(logits.data(), activation(static_cast<int>(nodes_.size())),
+                    std::ssize(logits) * int64_t{sizeof(T)});
   for (int64_t k = 0; k < count; ++k) {
     softmax_cross_entropy::Evaluation one;
     run_ref(softmax_cross_entropy::BasicEvaluate<T>{1, classes(), logits.data() + k * classes(), labels + k, &one});
@@ -200,7 +210,8 @@ void BasicNetwork<T>::read_hits(int64_t count, const int32_t* labels, uint8_t* h
 }
 
 template <class T>
-auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, uint8_t* hits) -> Evaluation {
+auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
+                               uint8_t* hits) -> Evaluation {
   if (&on_stream() != this) return on_stream().evaluate(parameters, n, images, labels, hits);
   using Sums = softmax_cross_entropy::Evaluation;
   Sums total;
@@ -224,7 +235,8 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         for (Sums& part : sums) total += std::exchange(part, {});
       });
   settle();
-  return Evaluation::of_samples(n, total.loss_sum, static_cast<double>(total.correct), static_cast<double>(total.correct_top5));
+  return Evaluation::of_samples(n, total.loss_sum, static_cast<double>(total.correct),
+                                static_cast<double>(total.correct_top5));
 }
 
 template <class T>
@@ -261,8 +273,10 @@ Evaluation BasicNetwork<T>::evaluate(const T* parameters, const Batch& samples) 
   std::vector<uint8_t> hits(samples.correct_by_class.empty() ? 0 : static_cast<std::size_t>(samples.count));
   const auto* const images = reinterpret_cast<const uint8_t*>(samples.samples);
   Evaluation sums = evaluate(parameters, samples.count, images, samples.labels, hits.empty() ? nullptr : hits.data());
-  for (std::size_t k = 0; k < hits.size(); ++k) samples.correct_by_class[static_cast<std::size_t>(samples.labels[k])] += hits[k];
-  sums.is_at_chance = is_at_chance_level(sums.accuracy(), class_shares({samples.labels, static_cast<std::size_t>(samples.count)}));
+  for (std::size_t k = 0; k < hits.size(); ++k)
+    samples.correct_by_class[static_cast<std::size_t>(samples.labels[k])] += hits[k];
+  sums.is_at_chance =
+      is_at_chance_level(sums.accuracy(), class_shares({samples.labels, static_cast<std::size_t>(samples.count)}));
   return sums;
 }
 

@@ -43,8 +43,14 @@ struct LabelledImages {
   /// Returns the n samples from `first` on.
   LabelledImages part(int64_t first, int64_t n, const Shape& image) const {
     const auto from = [](auto* array, int64_t offset) { return array ? array + offset : nullptr; };
-    return {
-        n, images + first * image_bytes(image), labels + first, from(weights, first), from(changes, first), change, worker, before + first};
+    return {n,
+            images + first * image_bytes(image),
+            labels + first,
+            from(weights, first),
+            from(changes, first),
+            change,
+            worker,
+            before + first};
   }
 };
 
@@ -74,9 +80,13 @@ class BasicNetwork : public Task<T> {
   std::string why_no_batch_of_one() const override;
   std::string why_no_evaluation_of(int64_t samples) const override;
   bool changes_images() const override { return memory().on_device(); }
-  Memory memory() const override { return backend_.memory; }  ///< holds parameters and gradients; samples and losses are on the host
+  Memory memory() const override {
+    return backend_.memory;
+  }  ///< holds parameters and gradients; samples and losses are on the host
   /// `parameters` is always host memory.
-  void initial_parameters(uint64_t seed, T* parameters) const override { architecture_.initial_parameters(seed, parameters); }
+  void initial_parameters(uint64_t seed, T* parameters) const override {
+    architecture_.initial_parameters(seed, parameters);
+  }
 
   /// Allocates the activations for this training batch size and for evaluation.
   void reserve(int64_t batch) override {
@@ -88,8 +98,8 @@ class BasicNetwork : public Task<T> {
   /// Returns sum_i w_i loss_i / n and writes its gradient [layout().size()], with zero gaps. The range of a running statistic receives
   /// the batch's mean or unbiased variance, or its current value if frozen. images is [n,h,w,c]; labels, weights and losses are [n], and
   /// the last two may be null. Throws for n < 1 or a label out of range.
-  double loss_and_gradient(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, const T* weights, T* gradient,
-                           T* losses);
+  double loss_and_gradient(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
+                           const T* weights, T* gradient, T* losses);
   /// The asynchronous form. `loss` is valid after settle() and must live until then. The samples may be reused immediately.
   void enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss);
   /// See Task::enqueue_step(). Returns false on the host, and for more than one micro-batch.
@@ -108,13 +118,15 @@ class BasicNetwork : public Task<T> {
   /// Returns the activation at the cut, [count, size].
   const T* forward_to(int cut, const T* parameters, const LabelledImages<T>& samples);
   /// Runs the layers after the cut, forward and backward. Returns the gradient at the cut. `loss` is valid after settle().
-  const T* learn_from(int cut, const T* parameters, const T* activation, const LabelledImages<T>& labels, T* gradient, double& loss);
+  const T* learn_from(int cut, const T* parameters, const T* activation, const LabelledImages<T>& labels, T* gradient,
+                      double& loss);
   /// Backpropagates that gradient through the layers before the cut.
   void backward_from(int cut, const T* cut_gradient, int64_t count, T* gradient);
 
   /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any. `hits` is null, or receives [n]
   /// whether each sample was classified correctly.
-  Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, uint8_t* hits = nullptr);
+  Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
+                      uint8_t* hits = nullptr);
 
   /// Overrides the architecture's micro-batch size.
   void set_micro_batch(int64_t samples);
@@ -147,7 +159,7 @@ class BasicNetwork : public Task<T> {
     double* loss = nullptr;  // a device adds its results to these two
     softmax_cross_entropy::Evaluation* counts = nullptr;
     sgd::BasicStep<T>* update = nullptr;  // only on a device
-    int64_t first = 0, batch = 0;         // of a gradient: the micro-batch's first sample, and the size of the whole batch
+    int64_t first = 0, batch = 0;  // of a gradient: the micro-batch's first sample, and the size of the whole batch
   };
   template <class Action>
   void run(Job job, LabelledImages<T> samples, Action work);
@@ -158,36 +170,42 @@ class BasicNetwork : public Task<T> {
   void add(int64_t count, const T* term, T* sum) const;
   void zero_gaps(T* gradient);
   int64_t classes() const { return architecture_.shape(architecture_.activations() - 1).size(); }
-  void forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses, double& loss);
+  void forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses,
+                            double& loss);
   void backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss);
   void gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss,
                    sgd::BasicStep<T>* update = nullptr);
   void begin_gradient(const T* parameters, int64_t samples, double& loss);
   void add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient);
-  BasicNetwork& on_thread(int64_t thread) { return thread == 0 ? *this : *replicas_[static_cast<std::size_t>(thread - 1)]; }
+  BasicNetwork& on_thread(int64_t thread) {
+    return thread == 0 ? *this : *replicas_[static_cast<std::size_t>(thread - 1)];
+  }
   template <class Action>
   void in_parallel(int64_t count, Action action);
   template <class Part, class After>
   void in_parts(int64_t samples, int64_t step, Part part, After after);
   T* activation(int index, int64_t sample = 0) {
-    return index < 0 ? nullptr : activations_[static_cast<std::size_t>(index)].data() + sample * architecture_.shape(index).size();
+    return index < 0
+               ? nullptr
+               : activations_[static_cast<std::size_t>(index)].data() + sample * architecture_.shape(index).size();
   }
   T* slot(int index) { return slots_[static_cast<std::size_t>(index)].data(); }
 
   Architecture architecture_;
   InputTransform transform_;
   Backend backend_;
-  std::unique_ptr<DeviceTransfers<T>> transfers_;                                                   // null on the host
-  Buffer<softmax_cross_entropy::Evaluation> results_{memory(), std::ssize(architecture_.nodes())};  // [node]; 0 except for classifiers
+  std::unique_ptr<DeviceTransfers<T>> transfers_;  // null on the host
+  Buffer<softmax_cross_entropy::Evaluation> results_{
+      memory(), std::ssize(architecture_.nodes())};  // [node]; 0 except for classifiers
   Buffer<T> mean_, scale_;
   std::vector<Node> nodes_;
   std::vector<Buffer<T>> activations_;
-  std::vector<Buffer<T>> slots_;                         // gradients of activations; slot 0 starts with that of the logits
-  std::vector<int64_t> slot_sizes_;                      // elements per sample
-  int64_t capacity_ = 0;                                 // samples that fit
-  Buffer<T> losses_, auxiliary_losses_;                  // [samples]; the auxiliary ones are never read
-  std::vector<T> weights_;                               // of the latest Batch
-  Buffer<T> part_;                                       // the gradient of a micro-batch, until it is added
+  std::vector<Buffer<T>> slots_;         // gradients of activations; slot 0 starts with that of the logits
+  std::vector<int64_t> slot_sizes_;      // elements per sample
+  int64_t capacity_ = 0;                 // samples that fit
+  Buffer<T> losses_, auxiliary_losses_;  // [samples]; the auxiliary ones are never read
+  std::vector<T> weights_;               // of the latest Batch
+  Buffer<T> part_;                       // the gradient of a micro-batch, until it is added
   std::vector<std::unique_ptr<BasicNetwork>> replicas_;  // one per additional thread
   const std::size_t stream_ = memory().on_device() ? memory().queue().turn() : 0;
   std::map<std::size_t, std::unique_ptr<BasicNetwork>> on_other_streams_;

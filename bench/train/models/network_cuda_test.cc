@@ -31,28 +31,31 @@ Result run(Network& network, const AlignedVector<float>& parameters, const Sampl
   result.losses.assign(static_cast<std::size_t>(samples.n), std::numeric_limits<float>::quiet_NaN());
   memory.upload(x.data(), parameters.data(), bytes);
   memory.upload(gradient.data(), result.gradient.data(), bytes);
-  result.loss = network.loss_and_gradient(x.data(), samples.n, samples.images.data(), samples.labels.data(), samples.weights.data(),
-                                          gradient.data(), result.losses.data());
+  result.loss = network.loss_and_gradient(x.data(), samples.n, samples.images.data(), samples.labels.data(),
+                                          samples.weights.data(), gradient.data(), result.losses.data());
   memory.download(result.gradient.data(), gradient.data(), bytes);
   result.evaluation = network.evaluate(x.data(), samples.n, samples.images.data(), samples.labels.data());
   return result;
 }
 
 /// Compares with the references on the host.
-testing::AssertionResult is_close(const Case& c, const Result& got, const AlignedVector<float>& parameters, const Samples& samples) {
+testing::AssertionResult is_close(const Case& c, const Result& got, const AlignedVector<float>& parameters,
+                                  const Samples& samples) {
   Network plain(architecture_of(c), transform_of(c), Kernels::ref);
   BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
-  const auto rounding = within_rounding(got, network_cases::run(plain, parameters, samples), network_cases::run(exact, x, samples));
+  const auto rounding =
+      within_rounding(got, network_cases::run(plain, parameters, samples), network_cases::run(exact, x, samples));
   if (!rounding) return rounding;
   const auto close = plain.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
   const auto want = exact.evaluate(x.data(), samples.n, samples.images.data(), samples.labels.data());
   const double off = std::fabs(got.evaluation.loss_sum - want.loss_sum);
-  if (off <= 32 * std::fabs(close.loss_sum - want.loss_sum) + 0x1p-18 * want.loss_sum && got.evaluation.correct == want.correct &&
-      got.evaluation.correct_top5 == want.correct_top5)
+  if (off <= 32 * std::fabs(close.loss_sum - want.loss_sum) + 0x1p-18 * want.loss_sum &&
+      got.evaluation.correct == want.correct && got.evaluation.correct_top5 == want.correct_top5)
     return rounding;
-  return testing::AssertionFailure() << fmt::format("evaluation: loss off by {:.3g}, {} and {} right, not {} and {}", off,
-                                                    got.evaluation.correct, got.evaluation.correct_top5, want.correct, want.correct_top5);
+  return testing::AssertionFailure() << fmt::format("evaluation: loss off by {:.3g}, {} and {} right, not {} and {}",
+                                                    off, got.evaluation.correct, got.evaluation.correct_top5,
+                                                    want.correct, want.correct_top5);
 }
 
 class NetworkCuda : public testing::TestWithParam<Case> {};
@@ -63,7 +66,8 @@ TEST_P(NetworkCuda, MatchesReference) {
   const Case& c = GetParam();
   device::Queue queue;
   Network network(architecture_of(c), transform_of(c), queue);
-  const auto parameters = random_parameters<float>(network.layout(), 2), others = random_parameters<float>(network.layout(), 4);
+  const auto parameters = random_parameters<float>(network.layout(), 2),
+             others = random_parameters<float>(network.layout(), 4);
   EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
     const Samples samples(c, 3, stream);
     return is_close(c, run(network, parameters, samples), parameters, samples);
@@ -122,12 +126,13 @@ TEST(NetworkCudaParts, SeveralGradientsInFlight) {
   std::vector<double> losses(20, -1), want;
   for (uint32_t i = 0; i < 20; ++i) {
     Samples samples(c, 2 + i % 3, 100 + i);
-    want.push_back(
-        network.loss_and_gradient(x.data(), samples.n, samples.images.data(), samples.labels.data(), nullptr, gradient.data(), nullptr));
+    want.push_back(network.loss_and_gradient(x.data(), samples.n, samples.images.data(), samples.labels.data(), nullptr,
+                                             gradient.data(), nullptr));
   }
   for (uint32_t i = 0; i < 20; ++i) {
     Samples samples(c, 2 + i % 3, 100 + i);
-    network.enqueue_gradient(x.data(), {samples.n, samples.images.data(), samples.labels.data(), nullptr}, gradient.data(), losses[i]);
+    network.enqueue_gradient(x.data(), {samples.n, samples.images.data(), samples.labels.data(), nullptr},
+                             gradient.data(), losses[i]);
     samples.images.assign(samples.images.size(), 0);  // the caller may change them at once
     samples.labels.assign(samples.labels.size(), 0);
   }

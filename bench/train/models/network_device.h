@@ -19,7 +19,9 @@ template <class Action>
 void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
   if (!transfers_) return work(samples);
   if (samples.labels) softmax_cross_entropy::check(samples.count, classes(), samples.labels);
-  const std::size_t layers = job.layers.end - job.layers.begin, results = !job.loss ? 0 : job.kind == Work::evaluation ? 1 : layers;
+  const std::size_t layers = job.layers.end - job.layers.begin, results = !job.loss                      ? 0
+                                                                          : job.kind == Work::evaluation ? 1
+                                                                                                         : layers;
   transfers_->stage(samples, architecture_.shape(0), job.update, {results_.data() + job.layers.end - results, results});
   const auto routine = [&] {
     transfers_->upload();
@@ -28,10 +30,10 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
     transfers_->download();
   };
 
-  device::RoutineKey key{
-      {static_cast<int64_t>(job.kind), static_cast<int64_t>(layers), job.first, job.batch, architecture_.micro_batch, samples.count,
-       samples.weights != nullptr, samples.changes != nullptr, samples.change.from_h, samples.change.from_w},
-      {nodes_[job.layers.begin].parameters, job.gradient}};
+  device::RoutineKey key{{static_cast<int64_t>(job.kind), static_cast<int64_t>(layers), job.first, job.batch,
+                          architecture_.micro_batch, samples.count, samples.weights != nullptr,
+                          samples.changes != nullptr, samples.change.from_h, samples.change.from_w},
+                         {nodes_[job.layers.begin].parameters, job.gradient}};
   if (const sgd::BasicStep<T>* update = job.update) {
     key.sizes.insert(key.sizes.end(), {update->update_momentum, update->update_second_moment});
     key.arrays.insert(key.arrays.end(), {update->table.ranges, update->x_out, update->momentum, update->second_moment});
@@ -41,8 +43,10 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
   transfers_->add_to(key);
 
   bool was_graph = false;
-  if (job.kind == Work::gradient) was_graph = routines_.replay(memory().queue(), key, routine);
-  else routines_.run(memory().queue(), key, routine);
+  if (job.kind == Work::gradient)
+    was_graph = routines_.replay(memory().queue(), key, routine);
+  else
+    routines_.run(memory().queue(), key, routine);
   transfers_->add_later(job.loss, job.counts);
   if (was_graph) this->between_layers();
 }

@@ -66,8 +66,10 @@ void BasicNetwork<T>::plan_gradients() {
     if (node.layer->gradient_in_place() && input > 0 && slot_of(input) < 0) {
       node.input.slot = slot_of(input) = node.output;  // the output's gradient is overwritten and not freed
     } else {
-      if (node.layer->can_accumulate() && slot_of(input) >= 0) node.input = {.slot = slot_of(input), .accumulate = true};
-      else node.input = target(input);
+      if (node.layer->can_accumulate() && slot_of(input) >= 0)
+        node.input = {.slot = slot_of(input), .accumulate = true};
+      else
+        node.input = target(input);
       free.push_back(node.output);
     }
     for (const auto& written : {node.input, node.residual})
@@ -82,29 +84,33 @@ void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
 
 /// The training loss. Adds it to `loss` (on a device, settle() does) and writes the gradient of the classifier's logits.
 template <class T>
-void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss) {
+void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses,
+                               double& loss) {
   double* const sum = &results_.data()[&classifier - nodes_.data()].loss_sum;
-  backend_.run(softmax_cross_entropy::BasicLossAndGradient<T>{staged.count, classes(), activation(classifier.node.output), staged.labels,
-                                                              staged.weights, normaliser, losses, slot(classifier.output), sum});
+  backend_.run(softmax_cross_entropy::BasicLossAndGradient<T>{
+      staged.count, classes(), activation(classifier.node.output), staged.labels, staged.weights, normaliser, losses,
+      slot(classifier.output), sum});
   if (!transfers_) loss += *sum;
 }
 
 template <class T>
 LayerCall<T> BasicNetwork<T>::layer_call(std::size_t layer, int64_t first, int64_t count) {
   const LayerNode& node = nodes_[layer].node;
-  return {count, nodes_[layer].parameters, activation(node.input, first), activation(node.residual, first), activation(node.output, first)};
+  return {count, nodes_[layer].parameters, activation(node.input, first), activation(node.residual, first),
+          activation(node.output, first)};
 }
 
 template <class T>
 const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation) {
   const double length = architecture_.run_samples;
-  const Pass pass{is_evaluation, staged.worker, staged.before, length > 0 ? std::min(1.0, static_cast<double>(staged.before) / length) : 0};
+  const Pass pass{is_evaluation, staged.worker, staged.before,
+                  length > 0 ? std::min(1.0, static_cast<double>(staged.before) / length) : 0};
   const Shape& shape = architecture_.shape(0);
   const int64_t n = staged.count;
   if (layers.begin == 0)
     backend_.run(elementwise::BasicImageToReal<T>{n * shape.size() / mean_.size(), mean_.size(),
-                                                  staged.changes ? transfers_->augmented(staged) : staged.images, mean_.data(),
-                                                  scale_.data(), activation(0)});
+                                                  staged.changes ? transfers_->augmented(staged) : staged.images,
+                                                  mean_.data(), scale_.data(), activation(0)});
   double start = now();
   for (std::size_t i = layers.begin; i < layers.end; ++i) {
     const auto take = [&](int64_t thread, int64_t first, int64_t count) {
@@ -120,7 +126,8 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers
 }
 
 template <class T>
-void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss) {
+void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient,
+                               double& loss) {
   const int64_t n = staged.count;
   for (std::size_t i = layers.end; i-- > layers.begin;) {
     const Node& node = nodes_[i];
@@ -142,7 +149,8 @@ void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normalise
     };
     in_parts(n, node.end > 0 ? architecture_.micro_batch : n, take,
              [&](int64_t first, int64_t count) { add_parts(first, count, node.begin, node.end, gradient); });
-    for (const auto& [target, of] : {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
+    for (const auto& [target, of] :
+         {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
       if (target.sum >= 0) add(n * architecture_.shape(of).size(), slot(target.slot), slot(target.sum));
     seconds_[i].backward += now() - start;
     after_layer();
@@ -151,8 +159,8 @@ void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normalise
 
 /// Runs forward pass, loss and backward pass over a range that ends with the last layer.
 template <class T>
-void BasicNetwork<T>::forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses,
-                                           double& loss) {
+void BasicNetwork<T>::forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers,
+                                           T* gradient, T* losses, double& loss) {
   const double start = now();
   forward(staged, layers, /*is_evaluation=*/false);
   add_loss(staged, nodes_.back(), normaliser, losses, loss);

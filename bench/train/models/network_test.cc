@@ -22,7 +22,9 @@ namespace {
 using namespace network_cases;
 
 TEST(Network, ParameterCounts) {
-  auto count = [](const char* model, const char* norm, Shape input) { return architecture_of({model, norm, input}).layout().parameters(); };
+  auto count = [](const char* model, const char* norm, Shape input) {
+    return architecture_of({model, norm, input}).layout().parameters();
+  };
   // Published, 32x32x3: non-IID quagmire, Caffe definitions.
   EXPECT_EQ(count("lenet", "none", {32, 32, 3}), 89578);
   EXPECT_EQ(count("lenet", "batch", {32, 32, 3}), 89450);
@@ -75,23 +77,27 @@ TEST(Network, InitialParametersAreAsPublished) {
   EXPECT_NE(parameters, again);
   const Tensor &second = net.layout().tensor(2), &third = net.layout().tensor(4);  // the same deviation, other draws
   EXPECT_NE(parameters[static_cast<std::size_t>(second.offset)], parameters[static_cast<std::size_t>(third.offset)]);
-  const double deviations[] = {1e-4, 0, 0.01, 0, 0.01, 0, 0.01, 0};  // weight, bias of three convolutions and the linear layer
+  const double deviations[] = {1e-4, 0, 0.01, 0,
+                               0.01, 0, 0.01, 0};  // weight, bias of three convolutions and the linear layer
   int64_t next = 0;
   for (std::size_t t = 0; t < net.layout().tensors().size(); ++t) {
     const Tensor& tensor = net.layout().tensors()[t];
     for (; next < tensor.offset; ++next) EXPECT_EQ(parameters[static_cast<std::size_t>(next)], 0) << "gap";
     double squares = 0;
-    for (; next < tensor.offset + tensor.length; ++next) squares += std::pow(parameters[static_cast<std::size_t>(next)], 2);
+    for (; next < tensor.offset + tensor.length; ++next)
+      squares += std::pow(parameters[static_cast<std::size_t>(next)], 2);
     // the standard deviation of an estimated deviation is 1 / sqrt(2 length): allow four of them
     const double deviation = std::sqrt(squares / static_cast<double>(tensor.length));
-    EXPECT_NEAR(deviation, deviations[t], 4 * deviations[t] / std::sqrt(2.0 * static_cast<double>(tensor.length))) << tensor.name;
+    EXPECT_NEAR(deviation, deviations[t], 4 * deviations[t] / std::sqrt(2.0 * static_cast<double>(tensor.length)))
+        << tensor.name;
   }
 }
 
 // Central differences with the double reference. If the left and right slopes differ, the step crosses a kink of a ReLU or a maximum.
 // Such coordinates are skipped, but must be rare.
 TEST(Network, GradientMatchesFiniteDifferences) {
-  constexpr double kStep = 1e-7;   // a ResNet has 40,000 ReLUs; with a larger step, a tenth of the coordinates would cross a kink
+  constexpr double kStep =
+      1e-7;  // a ResNet has 40,000 ReLUs; with a larger step, a tenth of the coordinates would cross a kink
   constexpr int kCoordinates = 2;  // per tensor
   int64_t checked = 0, kinks = 0;
   for (const Case& c : kTiny) {
@@ -116,7 +122,8 @@ TEST(Network, GradientMatchesFiniteDifferences) {
         const double below = run(network, parameters, samples).loss;
         parameters[i] = kept;
         ++checked;
-        const double left = (result.loss - below) / kStep, right = (above - result.loss) / kStep, slope = (left + right) / 2;
+        const double left = (result.loss - below) / kStep, right = (above - result.loss) / kStep,
+                     slope = (left + right) / 2;
         // Allows for curvature times the step, and for a rounding error of about 1e-8 in the quotient.
         const double tolerance = 1e-4 * largest + 1e-7;
         if (std::fabs(left - right) > tolerance) {
@@ -142,7 +149,8 @@ TEST(Network, HostMatchesReference) {
 TEST(Network, ResultsDoNotDependOnEarlierCalls) {
   for (const Case& c : kReal) {
     const Samples mine(c, 11, 3), other(c, 19, 4);
-    Network network(architecture_of(c), transform_of(c), Kernels::host), untouched(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(architecture_of(c), transform_of(c), Kernels::host),
+        untouched(architecture_of(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 3),
                                others = random_parameters<float>(network.layout(), 4);
     const HostResult<float> first = run(network, parameters, mine);
@@ -162,7 +170,8 @@ TEST(Network, GapsOfTheGradientAreZero) {
     Network network(architecture_of(c), transform_of(c), Kernels::host);
     const HostResult<float> result = run(network, random_parameters<float>(network.layout(), 5), Samples(c, 5, 5));
     std::vector<bool> used(result.gradient.size());
-    for (const Tensor& tensor : network.layout().tensors()) std::fill_n(used.begin() + tensor.offset, tensor.length, true);
+    for (const Tensor& tensor : network.layout().tensors())
+      std::fill_n(used.begin() + tensor.offset, tensor.length, true);
     for (std::size_t i = 0; i < used.size(); ++i) {
       ASSERT_FALSE(std::isnan(result.gradient[i])) << i << " of " << describe(c);
       ASSERT_TRUE(used[i] || result.gradient[i] == 0) << i << " of " << describe(c);
@@ -182,7 +191,8 @@ TEST(Network, MicroBatchesChangeOnlyTheRounding) {
     for (int64_t micro_batch : {1, 2, 4}) {
       network.set_micro_batch(micro_batch);
       const HostResult<float> cut = run(network, parameters, samples);
-      EXPECT_LE(distance(cut.gradient, whole.gradient), 1e-5 * length(whole.gradient)) << describe(c) << " micro-batch " << micro_batch;
+      EXPECT_LE(distance(cut.gradient, whole.gradient), 1e-5 * length(whole.gradient))
+          << describe(c) << " micro-batch " << micro_batch;
       EXPECT_NEAR(cut.loss, whole.loss, 1e-5 * std::fabs(whole.loss)) << describe(c);
     }
   }
@@ -245,7 +255,8 @@ TEST(Network, EvaluationAgreesWithTraining) {
                 parameters.begin() + network.layout().statistics_begin());
       tolerance = 0.05;
     }
-    const auto evaluation = network.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
+    const auto evaluation =
+        network.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
     EXPECT_NEAR(evaluation.loss_sum / 9, result.loss, tolerance * result.loss) << describe(c);
     EXPECT_GE(evaluation.correct, 0);
     EXPECT_LE(evaluation.correct, 9);
@@ -260,9 +271,12 @@ TEST(Network, EvaluationTakesEachSampleByItself) {
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 12);
     double sum = 0;
     for (int64_t i = 0; i < 3; ++i)
-      sum += network.evaluate(parameters.data(), 1, samples.images.data() + i * samples.size, &samples.labels[static_cast<std::size_t>(i)])
+      sum += network
+                 .evaluate(parameters.data(), 1, samples.images.data() + i * samples.size,
+                           &samples.labels[static_cast<std::size_t>(i)])
                  .loss_sum;
-    EXPECT_NEAR(network.evaluate(parameters.data(), 3, samples.images.data(), samples.labels.data()).loss_sum, sum, 1e-5 * sum)
+    EXPECT_NEAR(network.evaluate(parameters.data(), 3, samples.images.data(), samples.labels.data()).loss_sum, sum,
+                1e-5 * sum)
         << describe(c);
   }
 }
@@ -296,14 +310,16 @@ TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
 }
 
 TEST(Network, MemorisesAFewImages) {
-  for (const Case& c : {Case{"lenet", "group", {28, 28, 1}}, Case{"resnet20", "group", {16, 16, 3}}, Case{"resnet20", "batch", {16, 16, 3}},
-                        Case{"mlp", "none", {28, 28, 1}}, Case{"logistic", "none", {28, 28, 1}}}) {
+  for (const Case& c : {Case{"lenet", "group", {28, 28, 1}}, Case{"resnet20", "group", {16, 16, 3}},
+                        Case{"resnet20", "batch", {16, 16, 3}}, Case{"mlp", "none", {28, 28, 1}},
+                        Case{"logistic", "none", {28, 28, 1}}}) {
     const Samples samples(c, 16, 10);
     Network task(architecture_of(c), transform_of(c), Kernels::host);
     const auto size = static_cast<std::size_t>(task.layout().size());
     AlignedVector<float> x(size), gradient(size), momentum(size);
     task.initial_parameters(1, x.data());
-    const Batch batch{samples.n, reinterpret_cast<const std::byte*>(samples.images.data()), samples.labels.data(), nullptr};
+    const Batch batch{samples.n, reinterpret_cast<const std::byte*>(samples.images.data()), samples.labels.data(),
+                      nullptr};
     const sgd::Options options{.lr = 0.02, .momentum = 0.9, .statistic_momentum = 0.5};
     double loss = 0;
     for (int step = 0; step < 60; ++step) {
@@ -328,8 +344,10 @@ TEST(Network, RejectsInvalidOptions) {
   EXPECT_EQ(refusal([] { architecture_of({"vgg11", "none", {16, 40, 3}}); }),
             "images of 16x40 are too small for this network: pool5 gets 1x3 pixels but needs 2x2");
   EXPECT_THROW(architecture_of({"alexnet", "none", {11, 11, 3}}), Error);
-  for (const char* norm : {"evo_norm_first", "batch_renorm"}) EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
-  for (const char* norm : {"none", "evo_norm"}) EXPECT_THROW(architecture_of({"resnet20_quagmire", norm, {8, 8, 3}}), Error);
+  for (const char* norm : {"evo_norm_first", "batch_renorm"})
+    EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
+  for (const char* norm : {"none", "evo_norm"})
+    EXPECT_THROW(architecture_of({"resnet20_quagmire", norm, {8, 8, 3}}), Error);
   EXPECT_THROW(architecture_of({"resnet20_quagmire", "batch", {8, 6, 3}}), Error);
   EXPECT_THROW(make_architecture("resnet152_scadles", {.input = {32, 32, 3}, .classes = 1001}), Error);
   EXPECT_THROW(find_norm("groups"), Error);

@@ -33,7 +33,8 @@ template <class T>
 template <class Part, class After>
 void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After after) {
   const int64_t parts = (samples + step - 1) / step;
-  const int64_t threads = omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);  // in a nested call the replicas are busy
+  const int64_t threads =
+      omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);  // in a nested call the replicas are busy
   for (int64_t done = 0; done < parts; done += threads) {
     const int64_t count = std::min(threads, parts - done);
     in_parallel(count, [&](int64_t thread) {

@@ -27,12 +27,14 @@ struct GroupNorm : Layer<T>, LayerContext {
   Buffer<T> mean{memory}, rstd{memory};
 
   void forward(const LayerCall<T>& a, const Pass&) override {
-    run(group_norm::BasicForward<T>{problem, a.n, a.x, tensor(a.parameters, layer.scale), tensor(a.parameters, layer.shift), a.residual,
-                                    a.y, mean.at_least(a.n * problem.groups), rstd.at_least(a.n * problem.groups)});
+    run(group_norm::BasicForward<T>{problem, a.n, a.x, tensor(a.parameters, layer.scale),
+                                    tensor(a.parameters, layer.shift), a.residual, a.y,
+                                    mean.at_least(a.n * problem.groups), rstd.at_least(a.n * problem.groups)});
   }
   void backward(const LayerCall<T>& a) override {
-    run(group_norm::BasicBackward<T>{problem, a.n, a.x, a.y, a.dy, tensor(a.parameters, layer.scale), mean.data(), rstd.data(), a.dx,
-                                     a.dresidual, tensor(a.gradient, layer.scale), tensor(a.gradient, layer.shift)});
+    run(group_norm::BasicBackward<T>{problem, a.n, a.x, a.y, a.dy, tensor(a.parameters, layer.scale), mean.data(),
+                                     rstd.data(), a.dx, a.dresidual, tensor(a.gradient, layer.scale),
+                                     tensor(a.gradient, layer.shift)});
   }
   bool gradient_in_place() const override { return true; }
 };
@@ -40,12 +42,15 @@ struct GroupNorm : Layer<T>, LayerContext {
 int append_group_norm(Architecture& net, const std::string& name, int input, const NormOptions& options) {
   const Shape shape = net.shape(input);
   group_norm::check({shape.pixels(), shape.c, net.groups()});
-  REQUIRE(shape.size() > net.groups(), "{} has {} values per sample, so each of {} groups would be normalised to 0; use fewer groups", name,
+  REQUIRE(shape.size() > net.groups(),
+          "{} has {} values per sample, so each of {} groups would be normalised to 0; use fewer groups", name,
           shape.size(), net.groups());
   return net.add_norm(name, input, options, kFactory<GroupNorm>, Statistics::per_sample);
 }
 
-evo_norm::Problem evo_norm_problem(const Shape& shape) { return {shape.pixels(), shape.c, evo_norm::default_groups(shape.c)}; }
+evo_norm::Problem evo_norm_problem(const Shape& shape) {
+  return {shape.pixels(), shape.c, evo_norm::default_groups(shape.c)};
+}
 
 template <class T>
 struct EvoNorm : Layer<T>, LayerContext {
@@ -55,12 +60,13 @@ struct EvoNorm : Layer<T>, LayerContext {
   Buffer<T> mean{memory}, rstd{memory};
 
   void forward(const LayerCall<T>& a, const Pass&) override {
-    run(evo_norm::BasicForward<T>{problem, a.n, a.x, tensor(a.parameters, layer.scale), tensor(a.parameters, layer.shift), a.y,
-                                  mean.at_least(a.n * problem.groups), rstd.at_least(a.n * problem.groups)});
+    run(evo_norm::BasicForward<T>{problem, a.n, a.x, tensor(a.parameters, layer.scale),
+                                  tensor(a.parameters, layer.shift), a.y, mean.at_least(a.n * problem.groups),
+                                  rstd.at_least(a.n * problem.groups)});
   }
   void backward(const LayerCall<T>& a) override {
-    run(evo_norm::BasicBackward<T>{problem, a.n, a.x, a.dy, tensor(a.parameters, layer.scale), mean.data(), rstd.data(), a.dx,
-                                   tensor(a.gradient, layer.scale), tensor(a.gradient, layer.shift)});
+    run(evo_norm::BasicBackward<T>{problem, a.n, a.x, a.dy, tensor(a.parameters, layer.scale), mean.data(), rstd.data(),
+                                   a.dx, tensor(a.gradient, layer.scale), tensor(a.gradient, layer.shift)});
   }
   bool gradient_in_place() const override { return true; }
 };
@@ -75,7 +81,9 @@ int append_evo_norm(Architecture& net, const std::string& name, int input, const
 /// The schedule of kevinhsieh/non_iid_dml (5parts/brnlenet_train_val), scaled from its 64,000 steps to the run. It is plain batch norm
 /// for 20,000 steps. The limit of r then rises to 4 by step 40,000, and that of d to 6 by step 30,000.
 batch_norm::RenormLimits renorm_limits(double progress) {
-  const auto ramp = [progress](double begin, double end) { return std::clamp((64000 * progress - begin) / (end - begin), 0.0, 1.0); };
+  const auto ramp = [progress](double begin, double end) {
+    return std::clamp((64000 * progress - begin) / (end - begin), 0.0, 1.0);
+  };
   return {1 + 3 * ramp(20000, 40000), 6 * ramp(20000, 30000)};
 }
 
@@ -106,23 +114,28 @@ struct BatchNorm : Layer<T>, LayerContext {
     const T *running_mean = tensor(a.parameters, layer.mean), *running_variance = tensor(a.parameters, layer.variance);
     if (frozen || (pass.is_evaluation && running_mean))
       return run(Inference{problem, rows, a.x, running_mean, running_variance, scale, shift, a.residual, a.y});
-    run(batch_norm::BasicForwardTraining<T>{problem, rows, a.x, scale, shift, a.residual, a.y, mean.data(), variance.data()});
+    run(batch_norm::BasicForwardTraining<T>{problem, rows, a.x, scale, shift, a.residual, a.y, mean.data(),
+                                            variance.data()});
     if (!renormalises) return;
     // The corrected scale and shift depend on the batch statistics, so y is computed a second time.
-    run(batch_norm::BasicRenormalise<T>{c, problem.eps, renorm_limits(pass.progress), mean.data(), variance.data(), running_mean,
-                                        running_variance, scale, shift, r.data(), d.data(), renorm_scale.data(), renorm_shift.data()});
-    run(Inference{problem, rows, a.x, mean.data(), variance.data(), renorm_scale.data(), renorm_shift.data(), a.residual, a.y});
+    run(batch_norm::BasicRenormalise<T>{c, problem.eps, renorm_limits(pass.progress), mean.data(), variance.data(),
+                                        running_mean, running_variance, scale, shift, r.data(), d.data(),
+                                        renorm_scale.data(), renorm_shift.data()});
+    run(Inference{problem, rows, a.x, mean.data(), variance.data(), renorm_scale.data(), renorm_shift.data(),
+                  a.residual, a.y});
   }
 
   void backward(const LayerCall<T>& a) override {
     const int64_t rows = a.n * shape.pixels();
-    const T* const scale = renormalises ? renorm_scale.data() : is_affine ? tensor(a.parameters, layer.scale) : ones.data();
+    const T* const scale = renormalises ? renorm_scale.data()
+                           : is_affine  ? tensor(a.parameters, layer.scale)
+                                        : ones.data();
     const T* const used_mean = frozen ? tensor(a.parameters, layer.mean) : mean.data();
     const T* const used_variance = frozen ? tensor(a.parameters, layer.variance) : variance.data();
     T* const dscale = is_affine ? tensor(a.gradient, layer.scale) : discarded.data();
     T* const dshift = is_affine ? tensor(a.gradient, layer.shift) : discarded.data() + c;
-    run(batch_norm::BasicBackward<T>{problem, rows, a.x, a.y, a.dy, used_mean, used_variance, scale, a.dx, a.dresidual, dscale, dshift,
-                                     frozen});
+    run(batch_norm::BasicBackward<T>{problem, rows, a.x, a.y, a.dy, used_mean, used_variance, scale, a.dx, a.dresidual,
+                                     dscale, dshift, frozen});
     if (renormalises) run(batch_norm::BasicRenormaliseBackward<T>{c, r.data(), d.data(), dscale, dshift, dscale});
     if (layer.mean < 0) return;
     // The optimiser reads the batch statistics from the gradient vector and updates the running ones.
@@ -144,7 +157,8 @@ int append_batch_norm(Architecture& net, const std::string& name, int input, con
 /// are grouped into batches of 32.
 int append_evo_norm_first(Architecture& net, const std::string& name, int input, const NormOptions& options) {
   const bool precedes_relu = options.relu && options.residual < 0;
-  return precedes_relu ? append_evo_norm(net, name, input, options) : append_batch_norm<Statistics::per_batch>(net, name, input, options);
+  return precedes_relu ? append_evo_norm(net, name, input, options)
+                       : append_batch_norm<Statistics::per_batch>(net, name, input, options);
 }
 
 constexpr Norm kNorms[] = {
@@ -152,9 +166,11 @@ constexpr Norm kNorms[] = {
     {"batch", "batch norm; evaluation uses running statistics", append_batch_norm<Statistics::running>},
     {"group", "group norm with 2 groups per layer; group:G sets the number", append_group_norm},
     {"evo_norm", "EvoNorm-S0 in place of every norm and its ReLU", append_evo_norm},
-    {"evo_norm_first", "as published: EvoNorm-S0 directly before a ReLU, elsewhere batch norm with the test batch's statistics",
+    {"evo_norm_first",
+     "as published: EvoNorm-S0 directly before a ReLU, elsewhere batch norm with the test batch's statistics",
      append_evo_norm_first, /*can_freeze=*/false},
-    {"batch_renorm", "batch renormalisation; its limits widen from 31 to 62 % of the run", append_batch_norm<Statistics::renormalised>,
+    {"batch_renorm", "batch renormalisation; its limits widen from 31 to 62 % of the run",
+     append_batch_norm<Statistics::renormalised>,
      /*can_freeze=*/false},
 };
 

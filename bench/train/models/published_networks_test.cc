@@ -73,7 +73,9 @@ void for_initial_tensors(const char* model, const char* norm, Check check) {
   }
 }
 
-void expect_constant(std::span<const float> values, float constant) { EXPECT_EQ(std::ranges::count(values, constant), std::ssize(values)); }
+void expect_constant(std::span<const float> values, float constant) {
+  EXPECT_EQ(std::ranges::count(values, constant), std::ssize(values));
+}
 
 /// Allows four standard errors of the estimated deviation.
 void expect_deviation(std::span<const float> values, double deviation) {
@@ -90,9 +92,12 @@ void expect_uniform(std::span<const float> values, double bound) {
 
 TEST(AuthorsRules, Vgg11OfRelaysum) {
   for_initial_tensors("vgg11_relaysum", "none", [](const Tensor& tensor, std::span<const float> values) {
-    if (tensor.name.starts_with("fc")) expect_uniform(values, 1 / std::sqrt(512.0));
-    else if (tensor.kind == TensorKind::bias) expect_constant(values, 0);
-    else expect_deviation(values, std::sqrt(2.0 / static_cast<double>(9 * tensor.rows)));
+    if (tensor.name.starts_with("fc"))
+      expect_uniform(values, 1 / std::sqrt(512.0));
+    else if (tensor.kind == TensorKind::bias)
+      expect_constant(values, 0);
+    else
+      expect_deviation(values, std::sqrt(2.0 / static_cast<double>(9 * tensor.rows)));
   });
 }
 
@@ -124,12 +129,16 @@ TEST(AuthorsRules, Resnet20OfTheQuagmire) {
 
 TEST(AuthorsRules, AlexnetAndGooglenetOfTheQuagmire) {
   for_initial_tensors("alexnet", "none", [](const Tensor& tensor, std::span<const float> values) {
-    if (tensor.kind == TensorKind::bias || tensor.name.starts_with("ip2")) expect_constant(values, 0);
-    else expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
+    if (tensor.kind == TensorKind::bias || tensor.name.starts_with("ip2"))
+      expect_constant(values, 0);
+    else
+      expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
   });
   for_initial_tensors("googlenet", "none", [](const Tensor& tensor, std::span<const float> values) {
-    if (tensor.kind == TensorKind::bias) expect_constant(values, tensor.name.ends_with("classifier.bias") ? 0 : 0.2f);
-    else expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
+    if (tensor.kind == TensorKind::bias)
+      expect_constant(values, tensor.name.ends_with("classifier.bias") ? 0 : 0.2f);
+    else
+      expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
   });
 }
 
@@ -156,7 +165,9 @@ std::vector<ConvLayer> convolutions_of_all_models() {
         const Architecture net = make_architecture(model.name, {.input = input, .norm = norm});
         for (const LayerNode& node : net.nodes()) {
           const auto* layer = std::get_if<ConvLayer>(&node.kind);
-          const auto is_same = [&](const ConvLayer& other) { return other.problem == layer->problem && other.relu == layer->relu; };
+          const auto is_same = [&](const ConvLayer& other) {
+            return other.problem == layer->problem && other.relu == layer->relu;
+          };
           if (layer && std::ranges::none_of(layers, is_same)) layers.push_back(*layer);
         }
       }
@@ -179,11 +190,13 @@ TEST(Convolutions, NoModelGetsAReferenceKernel) {
 
 /// Runs samples that `worker` drew after `before` others.
 template <class T>
-HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, int worker, int64_t before) {
+HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, int worker,
+                     int64_t before) {
   HostResult<T> result{0, AlignedVector<T>(parameters.size()), {}};
-  network.enqueue_gradient(parameters.data(),
-                           {samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {}, worker, before},
-                           result.gradient.data(), result.loss);
+  network.enqueue_gradient(
+      parameters.data(),
+      {samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {}, worker, before},
+      result.gradient.data(), result.loss);
   network.settle();
   return result;
 }
@@ -211,7 +224,8 @@ TEST(PositionInRun, KeysTheDropoutMask) {
   const AlignedVector<float> whole = run_at(network, parameters, samples, 2, 8).gradient;
   for (const int64_t samples_at_once : {1, 3}) {
     network.set_micro_batch(samples_at_once);
-    EXPECT_LE(distance(run_at(network, parameters, samples, 2, 8).gradient, whole), 1e-5 * length(whole)) << samples_at_once;
+    EXPECT_LE(distance(run_at(network, parameters, samples, 2, 8).gradient, whole), 1e-5 * length(whole))
+        << samples_at_once;
   }
 }
 
@@ -219,7 +233,8 @@ TEST(PositionInRun, WidensTheLimitsOfBatchRenormalisation) {
   const Case batch{"lenet", "batch", {12, 12, 1}}, renorm{"lenet", "batch_renorm", {12, 12, 1}};
   Architecture architecture = architecture_of(renorm);
   architecture.run_samples = 640;
-  Network plain(architecture_of(batch), transform_of(batch), Kernels::host), network(architecture, transform_of(renorm), Kernels::host);
+  Network plain(architecture_of(batch), transform_of(batch), Kernels::host),
+      network(architecture, transform_of(renorm), Kernels::host);
   BasicNetwork<double> exact(architecture, transform_of(renorm), Kernels::ref);
   const Samples samples(renorm, 5, 1);
   const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 1);

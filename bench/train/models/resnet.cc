@@ -21,13 +21,17 @@
 namespace skewbench::train {
 namespace {
 
-int conv_norm(Architecture& net, const std::string& name, int input, int64_t channels, int64_t size, int64_t stride, bool relu,
-              int residual = -1) {
+int conv_norm(Architecture& net, const std::string& name, int input, int64_t channels, int64_t size, int64_t stride,
+              bool relu, int residual = -1) {
   const double deviation = std::sqrt(2.0 / static_cast<double>(size * size * channels));
-  return net.conv_norm(
-      name, input,
-      {.channels = channels, .size = size, .stride = stride, .pad = size / 2, .relu = relu, .initial = {Initial::normal, deviation}},
-      residual);
+  return net.conv_norm(name, input,
+                       {.channels = channels,
+                        .size = size,
+                        .stride = stride,
+                        .pad = size / 2,
+                        .relu = relu,
+                        .initial = {Initial::normal, deviation}},
+                       residual);
 }
 
 int block(Architecture& net, const std::string& name, int input, int64_t channels, int64_t stride, bool is_bottleneck) {
@@ -42,8 +46,8 @@ int block(Architecture& net, const std::string& name, int input, int64_t channel
 enum class Stem { by_image_size, always_7x7 };
 
 /// `depths` lists the blocks per stage. Each stage after the first doubles the channels and halves the resolution.
-void residual(Architecture& net, int classes, int64_t channels, std::initializer_list<int> depths, bool is_bottleneck, int64_t micro_batch,
-              Stem stem = Stem::by_image_size) {
+void residual(Architecture& net, int classes, int64_t channels, std::initializer_list<int> depths, bool is_bottleneck,
+              int64_t micro_batch, Stem stem = Stem::by_image_size) {
   const bool is_large = stem == Stem::always_7x7 || (channels == 64 && std::min(net.shape(0).h, net.shape(0).w) >= 64);
   int at = conv_norm(net, "stem", 0, channels, is_large ? 7 : 3, is_large ? 2 : 1, true);
   if (is_large) at = net.pool("stem.pool", at, {.kind = pooling::Kind::max, .window = 3, .stride = 2, .pad = 1});
@@ -69,15 +73,22 @@ void resnet152_scadles(Architecture& net, int classes) {
 
 // Micro-batch sizes were measured at 32x32x3. ResNet-20 (1 MB of activations per sample): 16 is 5 % slower than 4, and 1 is 11 % slower.
 // ResNet-18: 4 takes 1.6 times as long as 8, and 16 takes 1.3 times. The deeper networks reuse its size.
-const RegisteredModel kResnet20({"resnet20", "20-layer residual network of 16, 32 and 64 channels, as in the quasi-global momentum paper",
-                                 [](Architecture& net, int classes) { residual(net, classes, 16, {3, 3, 3}, false, 4); }});
-const RegisteredModel kResnet18({"resnet18", "torchvision's ResNet-18; images below 64 pixels get a 3x3 stem without pooling",
-                                 [](Architecture& net, int classes) { residual(net, classes, 64, {2, 2, 2, 2}, false, 8); }});
+const RegisteredModel kResnet20(
+    {"resnet20", "20-layer residual network of 16, 32 and 64 channels, as in the quasi-global momentum paper",
+     [](Architecture& net, int classes) { residual(net, classes, 16, {3, 3, 3}, false, 4); }});
+const RegisteredModel kResnet18(
+    {"resnet18", "torchvision's ResNet-18; images below 64 pixels get a 3x3 stem without pooling",
+     [](Architecture& net, int classes) { residual(net, classes, 64, {2, 2, 2, 2}, false, 8); }});
 const RegisteredModel kResnet50({"resnet50", "torchvision's ResNet-50, with the stems of resnet18",
-                                 [](Architecture& net, int classes) { residual(net, classes, 64, {3, 4, 6, 3}, true, 8); }});
+                                 [](Architecture& net, int classes) {
+                                   residual(net, classes, 64, {3, 4, 6, 3}, true, 8);
+                                 }});
 const RegisteredModel kResnet152({"resnet152", "torchvision's ResNet-152, with the stems of resnet18",
-                                  [](Architecture& net, int classes) { residual(net, classes, 64, {3, 8, 36, 3}, true, 8); }});
-const RegisteredModel kResnet152Scadles({"resnet152_scadles", "ResNet-152 as in the ScaDLES paper: always the 7x7 stem and 1,000 outputs",
+                                  [](Architecture& net, int classes) {
+                                    residual(net, classes, 64, {3, 8, 36, 3}, true, 8);
+                                  }});
+const RegisteredModel kResnet152Scadles({"resnet152_scadles",
+                                         "ResNet-152 as in the ScaDLES paper: always the 7x7 stem and 1,000 outputs",
                                          resnet152_scadles});
 
 }  // namespace

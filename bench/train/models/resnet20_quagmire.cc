@@ -16,7 +16,8 @@ namespace {
 
 constexpr Multipliers kTwiceTheDecay{.decay = 2}, kNoDecay{.decay = 0};
 
-int conv_bias_norm(Architecture& net, const std::string& name, int input, Architecture::ConvOptions conv, const NormOptions& norm) {
+int conv_bias_norm(Architecture& net, const std::string& name, int input, Architecture::ConvOptions conv,
+                   const NormOptions& norm) {
   conv.initial = Initial::xavier(conv.size * conv.size * net.shape(input).c);
   conv.weight_multipliers = kTwiceTheDecay;
   conv.bias_multipliers = kNoDecay;
@@ -26,18 +27,21 @@ int conv_bias_norm(Architecture& net, const std::string& name, int input, Archit
 int block_without_last_relu(Architecture& net, const std::string& name, int input, int64_t channels) {
   const int64_t stride = net.shape(input).c == channels ? 1 : 2;
   int residual = input;
-  if (stride == 2) residual = conv_bias_norm(net, name + ".shortcut", input, {.channels = channels, .size = 2, .stride = 2}, {});
-  const int at = conv_bias_norm(net, name + ".1", input, {.channels = channels, .size = 3, .stride = stride, .pad = 1}, {.relu = true});
+  if (stride == 2)
+    residual = conv_bias_norm(net, name + ".shortcut", input, {.channels = channels, .size = 2, .stride = 2}, {});
+  const int at = conv_bias_norm(net, name + ".1", input, {.channels = channels, .size = 3, .stride = stride, .pad = 1},
+                                {.relu = true});
   return conv_bias_norm(net, name + ".2", at, {.channels = channels, .size = 3, .pad = 1}, {.residual = residual});
 }
 
 void resnet20_quagmire(Architecture& net, int classes) {
   const Shape image = net.shape(0);
-  REQUIRE(image.h % 4 == 0 && image.w % 4 == 0, "resnet20_quagmire needs images whose sides are multiples of 4, not {}x{}", image.h,
-          image.w);
+  REQUIRE(image.h % 4 == 0 && image.w % 4 == 0,
+          "resnet20_quagmire needs images whose sides are multiples of 4, not {}x{}", image.h, image.w);
   // The other choices cannot add a residual without a nonlinearity.
   const std::string norm = net.norm_name();
-  REQUIRE(norm != "none" && norm != "evo_norm", "resnet20_quagmire does not support --norm {}; its authors use batch or group", norm);
+  REQUIRE(norm != "none" && norm != "evo_norm",
+          "resnet20_quagmire does not support --norm {}; its authors use batch or group", norm);
 
   int at = conv_bias_norm(net, "stem", 0, {.channels = 16, .size = 3, .pad = 1}, {.relu = true});
   int number = 0;
@@ -52,9 +56,9 @@ void resnet20_quagmire(Architecture& net, int classes) {
   net.micro_batch = 4;  // as measured for resnet20
 }
 
-const RegisteredModel kResnet20Quagmire({"resnet20_quagmire",
-                                         "the quagmire paper's ResNet-20: no ReLU after the additions, 2x2 shortcuts; needs a norm",
-                                         resnet20_quagmire});
+const RegisteredModel kResnet20Quagmire(
+    {"resnet20_quagmire", "the quagmire paper's ResNet-20: no ReLU after the additions, 2x2 shortcuts; needs a norm",
+     resnet20_quagmire});
 
 }  // namespace
 }  // namespace skewbench::train

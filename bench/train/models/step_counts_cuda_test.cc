@@ -32,8 +32,12 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses
   const sgd::DeviceLayout layout(network.layout());
   const Samples samples(c, n, 1);
   const std::vector<augment::Change> changes(static_cast<std::size_t>(n), {.mirror = 1, .down = 0, .right = 0});
-  const LabelledImages<float> batch{
-      n, samples.images.data(), samples.labels.data(), samples.weights.data(), changes.data(), {c.input.h, c.input.w, c.input.c}};
+  const LabelledImages<float> batch{n,
+                                    samples.images.data(),
+                                    samples.labels.data(),
+                                    samples.weights.data(),
+                                    changes.data(),
+                                    {c.input.h, c.input.w, c.input.c}};
 
   static StepCounts counts;  // on_launch takes a plain function
   cuda_on_cpu::counts_launches = true;
@@ -61,8 +65,9 @@ double least_bytes(const Architecture& network, int64_t n) {
   for (const LayerNode& node : network.nodes()) {
     const int64_t x = network.shape(node.input).size(), y = network.shape(node.output).size();
     if (const auto* norm = std::get_if<NormLayer>(&node.kind)) {
-      floats += (norm->relu ? 6 : 5) * y;       // x, y; x, dy, dx and the ReLU's y
-      if (node.residual >= 0) floats += 3 * y;  // the residual; its gradient, written here and read where the two paths split
+      floats += (norm->relu ? 6 : 5) * y;  // x, y; x, dy, dx and the ReLU's y
+      if (node.residual >= 0)
+        floats += 3 * y;  // the residual; its gradient, written here and read where the two paths split
     } else {
       const auto* conv = std::get_if<ConvLayer>(&node.kind);
       const int64_t used = conv && conv->problem.r == 1 ? x / (conv->problem.stride * conv->problem.stride) : x;

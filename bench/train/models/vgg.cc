@@ -14,7 +14,9 @@
 namespace skewbench::train {
 namespace {
 
-Initial uniform(int64_t inputs) { return {Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))}; }  // torch's default
+Initial uniform(int64_t inputs) {
+  return {Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))};
+}  // torch's default
 
 /// `depths` lists the convolutions per stage; the first stage has `width` channels. Biases start at 0 unless random_bias is set.
 int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, bool random_bias) {
@@ -31,7 +33,8 @@ int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, b
                           .relu = true,
                           .initial = {Initial::normal, std::sqrt(2.0 / static_cast<double>(9 * channels))},
                           .initial_bias = random_bias ? uniform(9 * net.shape(at).c) : Initial{}});
-    at = net.pool("pool" + std::to_string(stage + 1), at, {.kind = pooling::Kind::max, .window = 2, .stride = 2, .ceil = true});
+    at = net.pool("pool" + std::to_string(stage + 1), at,
+                  {.kind = pooling::Kind::max, .window = 2, .stride = 2, .ceil = true});
   }
   return at;
 }
@@ -66,12 +69,15 @@ void vgg19(Architecture& net, int classes) {
 
 const RegisteredModel kVgg11({"vgg11", "eight convolutions and three linear layers with dropout; needs 17x17 pixels",
                               [](Architecture& net, int classes) { vgg11(net, classes, /*random_bias=*/true); }});
-const RegisteredModel kVgg11Relaysum({"vgg11_relaysum", "vgg11 as in the RelaySum paper: the biases of its convolutions start at 0",
-                                      [](Architecture& net, int classes) { vgg11(net, classes, /*random_bias=*/false); }});
-const RegisteredModel kVgg11Half({"vgg11_half", "half-width VGG-11 with one linear layer, as in the quasi-global momentum paper",
+const RegisteredModel kVgg11Relaysum(
+    {"vgg11_relaysum", "vgg11 as in the RelaySum paper: the biases of its convolutions start at 0",
+     [](Architecture& net, int classes) { vgg11(net, classes, /*random_bias=*/false); }});
+const RegisteredModel kVgg11Half({"vgg11_half",
+                                  "half-width VGG-11 with one linear layer, as in the quasi-global momentum paper",
                                   vgg11_half});
-const RegisteredModel kVgg19({"vgg19", "sixteen convolutions and three linear layers with dropout: torchvision's, without its 7x7 pooling",
-                              vgg19});
+const RegisteredModel kVgg19(
+    {"vgg19", "sixteen convolutions and three linear layers with dropout: torchvision's, without its 7x7 pooling",
+     vgg19});
 
 }  // namespace
 }  // namespace skewbench::train

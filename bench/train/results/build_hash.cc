@@ -17,7 +17,8 @@ std::string build_hash(const std::string& algorithm, const std::string& model, c
   const ChosenAlgorithm chosen = find_algorithm(algorithm);
   std::set<std::string> left_out;  // adding an algorithm must not invalidate the results of the others
   for (const AlgorithmEntry& other : algorithm_table())
-    if (&other != &chosen.entry && &other != chosen.below) left_out.insert("bench/train/algorithms/" + other.name + ".cc");
+    if (&other != &chosen.entry && &other != chosen.below)
+      left_out.insert("bench/train/algorithms/" + other.name + ".cc");
   for (const Model& other : model_table()) left_out.insert("bench/train/models/" + other.file);
   for (const Model& own : model_table())  // several models may share a file
     if (own.name == model) left_out.erase("bench/train/models/" + own.file);

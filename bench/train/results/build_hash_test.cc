@@ -9,7 +9,8 @@ namespace {
 
 TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   const std::string before =
-      "1  bench/train/algorithms/d_psgd.cc\n1  bench/train/algorithms/gaia.cc\n1  bench/train/algorithms/relaysgd.cc\n1  "
+      "1  bench/train/algorithms/d_psgd.cc\n1  bench/train/algorithms/gaia.cc\n1  "
+      "bench/train/algorithms/relaysgd.cc\n1  "
       "bench/train/models/lenet.cc\n1  kernels/mix/mix.h\n";
   const auto is_same_after = [&](const std::string& path, const std::string& algorithm) {
     std::string after = before;
@@ -34,7 +35,8 @@ TEST(BuildHash, CountsTheFileOfAVariant) {
 }
 
 TEST(BuildHash, AddingAModelKeepsTheHashOfOthers) {
-  const std::string before = build_hash("d_psgd", "resnet20"), sources = driver_sources + std::string("1  bench/train/models/added.cc\n");
+  const std::string before = build_hash("d_psgd", "resnet20"),
+                    sources = driver_sources + std::string("1  bench/train/models/added.cc\n");
   const RegisteredModel added({"added_model", "", nullptr}, "bench/train/models/added.cc");
   EXPECT_EQ(build_hash("d_psgd", "resnet20", sources.c_str()), before);
   EXPECT_NE(build_hash("d_psgd", "added_model", sources.c_str()), build_hash("d_psgd", "added_model"));

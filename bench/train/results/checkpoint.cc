@@ -47,8 +47,8 @@ class Stream {
   void transfer(void* data, int64_t bytes) {
     if (communicator_.rank() == 0) transfer_file(data, bytes);
     for (int64_t at = 0; is_reading_ && at < bytes; at += kPieceBytes)
-      MPI_CALL(MPI_Bcast(static_cast<std::byte*>(data) + at, static_cast<int>(std::min(kPieceBytes, bytes - at)), MPI_BYTE, 0,
-                         communicator_.handle()));
+      MPI_CALL(MPI_Bcast(static_cast<std::byte*>(data) + at, static_cast<int>(std::min(kPieceBytes, bytes - at)),
+                         MPI_BYTE, 0, communicator_.handle()));
   }
   template <class T>
     requires std::is_trivially_copyable_v<T>
@@ -62,12 +62,14 @@ class Stream {
     transfer(count);
     values.resize(static_cast<std::size_t>(count));
     using Value = typename Container::value_type;
-    if constexpr (std::is_trivially_copyable_v<Value>) transfer(values.data(), count * static_cast<int64_t>(sizeof(Value)));
+    if constexpr (std::is_trivially_copyable_v<Value>)
+      transfer(values.data(), count * static_cast<int64_t>(sizeof(Value)));
     else
       for (Value& value : values) transfer(value);
   }
   void transfer(EvaluationRow& row) {
-    for (const auto& column : result_formats::kColumns) std::visit([&](auto field) { transfer(row.*field); }, column.field);
+    for (const auto& column : result_formats::kColumns)
+      std::visit([&](auto field) { transfer(row.*field); }, column.field);
     transfer(row.recorded);
   }
 
@@ -82,10 +84,11 @@ class Stream {
       if (!is_reading_ && is_owner) memory.download(piece_.data(), static_cast<std::byte*>(data) + at, count);
       const bool is_sender = is_reading_ ? is_root : is_owner;
       if (owner != 0 && is_sender)
-        MPI_CALL(MPI_Send(piece_.data(), static_cast<int>(count), MPI_BYTE, is_reading_ ? owner : 0, 0, communicator_.handle()));
+        MPI_CALL(MPI_Send(piece_.data(), static_cast<int>(count), MPI_BYTE, is_reading_ ? owner : 0, 0,
+                          communicator_.handle()));
       if (owner != 0 && !is_sender)
-        MPI_CALL(MPI_Recv(piece_.data(), static_cast<int>(count), MPI_BYTE, is_reading_ ? 0 : owner, 0, communicator_.handle(),
-                          MPI_STATUS_IGNORE));
+        MPI_CALL(MPI_Recv(piece_.data(), static_cast<int>(count), MPI_BYTE, is_reading_ ? 0 : owner, 0,
+                          communicator_.handle(), MPI_STATUS_IGNORE));
       if (is_reading_ && is_owner) memory.upload(static_cast<std::byte*>(data) + at, piece_.data(), count);
       if (!is_reading_ && is_root) transfer_file(piece_.data(), count);
     }
@@ -183,8 +186,8 @@ void fit_ranks(EvaluationRow& row, int ranks) {
     if (column.width != result_formats::Width::ranks) continue;
     std::vector<double>& seconds = row.*std::get<std::vector<double> EvaluationRow::*>(column.field);
     if (std::ssize(seconds) == ranks) continue;
-    const double mean =
-        std::accumulate(seconds.begin(), seconds.end(), 0.0) / static_cast<double>(std::max<std::size_t>(seconds.size(), 1));
+    const double mean = std::accumulate(seconds.begin(), seconds.end(), 0.0) /
+                        static_cast<double>(std::max<std::size_t>(seconds.size(), 1));
     seconds.assign(static_cast<std::size_t>(ranks), mean);
   }
 }
@@ -215,8 +218,8 @@ void listen_for_requests() { exchange::block_signal(SIGUSR1); }
 
 Checkpoints::Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
                          const exchange::Communicator& communicator)
-    : out_(out), identity_(std::move(identity)), rules_(rules), communicator_(communicator.handle()), written_(MPI_Wtime()),
-      polled_(written_) {}
+    : out_(out), identity_(std::move(identity)), rules_(rules), communicator_(communicator.handle()),
+      written_(MPI_Wtime()), polled_(written_) {}
 
 std::vector<Checkpoints::Found> Checkpoints::find() const {
   std::vector<Found> found;
@@ -226,7 +229,8 @@ std::vector<Checkpoints::Found> Checkpoints::find() const {
     const std::string name = entry.path().filename();
     if (!name.starts_with(start) || !name.ends_with(end)) continue;
     const std::string number = name.substr(start.size(), name.size() - start.size() - end.size());
-    if (!number.empty() && number.size() < 19 && std::ranges::all_of(number, [](char c) { return '0' <= c && c <= '9'; }))
+    if (!number.empty() && number.size() < 19 &&
+        std::ranges::all_of(number, [](char c) { return '0' <= c && c <= '9'; }))
       found.push_back({std::stoll(number), entry.path()});
   }
   std::ranges::sort(found, std::greater(), &Found::step);
@@ -264,19 +268,24 @@ Past Checkpoints::read(const StateTable& state) {
   Stream stream(communicator_, Stream::Direction::read, file.get());
   std::string format, case_string, program, saved_data;
   for (std::string* text : {&format, &case_string, &program, &saved_data}) stream.transfer(*text);
-  REQUIRE(case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path, case_string, identity_.case_string);
-  const std::string saved_sources = saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));  // they follow the hash
+  REQUIRE(case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path, case_string,
+          identity_.case_string);
+  const std::string saved_sources =
+      saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));  // they follow the hash
   saved_data.resize(saved_data.size() - saved_sources.size());
   const std::string edited = first_changed_source(saved_sources, identity_.sources(saved_sources));
-  std::string changed =
-      program != identity_.program ? saved_data != data ? "the program and the data have" : "the program has" : "the data have";
+  std::string changed = program != identity_.program
+                            ? saved_data != data ? "the program and the data have" : "the program has"
+                            : "the data have";
   if (!edited.empty() && program == identity_.program) changed = edited + " has";
   const bool is_same = program == identity_.program && saved_data == data && edited.empty();
   REQUIRE(is_same || rules_.if_changed != IfChanged::refuse,
-          "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to discard it", changed,
-          path);
+          "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to "
+          "discard it",
+          changed, path);
   if (!is_same && rules_.if_changed == IfChanged::restart) return past;
-  REQUIRE(format == kFormat, "{} has another format than this program writes; pass --if-changed restart to discard it", path);
+  REQUIRE(format == kFormat, "{} has another format than this program writes; pass --if-changed restart to discard it",
+          path);
   stream.transfer(past.history);
   stream.transfer(past.costs);
   stream.transfer(past.rows);
@@ -345,10 +354,14 @@ Checkpoints::Demand Checkpoints::demand(int64_t step) {
   const int64_t steps = step - polled_step_;
   const double wanted = rules_.seconds > 0 ? std::min(rules_.seconds, 1.0) : 1.0;
   // At most double the polling interval, because the first steps may have been unusually short.
-  const int64_t ahead = std::clamp<int64_t>(static_cast<int64_t>(wanted * static_cast<double>(steps) / std::max(since, 1e-9)), 1,
-                                            std::max<int64_t>(2 * steps, 1));
+  const int64_t ahead =
+      std::clamp<int64_t>(static_cast<int64_t>(wanted * static_cast<double>(steps) / std::max(since, 1e-9)), 1,
+                          std::max<int64_t>(2 * steps, 1));
   const bool is_due = rules_.seconds > 0 && now - written_ >= rules_.seconds;
-  int64_t most[2] = {static_cast<int64_t>(is_requested() ? Demand::write_and_stop : is_due ? Demand::write : Demand::none), ahead};
+  int64_t most[2] = {static_cast<int64_t>(is_requested() ? Demand::write_and_stop
+                                          : is_due       ? Demand::write
+                                                         : Demand::none),
+                     ahead};
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, most, 2, MPI_INT64_T, MPI_MAX, communicator_.handle()));
   polled_ = now, polled_step_ = step, next_ = step + most[1];
   return static_cast<Demand>(most[0]);

@@ -43,7 +43,8 @@ class Checkpoints {
     /// Collective. Returns gather_user_sources() for the text of an earlier attempt.
     std::function<std::string(const std::string& earlier)> sources = [](const std::string&) { return std::string(); };
   };
-  Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules, const exchange::Communicator& communicator);
+  Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
+              const exchange::Communicator& communicator);
 
   /// Collective. Loads the latest intact checkpoint into `state`. Returns its progress, including rows written after it, or step 0 if
   /// there is none. Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.

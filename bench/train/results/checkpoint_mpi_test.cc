@@ -10,9 +10,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "bench/train/testing/variations.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/testing/short_run.h"
+#include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/compare.h"
 #include "kernels/testing/test_arrays.h"
@@ -63,13 +63,14 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
     cases.push_back({for_three_steps(entry.name), entry.is_asynchronous ? "/network=edge" : "/stream=uniform:8:40"});
     if (entry.tolerates_absence) cases.push_back({variations(entry).back(), "/epochs=9steps/absence=random:4:2"});
     for (const auto& [algorithm, options] : cases) {
-      const Settings settings = check_options(from_case_string(
-          fmt::format("train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
-                      entry.own_topology, kWorkers, algorithm, options, entry.tolerates_message_loss ? "/drop=0.2" : "")));
+      const Settings settings = check_options(from_case_string(fmt::format(
+          "train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
+          entry.own_topology, kWorkers, algorithm, options, entry.tolerates_message_loss ? "/drop=0.2" : "")));
       SCOPED_TRACE(settings.case_string);
       const CaseData data = load_case(settings);
       for (const auto& [from, to] : {std::pair(&world_, &alone_), std::pair(&alone_, &world_)}) {
-        Trainer<float> first(settings, data.dataset, data.partition, *from), second(settings, data.dataset, data.partition, *to);
+        Trainer<float> first(settings, data.dataset, data.partition, *from),
+            second(settings, data.dataset, data.partition, *to);
         for (int step = 0; step < 5; ++step) first.step(step / 4.0);
         if (from == &world_ || world_.rank() == 0) {
           EXPECT_EQ(checkpoints(*from).write(first.context().state(), past_at(5)), "");
@@ -82,7 +83,8 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
         EXPECT_EQ(one.take_losses(), other.take_losses());
         const auto size = static_cast<std::size_t>(one.layout().size());
         for (int i = std::max(one.first(), other.first()); i < std::min(one.last(), other.last()); ++i) {
-          const Comparison same = compare_bits(std::span<const float>(other.x(i), size), std::span<const float>(one.x(i), size));
+          const Comparison same =
+              compare_bits(std::span<const float>(other.x(i), size), std::span<const float>(one.x(i), size));
           EXPECT_TRUE(same.ok) << "worker " << i << ": " << same.summary;
           EXPECT_EQ(other.meter().ledger.sent_by(i).payload, one.meter().ledger.sent_by(i).payload);
         }
@@ -98,7 +100,8 @@ struct SmallState {
     array = state.declare_worker("numbers", ScalarType::f64, 1000);
   }
   void set(double step) {
-    for (int i = state.first(); i < state.last(); ++i) std::ranges::fill(state.worker<double>(array, i), 100 * step + i);
+    for (int i = state.first(); i < state.last(); ++i)
+      std::ranges::fill(state.worker<double>(array, i), 100 * step + i);
   }
   void expect(double step) {
     for (int i = state.first(); i < state.last(); ++i)
@@ -123,7 +126,8 @@ TEST_F(CheckpointTest, WarnsAboutDamageAndFallsBackToThePreviousCheckpoint) {
     EXPECT_EQ(reader.read(state.state).costs.step, step);
     state.expect(step == 0 ? -1.0 : static_cast<double>(step));
     EXPECT_EQ(reader.warnings().size(), world_.rank() == 0 ? warnings : 0);
-    for (const std::string& warning : reader.warnings()) EXPECT_NE(warning.find("is damaged"), std::string::npos) << warning;
+    for (const std::string& warning : reader.warnings())
+      EXPECT_NE(warning.find("is damaged"), std::string::npos) << warning;
   };
   expect_read(0, 0);
   for (const int64_t step : {8, 9, 10}) write(step);
@@ -156,7 +160,8 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   const auto why = [&](Checkpoints::Identity identity, IfChanged if_changed = IfChanged::refuse) {
     return refusal([&] { checkpoints(world_, identity, if_changed).read(state.state); });
   };
-  const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program, [] { return std::string("other-data"); }};
+  const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program,
+                                         [] { return std::string("other-data"); }};
   const Checkpoints::Identity other_program{kIdentity.case_string, "another", kIdentity.data},
       other_case{"b", kIdentity.program, kIdentity.data};
   EXPECT_NE(why(other_case).find("belongs to case a case, not b; move it away"), std::string::npos) << why(other_case);

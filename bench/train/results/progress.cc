@@ -62,7 +62,8 @@ std::string worst_and_best_class(const std::vector<double>& accuracy) {
     if (!std::isnan(accuracy[c])) known.push_back(c);
   if (known.empty()) return "";
   const auto [worst, best] = std::ranges::minmax(known, {}, [&](std::size_t c) { return accuracy[c]; });
-  return fmt::format("; worst class {}: {:.1f} %, best class {}: {:.1f} %", worst, 100 * accuracy[worst], best, 100 * accuracy[best]);
+  return fmt::format("; worst class {}: {:.1f} %, best class {}: {:.1f} %", worst, 100 * accuracy[worst], best,
+                     100 * accuracy[best]);
 }
 
 template <class Number>
@@ -95,7 +96,9 @@ std::string wrapped_lines(const std::string& text, std::string line = "") {
 }
 
 std::string quoted_for_shell(const std::string& word) {
-  const auto is_plain = [](unsigned char c) { return std::isalnum(c) || std::string_view("/._-+=:,@").find(c) != std::string_view::npos; };
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) || std::string_view("/._-+=:,@").find(c) != std::string_view::npos;
+  };
   if (std::ranges::all_of(word, is_plain)) return word;
   std::string quoted = "\"";
   for (const char c : word) {
@@ -111,15 +114,16 @@ bool has_accuracy(const EvaluationRow& row) { return !std::isnan(row.accuracy_of
 struct TableLine {
   std::string done, position, mean, worst, averaged, consensus, sent, time;
   std::string text() const {
-    return fmt::format("{:>4} {:>10} {:>10} {:>10} {:>10} {:>10} {:>8} {:>9}\n", done, position, mean, worst, averaged, consensus, sent,
-                       time);
+    return fmt::format("{:>4} {:>10} {:>10} {:>10} {:>10} {:>10} {:>8} {:>9}\n", done, position, mean, worst, averaged,
+                       consensus, sent, time);
   }
 };
 
 std::string table_header(const EvaluationRow& row, bool counts_steps) {
-  const TableLine titles{"done", counts_steps ? "step" : "epoch", "mean", "worst", "averaged", "consensus", "sent", "time"};
-  return fmt::format("\n{} of the mean worker, the worst worker and the averaged model:\n{}", has_accuracy(row) ? "Accuracy in %" : "Loss",
-                     titles.text());
+  const TableLine titles{"done", counts_steps ? "step" : "epoch", "mean", "worst", "averaged", "consensus", "sent",
+                         "time"};
+  return fmt::format("\n{} of the mean worker, the worst worker and the averaged model:\n{}",
+                     has_accuracy(row) ? "Accuracy in %" : "Loss", titles.text());
 }
 
 void fill_scores(const EvaluationRow& row, TableLine& line) {
@@ -137,11 +141,14 @@ void fill_scores(const EvaluationRow& row, TableLine& line) {
 
 }  // namespace
 
-Progress::Progress(std::FILE* out, bool is_active) : out_(out), is_active_(is_active), is_terminal_(is_active && shows_on_terminal(out)) {}
+Progress::Progress(std::FILE* out, bool is_active)
+    : out_(out), is_active_(is_active), is_terminal_(is_active && shows_on_terminal(out)) {}
 
 Progress::~Progress() { print(""); }
 
-double Progress::seconds() const { return std::chrono::duration<double>(std::chrono::steady_clock::now() - created_).count(); }
+double Progress::seconds() const {
+  return std::chrono::duration<double>(std::chrono::steady_clock::now() - created_).count();
+}
 
 void Progress::print(const std::string& lines) {
   if (!is_active_) return;
@@ -234,20 +241,25 @@ void Progress::participation(const RunDescription& run, const EvaluationRow& row
   const std::vector<double> shares = recorded_in(run, row, "share_of_updates");
   if (shares.empty() || std::isnan(shares.front())) return;
   std::vector<double> staleness = recorded_in(run, row, "staleness");
-  std::string line =
-      fmt::format("Shares of the updates: {:.3g} to {:.3g} %", 100 * std::ranges::min(shares), 100 * std::ranges::max(shares));
-  std::erase_if(staleness, [](double value) { return std::isnan(value); });  // workers that have delivered no update yet
-  if (!staleness.empty()) line += fmt::format("; staleness {:.1f} to {:.1f}", std::ranges::min(staleness), std::ranges::max(staleness));
+  std::string line = fmt::format("Shares of the updates: {:.3g} to {:.3g} %", 100 * std::ranges::min(shares),
+                                 100 * std::ranges::max(shares));
+  std::erase_if(staleness,
+                [](double value) { return std::isnan(value); });  // workers that have delivered no update yet
+  if (!staleness.empty())
+    line += fmt::format("; staleness {:.1f} to {:.1f}", std::ranges::min(staleness), std::ranges::max(staleness));
   say(line + worst_and_best_class(row.accuracy_by_class));
 }
 
 void Progress::result(const EvaluationRow& last) {
   std::string outcome = fmt::format("a loss of {:.4g}", mean_of_workers(last.loss));
-  if (has_accuracy(last)) outcome = fmt::format("{:.1f} % accuracy and {}", 100 * mean_of_workers(last.accuracy), outcome);
+  if (has_accuracy(last))
+    outcome = fmt::format("{:.1f} % accuracy and {}", 100 * mean_of_workers(last.accuracy), outcome);
   print("\n");
   say(fmt::format("Result: the mean worker has {}.", outcome));
-  std::string cost = fmt::format("Cost:   {} sent per worker", quantity_text(mean_of_workers(last.payload_bytes), kSizes));
-  const double training = last.seconds_total - (last.seconds_evaluation.empty() ? 0 : std::ranges::max(last.seconds_evaluation));
+  std::string cost =
+      fmt::format("Cost:   {} sent per worker", quantity_text(mean_of_workers(last.payload_bytes), kSizes));
+  const double training =
+      last.seconds_total - (last.seconds_evaluation.empty() ? 0 : std::ranges::max(last.seconds_evaluation));
   if (training > 0) cost += fmt::format(", at {:.0f} samples/s in all", static_cast<double>(last.samples) / training);
   print(cost + ".\n");
 }

@@ -29,9 +29,10 @@ class Progress {
 
   /// Training begins after `step` of `steps`. The table counts in steps or in epochs.
   void begin(int64_t step, int64_t steps, bool counts_steps, double now);
-  void step(int64_t step);                                                     ///< this step is done
-  void evaluating();                                                           ///< until the next step
-  void evaluation(const EvaluationRow& row, const std::string& metrics = "");  ///< prints its row, and `metrics` below it
+  void step(int64_t step);  ///< this step is done
+  void evaluating();        ///< until the next step
+  void evaluation(const EvaluationRow& row,
+                  const std::string& metrics = "");  ///< prints its row, and `metrics` below it
   /// Redraws the bar on a terminal. Elsewhere it prints a line after a silence of five seconds, or of a twentieth of a long run.
   void refresh(double now);
 

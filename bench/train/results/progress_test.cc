@@ -78,7 +78,9 @@ TEST(Progress, ARunWithSharesEndsWithThem) {
   run.recorded.emplace_back("staleness", "");
   row.recorded.push_back({kNan, 10, 2});
   row.accuracy_by_class = {kNan, 0.97, 0.412, 0.5};
-  EXPECT_EQ(line(), "Shares of the updates: 20 to 60 %; staleness 2.0 to 10.0; worst class 2: 41.2 %,\n    best class 1: 97.0 %\n");
+  EXPECT_EQ(
+      line(),
+      "Shares of the updates: 20 to 60 %; staleness 2.0 to 10.0; worst class 2: 41.2 %,\n    best class 1: 97.0 %\n");
 }
 
 std::size_t widest_line(const std::string& text) {
@@ -107,7 +109,8 @@ TEST(Progress, WithoutClassesTheTableHasLosses) {
   row.accuracy_of_average = kNan;
   const auto table = [&] { return logged(true, [&](Progress& progress) { progress.evaluation(row); }); };
   EXPECT_TRUE(table().starts_with("\nLoss of the mean worker")) << table();
-  EXPECT_TRUE(table().ends_with(" 50%       1.50        0.5       0.75        0.4       0.12  3.00 MB      0:12\n")) << table();
+  EXPECT_TRUE(table().ends_with(" 50%       1.50        0.5       0.75        0.4       0.12  3.00 MB      0:12\n"))
+      << table();
   row.loss = {0.5, kNan, 0.25};
   EXPECT_NE(table().find("1.50        nan        nan"), std::string::npos) << table();
 }
@@ -134,8 +137,11 @@ TEST(Progress, ExtremeValuesAndLongTextsStayWithin80Columns) {
 
 TEST(Progress, ALongCommandGoesOnAfterABackslash) {
   const std::string folder = std::string(60, 'a') + "/";
-  EXPECT_TRUE(logged(true, [&](Progress& progress) { progress.file(folder + "x.h5"); }).ends_with("report \\\n" + folder + "x.h5\n"));
-  EXPECT_EQ(logged(true, [&](Progress& progress) { progress.say_for_pasting(folder + folder + "x"); }), folder + "\\\n" + folder + "x\n");
+  EXPECT_TRUE(logged(true, [&](Progress& progress) {
+                progress.file(folder + "x.h5");
+              }).ends_with("report \\\n" + folder + "x.h5\n"));
+  EXPECT_EQ(logged(true, [&](Progress& progress) { progress.say_for_pasting(folder + folder + "x"); }),
+            folder + "\\\n" + folder + "x\n");
   EXPECT_EQ(logged(true, [](Progress& progress) { progress.file("my $1.h5"); }),
             "File:   my $1.h5\nNext:   skewbench report \"my \\$1.h5\"\n");
 }
@@ -144,9 +150,9 @@ TEST(Progress, TheResultCountsNoEvaluationAsTraining) {
   EvaluationRow row = example_row();
   row.samples = 5000;
   row.seconds_evaluation = {2, 2.34};
-  EXPECT_EQ(
-      logged(true, [&](Progress& progress) { progress.result(row); }),
-      "\nResult: the mean worker has 85.0 % accuracy and a loss of 0.5.\nCost:   3.00 MB sent per worker, at 500 samples/s in all.\n");
+  EXPECT_EQ(logged(true, [&](Progress& progress) { progress.result(row); }),
+            "\nResult: the mean worker has 85.0 % accuracy and a loss of 0.5.\nCost:   3.00 MB sent per worker, at 500 "
+            "samples/s in all.\n");
 }
 
 TEST(Progress, ALogBreaksItsSilenceWithPlainLines) {
@@ -156,7 +162,8 @@ TEST(Progress, ALogBreaksItsSilenceWithPlainLines) {
     progress.evaluating();
     for (const double now : {15.0, 4000.0, 4100.0}) progress.refresh(now);
   });
-  EXPECT_EQ(text, " 25% (step 25 of 100, 0:30 left)\n 25% (evaluating, 0:15 so far)\n 25% (evaluating, 1:06:40 so far)\n");
+  EXPECT_EQ(text,
+            " 25% (step 25 of 100, 0:30 left)\n 25% (evaluating, 0:15 so far)\n 25% (evaluating, 1:06:40 so far)\n");
 }
 
 TEST(Progress, OtherRanksAreSilent) {

@@ -47,7 +47,9 @@ void require_shape(const EvaluationRow& row, const RunDescription& run) {
     REQUIRE(count == expected, "a result row has {} values of '{}' instead of {}", count, name, expected);
   };
   for (const Column& column : kColumns)
-    std::visit([&](auto field) { require_count(column.name, as_vector(row.*field).size(), width_of(column.width, run)); }, column.field);
+    std::visit(
+        [&](auto field) { require_count(column.name, as_vector(row.*field).size(), width_of(column.width, run)); },
+        column.field);
   require_count("recorded", row.recorded.size(), run.recorded.size());
   for (const auto& values : row.recorded) require_count("recorded", values.size(), width_of(Width::workers, run));
 }
@@ -55,14 +57,16 @@ void require_shape(const EvaluationRow& row, const RunDescription& run) {
 /// Appends and flushes. `name` is used in the error message.
 template <class Values>
 void append_to(const File& file, const Values& values, const std::string& name) {
-  const bool is_written =
-      file && std::fwrite(values.data(), sizeof values[0], values.size(), file.get()) == values.size() && std::fflush(file.get()) == 0;
+  const bool is_written = file &&
+                          std::fwrite(values.data(), sizeof values[0], values.size(), file.get()) == values.size() &&
+                          std::fflush(file.get()) == 0;
   REQUIRE(is_written, "cannot write {}: {}", name, std::strerror(errno));
 }
 
 }  // namespace
 
-ResultFile::ResultFile(const std::string& path, const RunDescription& description, const std::vector<EvaluationRow>& rows)
+ResultFile::ResultFile(const std::string& path, const RunDescription& description,
+                       const std::vector<EvaluationRow>& rows)
     : paths_(path), run_(description), attributes_(initial_attributes(description)), rows_(rows) {
   require_startable(paths_);
   if (run_.trajectory) {
@@ -82,7 +86,8 @@ ResultFile::ResultFile(const std::string& path, const RunDescription& descriptio
 
   const auto previous = rows.empty() ? std::nullopt : read_rows(paths_.running, attributes_.at("environment/build"));
   if (previous && previous->size() <= rows.size()) {
-    std::filesystem::rename(partial.path(), paths_.running);  // atomic, so that a kill cannot hide these rows from the next run
+    std::filesystem::rename(partial.path(),
+                            paths_.running);  // atomic, so that a kill cannot hide these rows from the next run
   } else {
     move_interrupted_aside(paths_);
     rename_without_overwriting(partial.path(), paths_.running);
@@ -93,7 +98,8 @@ ResultFile::ResultFile(const std::string& path, const RunDescription& descriptio
 void ResultFile::require_lock() const {
   REQUIRE(text_, "{} is already finished", paths_.complete);
   struct stat opened{}, named{};
-  REQUIRE(fstat(fileno(text_.get()), &opened) == 0 && stat(paths_.running.c_str(), &named) == 0 && opened.st_ino == named.st_ino,
+  REQUIRE(fstat(fileno(text_.get()), &opened) == 0 && stat(paths_.running.c_str(), &named) == 0 &&
+              opened.st_ino == named.st_ino,
           "{} was deleted or replaced during the run", paths_.running);
 }
 
@@ -106,8 +112,8 @@ void ResultFile::append(const EvaluationRow& row) {
 
 void ResultFile::append_trajectory(std::span<const double> vectors) {
   REQUIRE(trajectory_, "no trajectory was declared");
-  REQUIRE(std::ssize(vectors) == run_.workers * run_.vector_length, "a trajectory row has {} values instead of {} x {}", vectors.size(),
-          run_.workers, run_.vector_length);
+  REQUIRE(std::ssize(vectors) == run_.workers * run_.vector_length, "a trajectory row has {} values instead of {} x {}",
+          vectors.size(), run_.workers, run_.vector_length);
   append_to(trajectory_, vectors, "the trajectory of " + paths_.complete);
 }
 

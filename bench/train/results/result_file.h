@@ -76,11 +76,14 @@ class ResultFile {
   const std::string& unfinished_hdf5();
 
   /// Sets an attribute of the group `environment` for NAME.h5.
-  void set_environment(const std::string& name, const std::string& value) { attributes_["environment/" + name] = value; }
+  void set_environment(const std::string& name, const std::string& value) {
+    attributes_["environment/" + name] = value;
+  }
 
   /// Writes NAME.h5 atomically and removes the text file. Throws, and keeps the text file, if NAME.h5 exists or cannot be written.
   /// `verdict` is PASSED or DIVERGED. `warning` is appended to the attribute environment/warning.
-  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning = "");
+  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges,
+              const std::string& warning = "");
 
  private:
   void require_lock() const;

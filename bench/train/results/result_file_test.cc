@@ -31,7 +31,8 @@ TEST_F(ResultFileTest, KilledAtAnyMomentKeepsEveryFinishedRow) {
       file.finish("PASSED", "", {});
     });
     int finished = 0;
-    for (int r = 0; r < trial % 3 * 100; ++r) finished = child.next_report();  // kill during creation, appending or finishing
+    for (int r = 0; r < trial % 3 * 100; ++r)
+      finished = child.next_report();  // kill during creation, appending or finishing
     std::this_thread::sleep_for(std::chrono::microseconds(random.below(trial % 3 == 2 ? 15'000 : 500)));
     child.kill_and_wait();
     const int rows = fs::exists(path) ? check_hdf5_rows(path) : fs::exists(running) ? check_text_rows(running) : 0;
@@ -59,7 +60,8 @@ TEST_F(ResultFileTest, TextPreservesEveryBit) {
   EvaluationRow row = make_row(0);
   row.samples = std::numeric_limits<int64_t>::max();
   ResultFile file(in("run.h5"), example_run());
-  for (const double value : {0.0, 0.1 + 0.2, Limits::denorm_min(), Limits::max(), Limits::infinity(), Limits::quiet_NaN()}) {
+  for (const double value :
+       {0.0, 0.1 + 0.2, Limits::denorm_min(), Limits::max(), Limits::infinity(), Limits::quiet_NaN()}) {
     row.loss = {value, -value};
     file.append(row);
     const EvaluationRow read = result_formats::read_rows(in("run.running.txt"), "1234").value().back();
@@ -124,21 +126,24 @@ TEST_F(ResultFileTest, RejectsRowsOfTheWrongShape) {
     ResultFile file(in("run.h5"), example_run());
     EvaluationRow row = make_row(0);
     row.seconds_evaluation.pop_back();
-    EXPECT_NE(refusal([&] { file.append(row); }).find("row has 1 values of 'seconds_evaluation' instead of 2"), std::string::npos);
+    EXPECT_NE(refusal([&] { file.append(row); }).find("row has 1 values of 'seconds_evaluation' instead of 2"),
+              std::string::npos);
     EXPECT_NE(refusal([&] { file.append_trajectory({}); }).find("no trajectory was declared"), std::string::npos);
     file.append(make_row(0));
     file.finish("PASSED", "", {});
   }
   EXPECT_EQ(check_hdf5_rows(in("run.h5")), 1);
   ResultFile file(in("long.h5"), example_run(true));
-  EXPECT_NE(refusal([&] { file.append_trajectory(std::vector<double>(7)); }).find("7 values instead of 3 x 16"), std::string::npos);
+  EXPECT_NE(refusal([&] { file.append_trajectory(std::vector<double>(7)); }).find("7 values instead of 3 x 16"),
+            std::string::npos);
 }
 
 TEST_F(ResultFileTest, RejectsAnInconsistentDescription) {
   RunDescription run = example_run();
   run.class_histogram[1].pop_back();
   ResultFile file(in("run.h5"), run);
-  EXPECT_NE(refusal([&] { file.finish("PASSED", "", {}); }).find("class_histogram' has 5 values instead of 6"), std::string::npos);
+  EXPECT_NE(refusal([&] { file.finish("PASSED", "", {}); }).find("class_histogram' has 5 values instead of 6"),
+            std::string::npos);
   EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 1) << "only the text file should remain";
 }
 

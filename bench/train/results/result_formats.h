@@ -11,8 +11,8 @@
 
 namespace skewbench::train::result_formats {
 
-using Field = std::variant<double EvaluationRow::*, int64_t EvaluationRow::*, bool EvaluationRow::*, std::vector<double> EvaluationRow::*,
-                           std::vector<int64_t> EvaluationRow::*>;
+using Field = std::variant<double EvaluationRow::*, int64_t EvaluationRow::*, bool EvaluationRow::*,
+                           std::vector<double> EvaluationRow::*, std::vector<int64_t> EvaluationRow::*>;
 enum class Width { one, evaluated, workers, ranks, classes };
 struct Column {
   const char* name;
@@ -77,7 +77,8 @@ std::optional<std::vector<EvaluationRow>> read_rows(const std::string& path, con
 void create_hdf5(const std::string& path);
 
 /// Adds the result to a file from create_hdf5(). Throws if an array does not have the shape that `run` implies.
-void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run, const std::vector<EvaluationRow>& rows,
-                const std::vector<EdgeRow>& edges, std::span<const double> trajectory);
+void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run,
+                const std::vector<EvaluationRow>& rows, const std::vector<EdgeRow>& edges,
+                std::span<const double> trajectory);
 
 }  // namespace skewbench::train::result_formats

@@ -22,8 +22,8 @@ void write_dataset(hid_t file, const std::string& name, const Dims& dims, const 
   REQUIRE(values.size() == count, "dataset '{}' has {} values instead of {}", name, values.size(), count);
   const hid_t type = type_of(values.data());
   const Handle space(H5Screate_simple(static_cast<int>(dims.size()), dims.data(), nullptr), H5Sclose);
-  Handle set =
-      hdf5::take(H5Dcreate2(file, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose, "dataset '{}'", name);
+  Handle set = hdf5::take(H5Dcreate2(file, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
+                          "dataset '{}'", name);
   hdf5::check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "dataset '{}'", name);
   hdf5::check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
 }
@@ -42,7 +42,8 @@ void write_rows(hid_t file, const RunDescription& run, const std::vector<Evaluat
     Dims dims = {rows.size()};
     if (column.width != Width::one) dims.push_back(width_of(column.width, run));
     const auto write = [&](auto field) {
-      write_dataset(file, column.name, dims, flatten(rows, [field](const EvaluationRow& row) { return as_vector(row.*field); }));
+      write_dataset(file, column.name, dims,
+                    flatten(rows, [field](const EvaluationRow& row) { return as_vector(row.*field); }));
     };
     std::visit(write, column.field);
   }
@@ -53,7 +54,8 @@ void write_rows(hid_t file, const RunDescription& run, const std::vector<Evaluat
 
 void write_attribute(hid_t file, const std::filesystem::path& path, const std::string& text) {
   const std::string name = path.filename();
-  const Handle parent = hdf5::take(H5Oopen(file, path.parent_path().c_str(), H5P_DEFAULT), H5Oclose, "attribute '{}'", name);
+  const Handle parent =
+      hdf5::take(H5Oopen(file, path.parent_path().c_str(), H5P_DEFAULT), H5Oclose, "attribute '{}'", name);
   if (path != "/schema" && path != "/pid") return hdf5::write_text(parent, name, text);
   const int64_t number = std::stoll(text);
   const Handle space(H5Screate(H5S_SCALAR), H5Sclose);
@@ -72,12 +74,14 @@ Handle latest_format() {
 }  // namespace
 
 void create_hdf5(const std::string& path) {
-  Handle file = hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, latest_format()), H5Fclose, "creating the file");
+  Handle file =
+      hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, latest_format()), H5Fclose, "creating the file");
   hdf5::check(file.close(), "creating the file");
 }
 
-void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run, const std::vector<EvaluationRow>& rows,
-                const std::vector<EdgeRow>& edges, std::span<const double> trajectory) {
+void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run,
+                const std::vector<EvaluationRow>& rows, const std::vector<EdgeRow>& edges,
+                std::span<const double> trajectory) {
   Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, latest_format()), H5Fclose, "opening the file");
   for (const char* group : {"config", "environment", "model", "partition", "recorded", "topology"})
     hdf5::take(H5Gcreate2(file, group, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "group '{}'", group);
@@ -86,12 +90,15 @@ void write_hdf5(const std::string& path, const Attributes& attributes, const Run
   write_dataset(file, "topology/edges", {run.edges.size(), 4}, flatten(run.edges));
   write_dataset(file, "partition/samples", {workers}, run.samples);
   if (!run.class_histogram.empty())
-    write_dataset(file, "partition/class_histogram", {workers, run.class_histogram.front().size()}, flatten(run.class_histogram));
+    write_dataset(file, "partition/class_histogram", {workers, run.class_histogram.front().size()},
+                  flatten(run.class_histogram));
   if (!run.groups.empty()) write_dataset(file, "partition/groups", {run.groups.size(), 2}, flatten(run.groups));
   write_dataset(file, "evaluated_workers", {run.evaluated_workers.size()}, run.evaluated_workers);
-  write_dataset(file, "edge_bytes", {edges.size(), 4},
-                flatten(edges, [](const EdgeRow& edge) { return std::array{edge.from, edge.to, edge.payload, edge.wire}; }));
-  if (run.trajectory) write_dataset(file, "trajectory", {trajectory.size() / (workers * length), workers, length}, trajectory);
+  write_dataset(file, "edge_bytes", {edges.size(), 4}, flatten(edges, [](const EdgeRow& edge) {
+                  return std::array{edge.from, edge.to, edge.payload, edge.wire};
+                }));
+  if (run.trajectory)
+    write_dataset(file, "trajectory", {trajectory.size() / (workers * length), workers, length}, trajectory);
   write_rows(file, run, rows);
   for (const auto& [name, text] : attributes) write_attribute(file, "/" + name, text);
   hdf5::check(file.close(), "closing the file");

@@ -31,7 +31,8 @@ bool exists(const std::string& path) {
 
 /// Checks the heartbeat of a writer whose process cannot be inspected.
 void require_no_heartbeat(const std::string& path, const std::string& writer) {
-  REQUIRE(!is_alive({}, path), "{} is being written by {}; its last heartbeat was {:.0f} s ago, and the lock expires after {:.0f} s", path,
+  REQUIRE(!is_alive({}, path),
+          "{} is being written by {}; its last heartbeat was {:.0f} s ago, and the lock expires after {:.0f} s", path,
           writer, seconds_of_silence(path), kSilenceSeconds);
 }
 
@@ -41,14 +42,17 @@ void require_dead_owner(const std::string& running) {
   Attributes owner = result_formats::read_header(file);
   const std::string host = owner["host"], started = owner["started_utc"], job = owner["job"];
   FileWriter process{owner["pid_space"], std::atoll(owner["pid"].c_str())};
-  REQUIRE(owner["suite"] == "skewbench" && process.pid > 0, "{} exists but is not a readable skewbench result; move it away", running);
-  if (tm utc{}; strptime(started.c_str(), "%Y-%m-%dT%H:%M:%SZ", &utc)) process.started = static_cast<double>(timegm(&utc));
+  REQUIRE(owner["suite"] == "skewbench" && process.pid > 0,
+          "{} exists but is not a readable skewbench result; move it away", running);
+  if (tm utc{}; strptime(started.c_str(), "%Y-%m-%dT%H:%M:%SZ", &utc))
+    process.started = static_cast<double>(timegm(&utc));
 
   if (is_earlier_attempt(job) || !is_alive(process, running)) return;
-  REQUIRE(!process.is_visible(), "{} is being written by process {} on this host (started {})", running, process.pid, started);
-  require_no_heartbeat(
-      running, fmt::format("process {} on host {} ({}{}started {})", process.pid, host,
-                           host == host_name() ? "another container or boot, " : "", job.empty() ? "" : "job " + job + ", ", started));
+  REQUIRE(!process.is_visible(), "{} is being written by process {} on this host (started {})", running, process.pid,
+          started);
+  require_no_heartbeat(running, fmt::format("process {} on host {} ({}{}started {})", process.pid, host,
+                                            host == host_name() ? "another container or boot, " : "",
+                                            job.empty() ? "" : "job " + job + ", ", started));
 }
 
 }  // namespace
@@ -58,7 +62,8 @@ ResultPaths::ResultPaths(const std::string& path) {
   name = file.stem().string();
   REQUIRE(file.extension() == ".h5" && !name.empty(), "a result file must be named NAME.h5, not '{}'", path);
   static const std::regex kUnfinished(R"((.*)\.(running|interrupted-\d+))");
-  REQUIRE(!std::regex_match(name, kUnfinished), "a result file cannot be named '{}': the name is reserved for unfinished runs", path);
+  REQUIRE(!std::regex_match(name, kUnfinished),
+          "a result file cannot be named '{}': the name is reserved for unfinished runs", path);
   folder = file.parent_path().empty() ? std::filesystem::path(".") : file.parent_path();
   complete = path;
   running = (folder / (name + ".running.txt")).string();
@@ -66,20 +71,22 @@ ResultPaths::ResultPaths(const std::string& path) {
 
 void require_startable(const ResultPaths& paths) {
   std::error_code ignored;
-  REQUIRE(std::filesystem::is_directory(paths.folder, ignored), "cannot write {}: there is no folder {}", paths.complete,
-          paths.folder.string());
-  REQUIRE(access(paths.folder.c_str(), W_OK | X_OK) == 0, "cannot write {}: the folder {} is not writable ({})", paths.complete,
-          paths.folder.string(), std::strerror(errno));
+  REQUIRE(std::filesystem::is_directory(paths.folder, ignored), "cannot write {}: there is no folder {}",
+          paths.complete, paths.folder.string());
+  REQUIRE(access(paths.folder.c_str(), W_OK | X_OK) == 0, "cannot write {}: the folder {} is not writable ({})",
+          paths.complete, paths.folder.string(), std::strerror(errno));
   // Fail now rather than at the first checkpoint. Most file systems allow 255 characters, an encrypted home only 143.
   const std::string longest = paths.name + ".step-1000000000000.checkpoint";
   const int probe = open((paths.folder / longest).c_str(), O_PATH | O_CLOEXEC);
-  REQUIRE(probe >= 0 || errno != ENAMETOOLONG,
-          "{} needs a shorter name: its checkpoints get names of up to {} characters, longer than the file system allows", paths.complete,
-          longest.size());
+  REQUIRE(
+      probe >= 0 || errno != ENAMETOOLONG,
+      "{} needs a shorter name: its checkpoints get names of up to {} characters, longer than the file system allows",
+      paths.complete, longest.size());
   if (probe >= 0) close(probe);
   require_dead_owner(paths.running);
   // Checked last, because a finishing run creates its result before it releases the lock.
-  REQUIRE(!exists(paths.complete), "{} exists already and will not be overwritten; delete it, or give another --out", paths.complete);
+  REQUIRE(!exists(paths.complete), "{} exists already and will not be overwritten; delete it, or give another --out",
+          paths.complete);
 }
 
 void move_interrupted_aside(const ResultPaths& paths) {

@@ -44,7 +44,8 @@ TEST_F(ResultLockTest, RejectsASecondWriter) {
   const Child child = unfinished_run(in("run.h5"), 2);
   ASSERT_EQ(child.next_report(), 2);
   const std::string why = start_error(in("run.h5"));
-  EXPECT_NE(why.find(fmt::format("is being written by process {} on this host", child.pid())), std::string::npos) << why;
+  EXPECT_NE(why.find(fmt::format("is being written by process {} on this host", child.pid())), std::string::npos)
+      << why;
   EXPECT_EQ(refusal([&] { ResultFile(in("run.h5"), example_run()); }), why);
   EXPECT_EQ(check_text_rows(in("run.running.txt")), 2);
   EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 1);
@@ -67,7 +68,8 @@ TEST_F(ResultLockTest, StaleLockIsMovedAside) {
 TEST_F(ResultLockTest, LockIsReadableWhileItsOwnerChanges) {
   Child poller([&](auto) {
     for (std::string why;; why = start_error(in("run.h5")))
-      if (!why.empty() && why.find("is being written") == why.npos && why.find("exists already") == why.npos) throw Error(why);
+      if (!why.empty() && why.find("is being written") == why.npos && why.find("exists already") == why.npos)
+        throw Error(why);
   });
   for (int n = 0; n < 100; ++n) {
     Child([&](auto) { ResultFile(in("run.h5"), example_run()); }).wait();
@@ -88,10 +90,10 @@ TEST_F(ResultLockTest, ZombieIsDead) {
 }
 
 // Writes a text file with the given owner.
-void write_lock(const fs::path& path, const std::string& suite, const std::string& host, int64_t pid, const std::string& started,
-                const std::string& job = "", const std::string& pids = pid_space()) {
-  std::ofstream(path) << fmt::format("suite\t{}\nhost\t{}\npid\t{}\nstarted_utc\t{}\njob\t{}\npid_space\t{}\n\n", suite, host, pid, started,
-                                     job, pids);
+void write_lock(const fs::path& path, const std::string& suite, const std::string& host, int64_t pid,
+                const std::string& started, const std::string& job = "", const std::string& pids = pid_space()) {
+  std::ofstream(path) << fmt::format("suite\t{}\nhost\t{}\npid\t{}\nstarted_utc\t{}\njob\t{}\npid_space\t{}\n\n", suite,
+                                     host, pid, started, job, pids);
 }
 
 TEST_F(ResultLockTest, DetectsAReusedPid) {
@@ -105,7 +107,8 @@ TEST_F(ResultLockTest, DetectsAReusedPid) {
 TEST_F(ResultLockTest, ThePidSpaceDecidesAndNotTheHostName) {
   const fs::path running = in("run.running.txt");
   const int64_t no_process = 1 << 30;
-  for (const std::string& space : {pid_space() + "0", "0" + pid_space(), std::string()}) {  // other container, other boot, no /proc
+  for (const std::string& space :
+       {pid_space() + "0", "0" + pid_space(), std::string()}) {  // other container, other boot, no /proc
     write_lock(running, "skewbench", host_name(), no_process, "2999-01-01T00:00:00Z", "", space);
     EXPECT_NE(start_error(in("run.h5")).find("another container or boot"), std::string::npos) << space;
     write_lock(running, "skewbench", host_name(), getpid(), "2999-01-01T00:00:00Z", "", space);

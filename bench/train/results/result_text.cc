@@ -41,7 +41,8 @@ bool parse_row(const std::string& line, EvaluationRow& row) {
   std::istringstream fields(line);
   std::string text;
   for (const Column& column : kColumns)
-    if (!std::getline(fields, text, '\t') || !std::visit([&](auto field) { return parse_field(text, row.*field); }, column.field))
+    if (!std::getline(fields, text, '\t') ||
+        !std::visit([&](auto field) { return parse_field(text, row.*field); }, column.field))
       return false;
   while (std::getline(fields, text, '\t'))
     if (!parse_field(text, row.recorded.emplace_back())) return false;
@@ -74,7 +75,8 @@ std::string format_row(const EvaluationRow& row) {
 Attributes read_header(std::istream& file) {
   Attributes attributes;
   for (std::string line; read_whole_line(file, line) && !line.empty();)
-    if (const std::size_t tab = line.find('\t'); tab != line.npos) attributes[line.substr(0, tab)] = line.substr(tab + 1);
+    if (const std::size_t tab = line.find('\t'); tab != line.npos)
+      attributes[line.substr(0, tab)] = line.substr(tab + 1);
   return attributes;
 }
 

@@ -38,7 +38,8 @@ std::string pytorch_name(const std::string& name) {
 
 std::vector<hsize_t> saved_shape(std::initializer_list<int64_t> sizes) { return {sizes.begin(), sizes.end()}; }
 
-std::vector<SavedTensor> saved_tensors(const Settings& settings, const partitions::Dataset& dataset, const Layout& layout) {
+std::vector<SavedTensor> saved_tensors(const Settings& settings, const partitions::Dataset& dataset,
+                                       const Layout& layout) {
   std::vector<SavedTensor> tensors;
   for (const Tensor& tensor : layout.tensors())
     tensors.push_back({pytorch_name(tensor.name), saved_shape({tensor.length}), tensor.offset, tensor.length});
@@ -83,13 +84,15 @@ void write_saved_tensors(const std::string& path, const std::string& name, const
   const Handle with_parents(H5Pcreate(H5P_LINK_CREATE), H5Pclose), ordered(H5Pcreate(H5P_GROUP_CREATE), H5Pclose);
   H5Pset_create_intermediate_group(with_parents, 1);
   H5Pset_link_creation_order(ordered, H5P_CRT_ORDER_TRACKED | H5P_CRT_ORDER_INDEXED);
-  Handle group = hdf5::take(H5Gcreate2(file, name.c_str(), with_parents, ordered, H5P_DEFAULT), H5Gclose, "cannot write {}", name);
+  Handle group =
+      hdf5::take(H5Gcreate2(file, name.c_str(), with_parents, ordered, H5P_DEFAULT), H5Gclose, "cannot write {}", name);
   for (const SavedTensor& tensor : tensors) {
     std::vector<T> values;
     for (int64_t i = 0; i < tensor.length; ++i) values.push_back(vector[tensor.place(i)]);
     const Handle space(H5Screate_simple(static_cast<int>(tensor.shape.size()), tensor.shape.data(), nullptr), H5Sclose);
-    Handle set = hdf5::take(H5Dcreate2(group, tensor.name.c_str(), saved_type<T>(), space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
-                            "cannot write {}", name);
+    Handle set = hdf5::take(
+        H5Dcreate2(group, tensor.name.c_str(), saved_type<T>(), space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
+        "cannot write {}", name);
     hdf5::check(H5Dwrite(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "cannot write {}", name);
     hdf5::check(set.close(), "cannot write {}", name);
   }
@@ -105,17 +108,21 @@ void bring_to_first_rank(Context<T>& ctx, const Vectors<T>& models, int worker, 
   if (rank != owner && rank != 0) return;
   const int64_t size = ctx.layout().size();
   const MPI_Datatype type = std::is_same_v<T, float> ? MPI_FLOAT : MPI_DOUBLE;
-  std::vector<T> model = rank == owner ? vector_on_host(ctx, models(worker)) : std::vector<T>(static_cast<std::size_t>(size));
+  std::vector<T> model =
+      rank == owner ? vector_on_host(ctx, models(worker)) : std::vector<T>(static_cast<std::size_t>(size));
   if (rank != 0) MPI_CALL(MPI_Send(model.data(), static_cast<int>(size), type, 0, 0, communicator.handle()));
-  if (rank != owner) MPI_CALL(MPI_Recv(model.data(), static_cast<int>(size), type, owner, 0, communicator.handle(), MPI_STATUS_IGNORE));
+  if (rank != owner)
+    MPI_CALL(MPI_Recv(model.data(), static_cast<int>(size), type, owner, 0, communicator.handle(), MPI_STATUS_IGNORE));
   if (rank == 0) ctx.memory().upload(visitor, model.data(), size * int64_t{sizeof(T)});
 }
 
 /// Throws unless a file has a saved model of the case's network.
 void require_saved_model(hid_t file, const Settings& settings) {
   const std::string& path = settings.initial_model;
-  REQUIRE(H5Lexists(file, kSavedModels, H5P_DEFAULT) > 0, "--init: {} holds no model; a run stores one with --save-model average", path);
-  const hdf5::Handle config = hdf5::take(H5Gopen2(file, "config", H5P_DEFAULT), H5Gclose, "--init: {} is not a result", path);
+  REQUIRE(H5Lexists(file, kSavedModels, H5P_DEFAULT) > 0,
+          "--init: {} holds no model; a run stores one with --save-model average", path);
+  const hdf5::Handle config =
+      hdf5::take(H5Gopen2(file, "config", H5P_DEFAULT), H5Gclose, "--init: {} is not a result", path);
   for (const char* option : {"model", "norm", "pixels"}) {
     const std::string saved = hdf5::read_text(config, option).value_or("unknown");
     REQUIRE(saved == settings.options.text(option), "--init: {} was trained with --{} {}, not {}", path, option, saved,
@@ -126,13 +133,17 @@ void require_saved_model(hid_t file, const Settings& settings) {
 }  // namespace
 
 template <class T>
-void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx, Evaluator<T>& evaluator, ResultFile* file) {
-  const std::vector<SavedTensor> tensors = data.python ? std::vector<SavedTensor>() : saved_tensors(settings, data.dataset, ctx.layout());
+void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx, Evaluator<T>& evaluator,
+                 ResultFile* file) {
+  const std::vector<SavedTensor> tensors =
+      data.python ? std::vector<SavedTensor>() : saved_tensors(settings, data.dataset, ctx.layout());
   const auto save = [&](const std::string& group, const T* vector) {
     exchange::agree(ctx.exchange().communicator(), [&] {
       if (!file) return;
-      if (!data.python) write_saved_tensors(file->unfinished_hdf5(), group, tensors, vector_on_host(ctx, vector));
-      else if constexpr (std::is_same_v<T, float>) data.python->save_model(vector, file->unfinished_hdf5(), group);
+      if (!data.python)
+        write_saved_tensors(file->unfinished_hdf5(), group, tensors, vector_on_host(ctx, vector));
+      else if constexpr (std::is_same_v<T, float>)
+        data.python->save_model(vector, file->unfinished_hdf5(), group);
     });
   };
   save(kSavedAverage, evaluator.average_model());
@@ -152,14 +163,16 @@ std::vector<T> read_saved_model(const Settings& settings, const partitions::Data
   std::vector<T> vector(static_cast<std::size_t>(layout.size()));
   for (const SavedTensor& tensor : saved_tensors(settings, dataset, layout)) {
     const std::string name = fmt::format("{}/{}", kSavedAverage, tensor.name);
-    const hdf5::Handle set = hdf5::take(H5Dopen2(file, name.c_str(), H5P_DEFAULT), H5Dclose, "--init: {} lacks {}", path, tensor.name);
+    const hdf5::Handle set =
+        hdf5::take(H5Dopen2(file, name.c_str(), H5P_DEFAULT), H5Dclose, "--init: {} lacks {}", path, tensor.name);
     const hdf5::Handle space(H5Dget_space(set), H5Sclose);
     std::vector<hsize_t> shape(H5S_MAX_RANK);
     shape.resize(static_cast<std::size_t>(std::max(0, H5Sget_simple_extent_dims(space, shape.data(), nullptr))));
-    REQUIRE(shape == tensor.shape, "--init: {} has the shape {} in {}, but {} in this run", tensor.name, fmt::join(shape, "x"), path,
-            fmt::join(tensor.shape, "x"));
+    REQUIRE(shape == tensor.shape, "--init: {} has the shape {} in {}, but {} in this run", tensor.name,
+            fmt::join(shape, "x"), path, fmt::join(tensor.shape, "x"));
     std::vector<T> values(static_cast<std::size_t>(tensor.length));
-    hdf5::check(H5Dread(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "--init: {} is damaged", path);
+    hdf5::check(H5Dread(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "--init: {} is damaged",
+                path);
     for (int64_t i = 0; i < tensor.length; ++i) vector[tensor.place(i)] = values[static_cast<std::size_t>(i)];
   }
   return vector;

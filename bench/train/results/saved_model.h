@@ -4,8 +4,8 @@
 
 #include <vector>
 
-#include "bench/train/run/evaluation.h"
 #include "bench/train/results/result_file.h"
+#include "bench/train/run/evaluation.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 
@@ -14,7 +14,8 @@ namespace skewbench::train {
 /// Collective. Adds the models that the last evaluation has scored to `file`, which is null except on rank 0. They travel there one at a
 /// time, and no bytes are counted. If one cannot be written, all ranks throw.
 template <class T>
-void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx, Evaluator<T>& evaluator, ResultFile* file);
+void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx, Evaluator<T>& evaluator,
+                 ResultFile* file);
 
 /// Returns the averaged model in the file of --init as a flat vector [layout.size()], for a built-in task. Throws if the file has no model,
 /// or another one.

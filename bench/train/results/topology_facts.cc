@@ -58,7 +58,8 @@ std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& top
   if (topology.name == "complete") return rows;
   for (int phase = 0; phase < topology.period; ++phase)
     for (int lane = 0; lane < topology.lanes; ++lane)
-      for (const topology::Edge& edge : topology.graph(phase, lane).edges()) rows.push_back({phase, lane, edge.from, edge.to});
+      for (const topology::Edge& edge : topology.graph(phase, lane).edges())
+        rows.push_back({phase, lane, edge.from, edge.to});
   return rows;
 }
 

@@ -26,16 +26,17 @@ void prepare_trace_path(const std::string& path) {
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "--trace {}: its folder cannot be created: {}", path, error.message());
-  REQUIRE(access(folder.c_str(), W_OK) == 0, "--trace {}: its folder cannot be written: {}", path, std::strerror(errno));
-  REQUIRE(!std::filesystem::exists(std::filesystem::symlink_status(path, error)), "--trace {} exists; remove it or choose another name",
-          path);
+  REQUIRE(access(folder.c_str(), W_OK) == 0, "--trace {}: its folder cannot be written: {}", path,
+          std::strerror(errno));
+  REQUIRE(!std::filesystem::exists(std::filesystem::symlink_status(path, error)),
+          "--trace {} exists; remove it or choose another name", path);
 }
 
 /// A complete event, in microseconds. Both ends are rounded to nanoseconds first, so that nested spans stay nested.
 std::string trace_event(std::size_t rank, const exchange::PhaseSpan& span) {
   const double start = std::round(1e9 * span.start) / 1e3, end = std::round(1e9 * span.end) / 1e3;
-  return fmt::format(R"({{"ph":"X","pid":1,"tid":{},"name":"{}","ts":{:.3f},"dur":{:.3f},"args":{{"step":{}}}}})", rank + 1,
-                     exchange::name_of(span.phase), start, end - start, span.step + 1);
+  return fmt::format(R"({{"ph":"X","pid":1,"tid":{},"name":"{}","ts":{:.3f},"dur":{:.3f},"args":{{"step":{}}}}})",
+                     rank + 1, exchange::name_of(span.phase), start, end - start, span.step + 1);
 }
 
 /// The case is a process, and each rank is one of its threads. Ids start at 1, because Perfetto reserves 0 for the idle task.
@@ -43,9 +44,12 @@ void write_trace_file(const std::string& path, const std::string& case_string, c
   const PartialFile partial(trace_folder(path));
   std::ofstream file(partial.path());
   file << "{\"traceEvents\":[\n";
-  file << fmt::format(R"({{"ph":"M","pid":1,"name":"process_name","args":{}}})", harness::to_json({{"name", case_string}}));
+  file << fmt::format(R"({{"ph":"M","pid":1,"name":"process_name","args":{}}})",
+                      harness::to_json({{"name", case_string}}));
   for (std::size_t rank = 0; rank < spans.size(); ++rank) {
-    file << ",\n" << fmt::format(R"({{"ph":"M","pid":1,"tid":{},"name":"thread_name","args":{{"name":"rank {}"}}}})", rank + 1, rank);
+    file << ",\n"
+         << fmt::format(R"({{"ph":"M","pid":1,"tid":{},"name":"thread_name","args":{{"name":"rank {}"}}}})", rank + 1,
+                        rank);
     for (const exchange::PhaseSpan& span : spans[rank]) file << ",\n" << trace_event(rank, span);
   }
   file << "\n]}\n";

@@ -20,8 +20,8 @@ std::set<std::string> source_words(const std::string& text) {
 
 }  // namespace
 
-std::string gather_user_sources(const exchange::Communicator& communicator, const std::vector<PythonProcess*>& processes,
-                                const std::string& earlier) {
+std::string gather_user_sources(const exchange::Communicator& communicator,
+                                const std::vector<PythonProcess*>& processes, const std::string& earlier) {
   std::string mine;
   exchange::agree(communicator, [&] {
     for (PythonProcess* process : processes) {
@@ -35,7 +35,8 @@ std::string gather_user_sources(const exchange::Communicator& communicator, cons
   MPI_CALL(MPI_Allgather(&length, 1, MPI_INT, lengths.data(), 1, MPI_INT, communicator.handle()));
   std::exclusive_scan(lengths.begin(), lengths.end(), offsets.begin(), 0);
   std::string all(static_cast<std::size_t>(offsets.back() + lengths.back()), ' ');
-  MPI_CALL(MPI_Allgatherv(mine.data(), length, MPI_CHAR, all.data(), lengths.data(), offsets.data(), MPI_CHAR, communicator.handle()));
+  MPI_CALL(MPI_Allgatherv(mine.data(), length, MPI_CHAR, all.data(), lengths.data(), offsets.data(), MPI_CHAR,
+                          communicator.handle()));
   std::string text;
   for (const std::string& word : source_words(all)) text += " " + word;
   return text;

@@ -4,11 +4,11 @@
 #include <memory>
 #include <string>
 
-#include "bench/train/step/agreed_error.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/results/checkpoint.h"
 #include "bench/train/results/progress.h"
 #include "bench/train/settings/settings.h"
+#include "bench/train/step/agreed_error.h"
 #include "comm/exchange/mpi_support.h"
 
 namespace skewbench::train {
@@ -18,12 +18,15 @@ class CaseRunner {
   virtual ~CaseRunner() = default;
   virtual bool begin_step() = 0;  ///< Collective. Prepares the next step, or returns false if the run is over.
   virtual Algorithm& algorithm() = 0;
-  virtual void end_step() = 0;                     ///< Collective. Checks for divergence, evaluates and writes a checkpoint, each when due.
-  virtual const std::string& verdict() const = 0;  ///< PASSED, DIVERGED, or STOPPED (on request). Empty until the run is over.
+  virtual void
+  end_step() = 0;  ///< Collective. Checks for divergence, evaluates and writes a checkpoint, each when due.
+  virtual const std::string& verdict()
+      const = 0;  ///< PASSED, DIVERGED, or STOPPED (on request). Empty until the run is over.
 };
 
 /// Collective. Starts a case that writes `out` (NAME.h5), or resumes it from its checkpoint. The arguments must outlive it.
-std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::string& out, const std::string& command_line,
-                                       const exchange::Communicator& communicator, Progress& progress, const CheckpointRules& rules = {});
+std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::string& out,
+                                       const std::string& command_line, const exchange::Communicator& communicator,
+                                       Progress& progress, const CheckpointRules& rules = {});
 
 }  // namespace skewbench::train

@@ -20,7 +20,8 @@ using Choices = std::vector<std::pair<const char*, const char*>>;
 std::string verdict_of(const Choices& choices) {
   const auto& communicator = *exchange::test_communicator();
   Options options;
-  for (const auto& [name, value] : Choices{{"dataset", "synthetic:4x4x1,2,64,16"}, {"model", "logistic"}, {"batch", "4"}})
+  for (const auto& [name, value] :
+       Choices{{"dataset", "synthetic:4x4x1,2,64,16"}, {"model", "logistic"}, {"batch", "4"}})
     options.set(name, value);
   for (const auto& [name, value] : choices) options.set(name, value);
   const TemporaryFolder folder;  // only rank 0 writes
@@ -35,16 +36,18 @@ std::string verdict_of(const Choices& choices) {
 TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
   for (const char* workers : {"1", "2"}) {
     if (exchange::test_communicator()->size() > std::stoi(workers)) continue;
-    for (const char* topology :
-         {"ring", "chain", "star", "complete", "binary_tree", "double_binary_trees", "exponential", "exponential_one_peer", "none"}) {
+    for (const char* topology : {"ring", "chain", "star", "complete", "binary_tree", "double_binary_trees",
+                                 "exponential", "exponential_one_peer", "none"}) {
       for (const AlgorithmEntry& algorithm : algorithm_table()) {
         try {
           check_topology_of(find_algorithm(algorithm.name), topology::make_topology(topology, std::stoi(workers)));
         } catch (const Error&) {
           continue;  // the algorithm does not support this topology
         }
-        EXPECT_EQ(verdict_of({{"workers", workers}, {"topology", topology}, {"algorithm", algorithm.name.c_str()}, {"epochs", "1"}}),
-                  "PASSED")
+        EXPECT_EQ(
+            verdict_of(
+                {{"workers", workers}, {"topology", topology}, {"algorithm", algorithm.name.c_str()}, {"epochs", "1"}}),
+            "PASSED")
             << algorithm.name << " with " << workers << " workers on " << topology;
       }
     }
@@ -65,7 +68,8 @@ TEST(CaseRunner, StatisticsOfOneValueAreRefusedAtTheStart) {  // the last maps o
   const std::vector<std::pair<Choices, const char*>> refused = {
       {{{"batch", "1"}}, "--batch 1: the batch statistics"},
       {{{"batch", "1"}, {"norm", "batch_renorm"}, {"kernels", "ref"}}, "--batch 1: the batch statistics"},
-      {{{"algorithm", "data_quantization:select=0.5"}, {"topology", "star"}, {"norm", "evo_norm_first"}}, "batches of one sample"},
+      {{{"algorithm", "data_quantization:select=0.5"}, {"topology", "star"}, {"norm", "evo_norm_first"}},
+       "batches of one sample"},
       {{{"norm", "evo_norm_first"}, {"eval-full", "1"}}, "evaluation on 33 test samples"},
       {{{"norm", "group:64"}, {"dataset", "synthetic:1x1x1,2,18,33"}}, "each of 64 groups"}};
   for (const auto& [choices, part] : refused) {
@@ -98,8 +102,8 @@ TEST(ChanceLevel, IsTheShareOfAnyClass) {
 }
 
 TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
-  const Settings settings =
-      parse_case("train:synthetic:6x6x1,8,800,200/logistic/none/ring/n4/similar:1/d_psgd/seed1/batch=10/eval-samples=80");
+  const Settings settings = parse_case(
+      "train:synthetic:6x6x1,8,800,200/logistic/none/ring/n4/similar:1/d_psgd/seed1/batch=10/eval-samples=80");
   const CaseData data = load_case(settings);
   const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = 20});
   const auto task = make_task<float>(settings, data.dataset);
@@ -108,7 +112,8 @@ TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
     double count = 0, correct = 0;
     for (int64_t s = 0; s < data.dataset.test.count; ++s) {
       if (data.dataset.test.workers[static_cast<std::size_t>(s)] != static_cast<int>(i)) continue;
-      const Batch sample{1, data.dataset.test.sample(s, data.dataset.shape), &data.dataset.test.labels[static_cast<std::size_t>(s)]};
+      const Batch sample{1, data.dataset.test.sample(s, data.dataset.shape),
+                         &data.dataset.test.labels[static_cast<std::size_t>(s)]};
       correct += static_cast<double>(task->evaluate(outcome.x[k].data(), sample).correct), ++count;
     }
     EXPECT_GT(count, 0);
@@ -118,8 +123,9 @@ TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
 
 // The subset lacks most of the 1000 classes. The whole test set has three blocks.
 TEST(Evaluation, AccuracyByClassIsThatOfSingleSamples) {
-  const Settings settings =
-      parse_case("train:synthetic:4x4x1,1000,2000,1100/logistic/none/complete/n2/iid/all_reduce_sgd/seed1/batch=30/eval-samples=20/lr=0.5");
+  const Settings settings = parse_case(
+      "train:synthetic:4x4x1,1000,2000,1100/logistic/none/complete/n2/iid/all_reduce_sgd/seed1/batch=30/"
+      "eval-samples=20/lr=0.5");
   const CaseData data = load_case(settings);
   const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = 20});
   const auto task = make_task<float>(settings, data.dataset);
@@ -127,13 +133,15 @@ TEST(Evaluation, AccuracyByClassIsThatOfSingleSamples) {
   std::vector<double> want(static_cast<std::size_t>(data.dataset.classes)), sizes(want.size());
   for (int64_t s = 0; s < test.count; ++s) {
     const int32_t* const label = test.labels.data() + s;
-    want[static_cast<std::size_t>(*label)] += task->evaluate(outcome.x[0].data(), {1, test.sample(s, data.dataset.shape), label}).correct;
+    want[static_cast<std::size_t>(*label)] +=
+        task->evaluate(outcome.x[0].data(), {1, test.sample(s, data.dataset.shape), label}).correct;
     ++sizes[static_cast<std::size_t>(*label)];
   }
   for (std::size_t c = 0; c < want.size(); ++c) want[c] /= sizes[c];
   EXPECT_LT(std::ranges::min(want), std::ranges::max(want));
   EXPECT_EQ(outcome.full.accuracy_by_class, want);
-  const auto without_samples = std::ranges::count_if(outcome.subset.accuracy_by_class, [](double value) { return std::isnan(value); });
+  const auto without_samples =
+      std::ranges::count_if(outcome.subset.accuracy_by_class, [](double value) { return std::isnan(value); });
   EXPECT_EQ(without_samples, 1000 - 20);
 }
 

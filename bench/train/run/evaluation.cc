@@ -30,13 +30,14 @@ std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
 
 /// Merges the entries of all ranks bit for bit. Each entry must be non-zero on at most one rank.
 void join_ranks(const exchange::Communicator& communicator, std::vector<Evaluation>& entries) {
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, entries.data(), static_cast<int>(entries.size() * sizeof(Evaluation)), MPI_BYTE, MPI_BOR,
-                         communicator.handle()));
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, entries.data(), static_cast<int>(entries.size() * sizeof(Evaluation)), MPI_BYTE,
+                         MPI_BOR, communicator.handle()));
 }
 
 /// Divides each class's hits by its samples. All are NaN unless the hits add up to `correct`, which shows that the task has counted them.
 std::vector<double> accuracy_by_class(std::vector<double> hits, const Batch& samples, double correct) {
-  if (hits.empty() || std::accumulate(hits.begin(), hits.end(), 0.0) != correct) return std::vector<double>(hits.size(), std::nan(""));
+  if (hits.empty() || std::accumulate(hits.begin(), hits.end(), 0.0) != correct)
+    return std::vector<double>(hits.size(), std::nan(""));
   std::vector<double> sizes(hits.size());
   for (int64_t k = 0; k < samples.count; ++k) ++sizes[static_cast<std::size_t>(samples.labels[k])];
   for (std::size_t c = 0; c < hits.size(); ++c) hits[c] = sizes[c] > 0 ? hits[c] / sizes[c] : std::nan("");
@@ -71,13 +72,16 @@ std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs,
 }
 
 template <class T>
-Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models)
-    : ctx_(ctx), dataset_(dataset), models_(ctx.state(), models), evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
+Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers,
+                        const std::string& models)
+    : ctx_(ctx), dataset_(dataset), models_(ctx.state(), models),
+      evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
       mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()) {
   const int64_t count = std::min(samples, dataset.test.count);
   subset_.resize(static_cast<std::size_t>(count));  // a task without labels takes the first samples
   std::iota(subset_.begin(), subset_.end(), int64_t{0});
-  if (classes() > 0) subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
+  if (classes() > 0)
+    subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
   for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
@@ -136,10 +140,12 @@ std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool ful
   const exchange::Exchange& training = ctx_.exchange();
   const bool on_device = ctx_.memory().on_device();
   StateTable state(ctx_.first(), ctx_.last(), ctx_.memory());
-  exchange::Exchange separate(exchange::make_transport(training.communicator(), state.memory(), on_device ? "staged" : "mpi"),
-                              training.placement(), training.topology(), uncounted_, state);
+  exchange::Exchange separate(
+      exchange::make_transport(training.communicator(), state.memory(), on_device ? "staged" : "mpi"),
+      training.placement(), training.topology(), uncounted_, state);
   gossip::Gossip<T> averaging(separate, ctx_.exchanged(), {}, ctx_.layout().size());
-  Vectors<T> x(state, "x", ctx_.layout().size(), Keep::scratch), mixed(state, "mixed", ctx_.layout().size(), Keep::scratch);
+  Vectors<T> x(state, "x", ctx_.layout().size(), Keep::scratch),
+      mixed(state, "mixed", ctx_.layout().size(), Keep::scratch);
   ctx_.for_each_worker([&](int i) { ctx_.copy(models_(i), x(i)); });
   for (int64_t round = 0; round < rounds; ++round) {
     averaging.run(round, {{x, mixed}});
@@ -147,26 +153,31 @@ std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool ful
   }
   const EvaluationNumbers numbers = evaluate_models(x, full, /*at_start=*/false);
   std::vector<double> accuracy(static_cast<std::size_t>(ctx_.workers()), std::numeric_limits<double>::quiet_NaN());
-  for (std::size_t k = 0; k < evaluated_.size(); ++k) accuracy[static_cast<std::size_t>(evaluated_[k])] = numbers.accuracy[k];
+  for (std::size_t k = 0; k < evaluated_.size(); ++k)
+    accuracy[static_cast<std::size_t>(evaluated_[k])] = numbers.accuracy[k];
   return accuracy;
 }
 
 template <class T>
 EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, bool at_start) {
   const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::evaluation);
-  const Batch samples = full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
-                             : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
+  const Batch samples =
+      full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
+           : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
   const int n = ctx_.workers();
   const T* const mean = at_start ? ctx_.initial() : mean_of(x);
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
   double squares = 0;
-  for (const double term : ctx_.collect([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); }))
+  for (const double term :
+       ctx_.collect([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); }))
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
-  const auto if_classes = [&](double accuracy) { return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN(); };
+  const auto if_classes = [&](double accuracy) {
+    return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN();
+  };
   for (const Evaluation& evaluation : evaluate_workers(x, samples, full)) {
     if (evaluation.is_at_chance) numbers.workers_at_chance.push_back(evaluated_[numbers.loss.size()]);
     numbers.loss.push_back(evaluation.loss());
@@ -177,7 +188,8 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   std::vector<double> correct_by_class(static_cast<std::size_t>(classes()));
   const Evaluation average = evaluate_in_blocks(mean, samples, correct_by_class);
   if (average.loss_weight == 0)
-    throw AgreedError(fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
+    throw AgreedError(
+        fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
   numbers.loss_of_average = average.loss();
   numbers.accuracy_of_average = if_classes(average.accuracy());
   numbers.accuracy_by_class = accuracy_by_class(correct_by_class, samples, if_classes(average.correct));
@@ -189,7 +201,8 @@ template <class T>
 void Evaluator<T>::check_sample_counts(bool full) const {
   const int64_t all = full ? dataset_.test.count : std::ssize(subset_);
   std::vector<int64_t> counts = {all % kBlock};
-  for (const int worker : evaluated_) counts.push_back(dataset_.test.workers.empty() ? all : std::ssize(samples_for(worker, all, full)));
+  for (const int worker : evaluated_)
+    counts.push_back(dataset_.test.workers.empty() ? all : std::ssize(samples_for(worker, all, full)));
   for (const int64_t count : counts) {
     const std::string reason = ctx_.task().why_no_evaluation_of(count);
     REQUIRE(reason.empty(), "in an evaluation on {} test samples, {}; {}", all, reason,
@@ -237,7 +250,8 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
 }
 
 template <class T>
-Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples, std::span<double> correct_by_class) {
+Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples,
+                                            std::span<double> correct_by_class) {
   const auto& communicator = ctx_.exchange().communicator();
   const int64_t length = ctx_.task().evaluations_add_up() ? kBlock : samples.count;
   const int64_t blocks = (samples.count + length - 1) / length;
@@ -250,7 +264,8 @@ Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& sa
   }
   join_ranks(communicator, parts);
   if (!correct_by_class.empty())  // whole numbers, so the order of the sum does not matter
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, correct_by_class.data(), classes(), MPI_DOUBLE, MPI_SUM, communicator.handle()));
+    MPI_CALL(
+        MPI_Allreduce(MPI_IN_PLACE, correct_by_class.data(), classes(), MPI_DOUBLE, MPI_SUM, communicator.handle()));
   Evaluation sum = parts.front();
   for (std::size_t block = 1; block < parts.size(); ++block) sum.add(parts[block]);
   return sum;

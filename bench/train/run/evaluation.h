@@ -14,9 +14,11 @@ namespace skewbench::train {
 
 struct EvaluationNumbers {
   int64_t evaluated_samples = 0;
-  std::vector<double> loss, accuracy, accuracy_top5;  ///< per evaluated worker; accuracies are NaN for a task without classes
+  std::vector<double> loss, accuracy,
+      accuracy_top5;  ///< per evaluated worker; accuracies are NaN for a task without classes
   double loss_of_average = 0, accuracy_of_average = 0;
-  std::vector<double> accuracy_by_class;  ///< of the averaged model; NaN for a class without samples, and if the task cannot tell
+  std::vector<double>
+      accuracy_by_class;  ///< of the averaged model; NaN for a class without samples, and if the task cannot tell
   std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
   std::array<double, kMaxMetrics> metrics_of_average{};
   std::vector<int> workers_at_chance;
@@ -34,7 +36,8 @@ class Evaluator {
  public:
   /// `samples` is the size of the class-balanced test subset. If there are more than `workers` workers, the seed selects that many.
   /// `models` names the state vectors to evaluate. The references must outlive the evaluator.
-  Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models = "x");
+  Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers,
+            const std::string& models = "x");
 
   /// Throws if the task cannot evaluate a set of samples that evaluate(full) would give it.
   void check_sample_counts(bool full) const;
@@ -62,7 +65,9 @@ class Evaluator {
   std::string describe_metrics() const;
 
   /// Returns a warning if workers were at chance level in the last evaluate(). Otherwise it is empty.
-  std::string describe_collapse() const { return chance_level_warning(latest_.workers_at_chance, std::ssize(evaluated_)); }
+  std::string describe_collapse() const {
+    return chance_level_warning(latest_.workers_at_chance, std::ssize(evaluated_));
+  }
 
  private:
   void record_metrics();

@@ -8,10 +8,12 @@
 namespace skewbench::train {
 
 template <class T>
-OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<T>& ctx) : ctx_(ctx), dataset_(data.dataset) {
+OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<T>& ctx)
+    : ctx_(ctx), dataset_(data.dataset) {
   const partitions::Split &train = dataset_.train, &test = dataset_.test;
   const bool is_by_group = settings.options.text("skew") == "groups";
-  REQUIRE(!is_by_group || !test.groups.empty(), "--eval-own needs the groups of the test samples: pass {}, or use --holdout",
+  REQUIRE(!is_by_group || !test.groups.empty(),
+          "--eval-own needs the groups of the test samples: pass {}, or use --holdout",
           settings.task ? "test_groups= to TorchTask" : "a file: dataset with test/groups");
   const auto kinds = [&](const partitions::Split& split) {
     return is_by_group ? split.groups : std::vector<int64_t>(split.labels.begin(), split.labels.end());
@@ -24,14 +26,18 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
     const std::string reason = ctx.task().why_no_evaluation_of(std::ssize(own));
     REQUIRE(reason.empty(), "--eval-own: {}", reason);
   }
-  REQUIRE(dealt > 0, "--eval-own: none of the {} test samples has the {} of a training sample; --holdout makes some that do", test.count,
-          is_by_group ? "group" : "label");
-  description_ = fmt::format("own test samples: {} of {} are dealt {}", dealt, test.count,
-                             is_by_group ? "to the workers that hold their groups" : "in the proportions of the workers' labels");
-  if (without > 0) description_ += fmt::format("; {} of {} workers have none, and get no score", without, ctx.workers());
+  REQUIRE(dealt > 0,
+          "--eval-own: none of the {} test samples has the {} of a training sample; --holdout makes some that do",
+          test.count, is_by_group ? "group" : "label");
+  description_ =
+      fmt::format("own test samples: {} of {} are dealt {}", dealt, test.count,
+                  is_by_group ? "to the workers that hold their groups" : "in the proportions of the workers' labels");
+  if (without > 0)
+    description_ += fmt::format("; {} of {} workers have none, and get no score", without, ctx.workers());
 
-  ctx.record("own_samples", "a worker's own test samples; 0 if its loss counts none of them",
-             [this](int i) { return has_score(i) ? static_cast<double>(samples_[static_cast<std::size_t>(i)].size()) : 0.0; });
+  ctx.record("own_samples", "a worker's own test samples; 0 if its loss counts none of them", [this](int i) {
+    return has_score(i) ? static_cast<double>(samples_[static_cast<std::size_t>(i)].size()) : 0.0;
+  });
   record("own_loss", "loss", &Evaluation::loss);
   if (ctx.task().has_classes()) record("own_accuracy", "accuracy (fraction)", &Evaluation::accuracy);
   const std::vector<std::string> metrics = ctx.task().metric_names();
@@ -40,9 +46,11 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
 }
 
 template <class T>
-void OwnScores<T>::record(const std::string& name, const std::string& what, std::function<double(const Evaluation&)> value) {
-  ctx_.record(name, what + " on a worker's own test samples",
-              [this, value](int i) { return has_score(i) ? value(latest_[static_cast<std::size_t>(i)]) : std::nan(""); });
+void OwnScores<T>::record(const std::string& name, const std::string& what,
+                          std::function<double(const Evaluation&)> value) {
+  ctx_.record(name, what + " on a worker's own test samples", [this, value](int i) {
+    return has_score(i) ? value(latest_[static_cast<std::size_t>(i)]) : std::nan("");
+  });
 }
 
 template <class T>

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/step/context.h"
 #include "bench/train/settings/settings.h"
+#include "bench/train/step/context.h"
 #include "bench/train/tasks/make_task.h"
 
 namespace skewbench::train {

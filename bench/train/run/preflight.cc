@@ -42,7 +42,8 @@ uint64_t fingerprint_of(const partitions::Dataset& dataset) {
   return hash;
 }
 
-void require_same_origin(const Settings& settings, const partitions::Dataset& dataset, const Communicator& communicator) {
+void require_same_origin(const Settings& settings, const partitions::Dataset& dataset,
+                         const Communicator& communicator) {
   const std::string program = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   Origin own{fingerprint(std::as_bytes(std::span(program))), fingerprint_of(dataset), {}};
   std::strncpy(own.host.data(), host_name().c_str(), own.host.size() - 1);
@@ -52,7 +53,8 @@ void require_same_origin(const Settings& settings, const partitions::Dataset& da
     const char* const other = own.program != first.program ? "was built from other sources"
                               : own.data != first.data     ? "has read other data"
                                                            : nullptr;
-    REQUIRE(!other, "rank {} on {} {} than rank 0 on {}", communicator.rank(), own.host.data(), other, first.host.data());
+    REQUIRE(!other, "rank {} on {} {} than rank 0 on {}", communicator.rank(), own.host.data(), other,
+            first.host.data());
   });
 }
 
@@ -82,12 +84,13 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
   const Memory memory = training.memory();
   exchange::Meter meter;
   StateTable state(placement.first(), placement.last(), memory);
-  exchange::Exchange trial(exchange::make_transport(communicator, memory, settings.options.text("exchange")), placement, topology, meter,
-                           state);
+  exchange::Exchange trial(exchange::make_transport(communicator, memory, settings.options.text("exchange")), placement,
+                           topology, meter, state);
   const int64_t part = std::max<int64_t>(1, message_bytes / topology.lanes);
   Buffer<std::byte> message(memory, part);  // shared by all workers
   std::vector<int> channels;
-  for (int lane = 0; lane < topology.lanes; ++lane) channels.push_back(trial.open({.name = "preflight", .lane = lane, .bound = part}));
+  for (int lane = 0; lane < topology.lanes; ++lane)
+    channels.push_back(trial.open({.name = "preflight", .lane = lane, .bound = part}));
 
   std::vector<double> seconds;  // per round, on the slowest rank
   const auto run_periods = [&](int64_t count) {
@@ -100,7 +103,8 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
       memory.wait();
       seconds.push_back(MPI_Wtime() - start);
     }
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, seconds.data(), static_cast<int>(seconds.size()), MPI_DOUBLE, MPI_MAX, communicator.handle()));
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, seconds.data(), static_cast<int>(seconds.size()), MPI_DOUBLE, MPI_MAX,
+                           communicator.handle()));
   };
   run_periods(1);    // sets up the connections
   int64_t wire = 0;  // bytes per period
@@ -111,16 +115,18 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
   run_periods(std::clamp<int64_t>(std::llround(1 / std::accumulate(seconds.begin(), seconds.end(), 0.0)), 1, 10'000));
   std::ranges::nth_element(seconds, seconds.begin() + std::ssize(seconds) / 2);
   const double median = seconds[seconds.size() / 2];
-  return fmt::format("{}: {} a message, {} a round, {}", topology.name, quantity_text(static_cast<double>(message_bytes), kSizes),
-                     quantity_text(median, kTimes), quantity_text(static_cast<double>(wire) / topology.period / median, kSpeeds));
+  return fmt::format("{}: {} a message, {} a round, {}", topology.name,
+                     quantity_text(static_cast<double>(message_bytes), kSizes), quantity_text(median, kTimes),
+                     quantity_text(static_cast<double>(wire) / topology.period / median, kSpeeds));
 }
 
 }  // namespace
 
 Platform compare_platforms(const Communicator& communicator, std::vector<std::pair<std::string, std::string>> more) {
   Platform platform;
-  platform.facts = {
-      {"compiler", harness::compiler()}, {"onednn", dnnl_support::onednn_version()}, {"instruction_set", dnnl_support::instruction_set()}};
+  platform.facts = {{"compiler", harness::compiler()},
+                    {"onednn", dnnl_support::onednn_version()},
+                    {"instruction_set", dnnl_support::instruction_set()}};
   platform.facts.insert(platform.facts.end(), more.begin(), more.end());
   std::vector<std::string> differences;
   for (auto& [name, value] : platform.facts) {
@@ -129,26 +135,28 @@ Platform compare_platforms(const Communicator& communicator, std::vector<std::pa
     value = of_all;
   }
   if (!differences.empty())
-    platform.warning =
-        fmt::format("the ranks differ in {}, so the bits may depend on where a worker runs", fmt::join(differences, " and "));
+    platform.warning = fmt::format("the ranks differ in {}, so the bits may depend on where a worker runs",
+                                   fmt::join(differences, " and "));
   return platform;
 }
 
-std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform, const std::string& out,
-                      exchange::Exchange& training, int64_t message_bytes) {
+std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform,
+                      const std::string& out, exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
   int hosts = Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() == 0;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &hosts, 1, MPI_INT, MPI_SUM, communicator.handle()));
   require_same_origin(settings, dataset, communicator);
-  REQUIRE(platform.warning.empty(), "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
+  REQUIRE(platform.warning.empty(),
+          "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, training.state().bytes(), communicator);
-  if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {  // auto would fall back silently
+  if (exchange::has_nccl() && settings.on_device &&
+      settings.options.text("exchange") == "auto") {  // auto would fall back silently
     const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());
     REQUIRE(obstacle.empty(), "{}", obstacle);
   }
-  return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(), communicator.size() == 1 ? "" : "s",
-                     hosts, hosts == 1 ? "" : "s", time_rounds(settings, training, message_bytes),
-                     quantity_text(static_cast<double>(free), kSizes));
+  return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(),
+                     communicator.size() == 1 ? "" : "s", hosts, hosts == 1 ? "" : "s",
+                     time_rounds(settings, training, message_bytes), quantity_text(static_cast<double>(free), kSizes));
 }
 
 }  // namespace skewbench::train

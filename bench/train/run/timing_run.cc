@@ -1,8 +1,8 @@
 #include "bench/train/run/timing_run.h"
 
 #include "bench/train/run/evaluation.h"
-#include "bench/train/tasks/make_task.h"
 #include "bench/train/run/trainer.h"
+#include "bench/train/tasks/make_task.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::train {
@@ -11,7 +11,8 @@ namespace {
 /// Has another task's layout, and gradients of zero.
 class ZeroGradients : public Task<float> {
  public:
-  explicit ZeroGradients(const Task<float>& task) : layout_(task.layout()), why_no_batch_of_one_(task.why_no_batch_of_one()) {}
+  explicit ZeroGradients(const Task<float>& task)
+      : layout_(task.layout()), why_no_batch_of_one_(task.why_no_batch_of_one()) {}
   const Layout& layout() const override { return layout_; }
   double flops_per_sample() const override { return 0; }
   bool has_classes() const override { return false; }
@@ -44,9 +45,11 @@ std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& 
     ctx.clock().record_into(&stretch.events);
     for (; step < last_step; ++step) trainer.step(ctx.samples().epoch_after(step));
     ctx.clock().record_into(nullptr);
-    REQUIRE(ctx.exchange().has_fixed_lengths(), "--time-on needs messages of fixed sizes, which {} does not have; train it with --network",
+    REQUIRE(ctx.exchange().has_fixed_lengths(),
+            "--time-on needs messages of fixed sizes, which {} does not have; train it with --network",
             settings.options.text("algorithm"));
-    ctx.for_each_worker([&](int i) { stretch.payload_bytes += static_cast<double>(ctx.meter().ledger.sent_by(i).payload); });
+    ctx.for_each_worker(
+        [&](int i) { stretch.payload_bytes += static_cast<double>(ctx.meter().ledger.sent_by(i).payload); });
     stretch.payload_bytes /= ctx.workers();
   }
   return stretches;
@@ -57,11 +60,13 @@ std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& 
 std::string time_on_networks(const Settings& settings, const std::vector<std::string>& networks,
                              const exchange::Communicator& communicator) {
   REQUIRE(communicator.size() == 1, "--time-on runs on one rank, not on {}", communicator.size());
-  REQUIRE(!settings.task && !settings.algorithm_file && !settings.stream && !settings.is_quadratics && !settings.on_device,
-          "--time-on takes a built-in network and algorithm, on the host and without --stream; train this case with --network");
+  REQUIRE(
+      !settings.task && !settings.algorithm_file && !settings.stream && !settings.is_quadratics && !settings.on_device,
+      "--time-on takes a built-in network and algorithm, on the host and without --stream; train this case with "
+      "--network");
   for (const char* option : {"latency", "bandwidth", "network"})
-    REQUIRE(settings.options.text(option) == Options().text(option), "the networks of --time-on have their own links, so omit --{} {}",
-            option, settings.options.text(option));
+    REQUIRE(settings.options.text(option) == Options().text(option),
+            "the networks of --time-on have their own links, so omit --{} {}", option, settings.options.text(option));
   REQUIRE(!settings.eval_seconds,
           "--time-on needs the same evaluations on all networks, so give --eval-every in epochs or steps, not as {}",
           settings.options.text("eval-every"));
@@ -71,12 +76,14 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(find_algorithm(settings.options.text("algorithm")).entry.name != "splitnn",
           "--time-on runs no layers, so it cannot size the messages of splitnn; train it with --network");
   REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
-          "--time-on does not apply to gossip with --absence {}; train it with --network", settings.options.text("absence"));
+          "--time-on does not apply to gossip with --absence {}; train it with --network",
+          settings.options.text("absence"));
   std::vector<exchange::Speeds> speeds;
   for (const std::string& name : networks) {
     const std::string located =
         partitions::name_by_content(topology::with_file_prefix(name), settings.data, /*is_only_named=*/false).located;
-    speeds.push_back({settings.speeds.sample_time, topology::make_network(located, settings.workers), settings.speeds.route});
+    speeds.push_back(
+        {settings.speeds.sample_time, topology::make_network(located, settings.workers), settings.speeds.route});
   }
   const CaseData data = load_case(settings);
   const auto task = std::make_shared<ZeroGradients>(*make_task<float>(settings, data.dataset));
@@ -92,7 +99,8 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
     const std::string route = trainer.mean_route(clock);
     for (const Stretch& stretch : stretches) {
       clock.repeat(communicator, stretch.events);
-      table += fmt::format("{},{},{},{},{}\n", networks[k], route, stretch.last_step, clock.latest(), stretch.payload_bytes);
+      table +=
+          fmt::format("{},{},{},{},{}\n", networks[k], route, stretch.last_step, clock.latest(), stretch.payload_bytes);
     }
   }
   return table;

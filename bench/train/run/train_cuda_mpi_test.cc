@@ -6,8 +6,8 @@
 
 #include <array>
 
-#include "bench/train/testing/variations.h"
 #include "bench/train/testing/short_run.h"
+#include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "kernels/testing/device_arrays.h"
 
@@ -60,15 +60,18 @@ TEST(TrainCuda, EveryVariationMatchesTheHost) {
       SCOPED_TRACE(variation);
       const std::string host =
           case_of("synthetic:6x6x1,3,60,20/logistic/none", entry.own_topology + "/n5/iid/" + variation, "/kernels=ref");
-      expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
+      expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
+                          run(host, *exchange::test_communicator()));
     }
 }
 
 TEST(TrainCuda, AbsenceMatchesTheHost) {
   NEEDS_DEVICE();
   for (const char* algorithm : {"ring/n5/iid/d_psgd", "complete/n5/iid/scaffold:every=1"}) {
-    const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none", algorithm, "/kernels=ref/absence=random:4:1");
-    expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
+    const std::string host =
+        case_of("synthetic:6x6x1,3,60,20/logistic/none", algorithm, "/kernels=ref/absence=random:4:1");
+    expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
+                        run(host, *exchange::test_communicator()));
   }
 }
 
@@ -77,7 +80,8 @@ TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {
   const std::string text = case_of("synthetic:6x6x1,3,60,20/logistic/none", "none/n5/iid/no_communication",
                                    "/clip-norm=0.01/device=cuda/momentum=0/weight-decay=0");
   const Outcome got = train(parse_case(text), *exchange::test_communicator(), {.steps = 2, .evaluate = false});
-  for (std::size_t k = 0; k < got.x.size(); ++k) EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);  // rates 0, 0.05
+  for (std::size_t k = 0; k < got.x.size(); ++k)
+    EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);  // rates 0, 0.05
 }
 
 TEST(TrainCuda, CodecsMatchTheHost) {
@@ -87,8 +91,10 @@ TEST(TrainCuda, CodecsMatchTheHost) {
       if (entry.codecs == Codecs::none) continue;
       const std::string algorithm = entry.own_topology + "/n5/iid/" + entry.name;
       SCOPED_TRACE(algorithm + " " + codec);
-      const std::string host = case_of("synthetic:6x6x1,3,60,20/mlp/none", algorithm, std::string("/kernels=ref/codec=") + codec);
-      expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
+      const std::string host =
+          case_of("synthetic:6x6x1,3,60,20/mlp/none", algorithm, std::string("/kernels=ref/codec=") + codec);
+      expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
+                          run(host, *exchange::test_communicator()));
     }
 }
 
@@ -108,13 +114,15 @@ TEST(TrainCuda, IsCloseToTheHost) {
   NEEDS_DEVICE();
   const exchange::Communicator& world = *exchange::test_communicator();
   // A device sums QG-Adam's norm in a different order. Adam divides by gradients, so both runs use the host's gradients.
-  const std::array<const char*, 3> cases[] = {{"synthetic:6x6x1,3,60,20/mlp/none", "d_psgd", ""},
-                                              {"synthetic:6x6x1,3,60,20/mlp/none", "qg_dsgdm_n", "/kernels=ref/optimizer=adam"},
-                                              {"synthetic:12x12x2,3,60,20/lenet/group", "d_psgd", "/augment=mirror+crop:2"},
-                                              {"synthetic:12x12x1,3,60,20/lenet/batch", "d_psgd", ""}};
+  const std::array<const char*, 3> cases[] = {
+      {"synthetic:6x6x1,3,60,20/mlp/none", "d_psgd", ""},
+      {"synthetic:6x6x1,3,60,20/mlp/none", "qg_dsgdm_n", "/kernels=ref/optimizer=adam"},
+      {"synthetic:12x12x2,3,60,20/lenet/group", "d_psgd", "/augment=mirror+crop:2"},
+      {"synthetic:12x12x1,3,60,20/lenet/batch", "d_psgd", ""}};
   for (const auto& [model, algorithm, options] : cases) {
     SCOPED_TRACE(std::string(model) + options);
-    const std::string host = case_of(model, std::string("ring/n5/label:60/") + algorithm, std::string("/init=fan-in") + options);
+    const std::string host =
+        case_of(model, std::string("ring/n5/label:60/") + algorithm, std::string("/init=fan-in") + options);
     const Outcome got = run(host + "/device=cuda", world), want = run(host, world);
     for (std::size_t k = 0; k < got.x.size(); ++k) {
       EXPECT_LE(l2_distance(got.x[k], want.x[k]), 1e-4 * l2_distance(want.x[k])) << "worker " << k;

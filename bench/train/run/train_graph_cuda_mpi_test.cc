@@ -4,9 +4,9 @@
 // environment: SKEWBENCH_CUDA_CHECKS=0 SKEWBENCH_CUDA_ORDER=random:1
 #include <gtest/gtest.h>
 
-#include "bench/train/testing/variations.h"
 #include "bench/train/testing/network_cases.h"
 #include "bench/train/testing/short_run.h"
+#include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/testing/device_arrays.h"
@@ -23,7 +23,8 @@ struct OnDevice {
       : c(of), queue(std::move(choice)), network(architecture, transform_of(c), queue) {
     queue.use_graphs(uses_graphs);
     for (const uint32_t i : {0u, 1u})
-      network.memory().upload(x.data() + i * size, network_cases::random_parameters<float>(network.layout(), i).data(), 4 * size);
+      network.memory().upload(x.data() + i * size, network_cases::random_parameters<float>(network.layout(), i).data(),
+                              4 * size);
   }
 
   struct Call {
@@ -43,7 +44,8 @@ struct OnDevice {
     network.enqueue_gradient(
         x.data() + call.parameters * size,
         {call.n, samples.images.data(), samples.labels.data(), call.is_weighted ? samples.weights.data() : nullptr,
-         call.is_augmented ? changes.data() : nullptr, augment::Problem{c.input.h, c.input.w, c.input.c}, call.worker, call.before},
+         call.is_augmented ? changes.data() : nullptr, augment::Problem{c.input.h, c.input.w, c.input.c}, call.worker,
+         call.before},
         gradient, loss);
     operations = cuda_on_cpu::stream_operations - before;
     network.settle();
@@ -70,7 +72,8 @@ TEST(GraphCuda, ResNet20ChoosesItsVersionsOnceAndIsOneLaunch) {
   const int64_t choices = on.queue.counts().choices;
   EXPECT_GE(choices, 2 * std::ssize(on.network.architecture().nodes()));
   for (int i = 1; i <= 3; ++i) on.run({.n = 1, .parameters = 1, .is_augmented = true, .before = i});
-  fmt::print("ResNet-20: {} choices in all, {} stream operations per gradient\n", on.queue.counts().choices, on.operations);
+  fmt::print("ResNet-20: {} choices in all, {} stream operations per gradient\n", on.queue.counts().choices,
+             on.operations);
   EXPECT_EQ(on.queue.counts().choices, choices);
   EXPECT_EQ(on.queue.counts().captures, uses_graphs ? 2 : 0);
   EXPECT_EQ(on.queue.counts().graph_launches, uses_graphs ? 3 : 0);
@@ -103,15 +106,16 @@ void expect_graphs_to_follow_every_change(const device::Choice& choice) {
                                     {.n = 6},
                                     {}};
     for (const OnDevice::Call& call : calls)
-      for (int i = 0; i < 4; ++i) expect_same(graph.run(call), plain.run(call), fmt::format("{}, call {}, run {}", norm, &call - calls, i));
+      for (int i = 0; i < 4; ++i)
+        expect_same(graph.run(call), plain.run(call), fmt::format("{}, call {}, run {}", norm, &call - calls, i));
     EXPECT_GT(graph.queue.counts().graph_launches, graph.queue.counts().captures);
   }
 }
 
 void expect_streams_to_keep_the_bits(const std::string& model, const std::string& algorithm) {
   SCOPED_TRACE(algorithm);
-  Settings settings =
-      parse_case("train:synthetic:" + model + "/" + algorithm + "/batch=2/device=cuda/eval-samples=2/lr=0.1/lr-schedule=warmup:2");
+  Settings settings = parse_case("train:synthetic:" + model + "/" + algorithm +
+                                 "/batch=2/device=cuda/eval-samples=2/lr=0.1/lr-schedule=warmup:2");
   const auto run = [&](int streams, bool graph) {
     settings.cuda_streams = streams, settings.cuda_graph = graph;
     return train(settings, *exchange::test_communicator(), {.steps = 4, .evaluate = false});
@@ -141,9 +145,12 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
     for (uint32_t i = 0; i < losses.size(); ++i) {
       const int step = static_cast<int>(i / 2), worker = static_cast<int>(i % 2);
       const Samples samples(c, step == 8 ? 5 : 2, i);
-      const LabelledImages<float> batch{samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {}, worker};
-      float *x = on.x.data() + worker * on.size, *gradient = on.gradients.data(), *m = moments.data() + 2 * worker * on.size;
-      sgd::Step update{layout.table(), {.lr = 0.001 * i}, x, gradient, m, x, step < 20, step < 12 ? nullptr : m + on.size};
+      const LabelledImages<float> batch{samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {},
+                                        worker};
+      float *x = on.x.data() + worker * on.size, *gradient = on.gradients.data(),
+            *m = moments.data() + 2 * worker * on.size;
+      sgd::Step update{
+          layout.table(), {.lr = 0.001 * i}, x, gradient, m, x, step < 20, step < 12 ? nullptr : m + on.size};
       update.options.correct_moments(step);
       if (uses_graphs) {
         EXPECT_TRUE(on.network.enqueue_step(batch, gradient, update, losses[i]));
@@ -168,7 +175,8 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
 TEST(StreamsCuda, EveryAlgorithmKeepsItsBits) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
-    expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none", entry.own_topology + "/n7/iid/" + for_three_steps(entry.name) + "/seed2");
+    expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none",
+                                    entry.own_topology + "/n7/iid/" + for_three_steps(entry.name) + "/seed2");
 }
 
 TEST(StreamsCuda, WorkspacesAndAugmentedImagesAreNotShared) {
@@ -185,8 +193,8 @@ TEST(StreamsCuda, CudnnKeepsItsBits) {
 
 void expect_one_operation_per_worker(const std::string& algorithm) {
   SCOPED_TRACE(algorithm);
-  const Settings settings =
-      parse_case("train:synthetic:2x2x1,3,60,20/mlp/none/ring/n12/iid/" + algorithm + "/batch=2/device=cuda/lr-schedule=warmup:9");
+  const Settings settings = parse_case("train:synthetic:2x2x1,3,60,20/mlp/none/ring/n12/iid/" + algorithm +
+                                       "/batch=2/device=cuda/lr-schedule=warmup:9");
   const CaseData data = load_case(settings);
   Trainer<float> trainer(settings, data.dataset, data.partition, *exchange::test_communicator());
   Context<float>& ctx = trainer.context();
@@ -201,12 +209,14 @@ void expect_one_operation_per_worker(const std::string& algorithm) {
   EXPECT_EQ(queue.counts().captures, before.captures);
   EXPECT_EQ(queue.counts().graph_launches - before.graph_launches, ctx.last() - ctx.first());
   if (!device::properties().is_on_cpu) return;
-  EXPECT_EQ(operations.back() - operations.at(operations.size() - 4), 3u) << "no message starts between the last four workers";
+  EXPECT_EQ(operations.back() - operations.at(operations.size() - 4), 3u)
+      << "no message starts between the last four workers";
 }
 
 TEST(StreamsCuda, EachWorkerKeepsItsStreamAndItsStepIsOneOperation) {
   NEEDS_DEVICE();
-  for (const char* algorithm : {"d_psgd/seed2", "qg_dsgdm_n/seed2", "qg_dsgdm_n/seed2/optimizer=adam", "relaysgd/seed2"})
+  for (const char* algorithm :
+       {"d_psgd/seed2", "qg_dsgdm_n/seed2", "qg_dsgdm_n/seed2/optimizer=adam", "relaysgd/seed2"})
     expect_one_operation_per_worker(algorithm);
 }
 

@@ -13,7 +13,8 @@
 namespace skewbench::train {
 namespace {
 
-const std::string kCase = "train:fashion_mnist/lenet/group/ring/n4/iid/d_psgd/seed1/batch=8", kOnDevice = "/device=cuda/exchange=mpi";
+const std::string kCase = "train:fashion_mnist/lenet/group/ring/n4/iid/d_psgd/seed1/batch=8",
+                  kOnDevice = "/device=cuda/exchange=mpi";
 constexpr int kWorkers = 4;
 
 double relative_distance(const std::vector<float>& got, const std::vector<float>& want) {
@@ -21,7 +22,8 @@ double relative_distance(const std::vector<float>& got, const std::vector<float>
 }
 
 Outcome run(const std::string& options, const CaseData& data, const exchange::Communicator& communicator, int steps) {
-  return train(parse_case(kCase + options), data, communicator, {.steps = steps, .steps_per_epoch = 20, .evaluate = false});
+  return train(parse_case(kCase + options), data, communicator,
+               {.steps = steps, .steps_per_epoch = 20, .evaluate = false});
 }
 
 TEST(TrainLeNetCuda, TwentyStepsMatchTheHost) {
@@ -34,7 +36,8 @@ TEST(TrainLeNetCuda, TwentyStepsMatchTheHost) {
     EXPECT_LE(relative_distance(got.x[k], want.x[k]), 1e-4) << "worker " << worker;
     EXPECT_GE(relative_distance(got.x[k], got.initial[k]), 1e-2) << "worker " << worker << " has learnt nothing";
     EXPECT_NEAR(got.train_loss[worker], want.train_loss[worker], 1e-3 * want.train_loss[worker]);
-    if (world.rank() == 0) std::printf("worker %zu: %.2g from the host's vector\n", worker, relative_distance(got.x[k], want.x[k]));
+    if (world.rank() == 0)
+      std::printf("worker %zu: %.2g from the host's vector\n", worker, relative_distance(got.x[k], want.x[k]));
   }
   EXPECT_EQ(got.payload, want.payload);
   EXPECT_EQ(got.wire, want.wire);

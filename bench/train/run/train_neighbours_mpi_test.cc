@@ -48,29 +48,34 @@ int MPI_Comm_split_type(MPI_Comm parent, int, int key, MPI_Info, MPI_Comm* host)
   return PMPI_Comm_split(parent, rank / 2, key, host);
 }
 
-int MPI_Dist_graph_create_adjacent(MPI_Comm parent, int in_degree, const int sources[], const int source_weights[], int out_degree,
-                                   const int destinations[], const int destination_weights[], MPI_Info info, int reorder, MPI_Comm* graph) {
+int MPI_Dist_graph_create_adjacent(MPI_Comm parent, int in_degree, const int sources[], const int source_weights[],
+                                   int out_degree, const int destinations[], const int destination_weights[],
+                                   MPI_Info info, int reorder, MPI_Comm* graph) {
   ++traffic.graphs;
-  return PMPI_Dist_graph_create_adjacent(parent, in_degree, sources, source_weights, out_degree, destinations, destination_weights, info,
-                                         reorder, graph);
+  return PMPI_Dist_graph_create_adjacent(parent, in_degree, sources, source_weights, out_degree, destinations,
+                                         destination_weights, info, reorder, graph);
 }
 
-int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI_Aint sent_addresses[], const MPI_Datatype sent_types[],
-                            void* received, const int received_counts[], const MPI_Aint received_addresses[],
-                            const MPI_Datatype received_types[], MPI_Comm graph, MPI_Request* request) {
+int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI_Aint sent_addresses[],
+                            const MPI_Datatype sent_types[], void* received, const int received_counts[],
+                            const MPI_Aint received_addresses[], const MPI_Datatype received_types[], MPI_Comm graph,
+                            MPI_Request* request) {
   const int degree = degree_of(graph);
   ++traffic.collectives;
   for (int edge = 0; edge < degree; ++edge) traffic.collective_bytes += sent_counts[edge];
-  if (library == Library::reverses_parallel_edges) {  // the caller's arrays outlive the request, and it fills them again for each call
+  if (library ==
+      Library::
+          reverses_parallel_edges) {  // the caller's arrays outlive the request, and it fills them again for each call
     reverse_parallel_edges(graph, const_cast<int*>(received_counts));
     reverse_parallel_edges(graph, const_cast<MPI_Aint*>(received_addresses));
   }
   if (library == Library::loses_messages) std::fill_n(const_cast<int*>(sent_counts), degree, 0);
-  return PMPI_Ineighbor_alltoallw(sent, sent_counts, sent_addresses, sent_types, received, received_counts, received_addresses,
-                                  received_types, graph, request);
+  return PMPI_Ineighbor_alltoallw(sent, sent_counts, sent_addresses, sent_types, received, received_counts,
+                                  received_addresses, received_types, graph, request);
 }
 
-int MPI_Isend(const void* data, int count, MPI_Datatype type, int rank, int tag, MPI_Comm communicator, MPI_Request* request) {
+int MPI_Isend(const void* data, int count, MPI_Datatype type, int rank, int tag, MPI_Comm communicator,
+              MPI_Request* request) {
   traffic.longest_point_to_point = std::max<int64_t>(traffic.longest_point_to_point, count);
   return PMPI_Isend(data, count, type, rank, tag, communicator, request);
 }
@@ -111,7 +116,8 @@ TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
       const Traffic sent = traffic_of(settings_of(scheme, std::string(options) + transport));
       EXPECT_GE(sent.collectives, kFourSteps.steps);
       EXPECT_GT(sent.collective_bytes, 1000);
-      EXPECT_LE(sent.longest_point_to_point, 16 * 24) << "only lengths and clock times, 24 bytes a worker, may go point to point";
+      EXPECT_LE(sent.longest_point_to_point, 16 * 24)
+          << "only lengths and clock times, 24 bytes a worker, may go point to point";
     }
 }
 

@@ -28,9 +28,11 @@ Trained network_with(const std::string& operation, const std::string& idea) {
   if (operation == "copy_channels") return {"synthetic:2x2x1,4,16,4/googlenet/none"};
   if (operation == "transpose") return {"synthetic:12x12x1,4,16,4/lenet/group", "", "double_binary_trees:pytorch"};
   if (operation.starts_with("renormalise")) return {"synthetic:12x12x1,4,16,4/lenet/batch_renorm"};
-  if (operation == "augment" && idea == "bilinear") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=resized_crop"};
+  if (operation == "augment" && idea == "bilinear")
+    return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=resized_crop"};
   if (operation == "augment") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=mirror+crop:1"};
-  if (operation.starts_with("local_response_norm") || operation.starts_with("relu")) return {"synthetic:12x12x1,4,16,4/lenet/none"};
+  if (operation.starts_with("local_response_norm") || operation.starts_with("relu"))
+    return {"synthetic:12x12x1,4,16,4/lenet/none"};
   if (operation == "batch_norm_backward_frozen" || operation == "batch_norm_forward_inference")
     return {"synthetic:12x12x1,4,16,4/lenet/batch", "/running-stats=frozen"};
   for (const Norm& norm : norm_table())
@@ -48,8 +50,9 @@ double error_of_update(const Outcome& got, const Outcome& want) {
 }
 
 Outcome one_step(const Trained& trained, const exchange::Communicator& alone, const std::string& options) {
-  const Settings settings = parse_case(fmt::format("train:{}/{}/n2/iid/d_psgd/seed3/batch=2/eval-samples=2/init=fan-in{}{}", trained.model,
-                                                   trained.topology, trained.options, options));
+  const Settings settings =
+      parse_case(fmt::format("train:{}/{}/n2/iid/d_psgd/seed3/batch=2/eval-samples=2/init=fan-in{}{}", trained.model,
+                             trained.topology, trained.options, options));
   return train(settings, alone, {.steps = 1, .steps_per_epoch = 1, .evaluate = true});
 }
 
@@ -64,7 +67,8 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
       const std::string name = operation + "=" + idea;
       const Trained trained = network_with(operation, idea);
       try {
-        const double error = error_of_update(one_step(trained, alone, "/device=cuda/kernels=hand:" + name), one_step(trained, alone, ""));
+        const double error = error_of_update(one_step(trained, alone, "/device=cuda/kernels=hand:" + name),
+                                             one_step(trained, alone, ""));
         EXPECT_LE(error, is_coarse(idea) ? 3e-2 : 1e-4) << name << " on " << trained.model;
       } catch (const Error& refusal) {
         ADD_FAILURE() << name << ": " << refusal.what();
@@ -81,7 +85,9 @@ TEST(TrainVersionsCuda, TheVendorsKernelsTrain) {
   for (const char* model : {"lenet/group", "lenet/batch", "resnet20/batch"}) {
     const std::string network = std::string("synthetic:12x12x1,4,16,4/") + model;
     const Trained trained{network};
-    EXPECT_LE(error_of_update(one_step(trained, alone, "/device=cuda/kernels=vendor"), one_step(trained, alone, "")), 1e-4) << model;
+    EXPECT_LE(error_of_update(one_step(trained, alone, "/device=cuda/kernels=vendor"), one_step(trained, alone, "")),
+              1e-4)
+        << model;
   }
 }
 

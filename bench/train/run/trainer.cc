@@ -2,9 +2,9 @@
 
 #include <unistd.h>
 
-#include "bench/train/run/evaluation.h"
 #include "bench/train/algorithms/python_algorithm.h"
 #include "bench/train/results/saved_model.h"
+#include "bench/train/run/evaluation.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
 #include "kernels/device/device.h"
@@ -17,7 +17,8 @@ namespace {
 /// and cuDNN include the rank and the case.
 std::unique_ptr<device::Queue> open_device(const Settings& settings, const exchange::Communicator& communicator) {
   if (!settings.on_device) return nullptr;
-  error_context() = fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
+  error_context() =
+      fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
   const int local = exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank();
   std::unique_ptr<device::Queue> queue;
   exchange::agree(communicator, [&] {
@@ -35,7 +36,8 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
 /// Collective. Returns memory that other processes can map, if the transport or an algorithm in Python needs it.
 std::unique_ptr<Arena> open_arena(const Settings& settings, const exchange::Communicator& communicator) {
   std::unique_ptr<Arena> arena = exchange::make_arena(communicator, settings.options.text("exchange"));
-  if (!arena && settings.algorithm_file) arena = std::make_unique<Arena>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  if (!arena && settings.algorithm_file)
+    arena = std::make_unique<Arena>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
   return arena;
 }
 
@@ -50,8 +52,9 @@ void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int
 }  // namespace
 
 template <class T>
-Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
-                    const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task)
+Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset,
+                    const partitions::Partition& partition, const exchange::Communicator& communicator,
+                    std::shared_ptr<Task<T>> task)
     : settings_(settings), placement_(settings.workers, communicator.size(), communicator.rank()),
       queue_(open_device(settings, communicator)), arena_(queue_ ? nullptr : open_arena(settings, communicator)),
       state_(placement_.first(), placement_.last(),
@@ -60,40 +63,47 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
              : task   ? task->memory()
                       : Memory()),
       steps_(state_.declare_global("steps", ScalarType::i64, 1, Location::host)),
-      exchange_(exchange::make_transport(communicator, state_.memory(), settings.options.text("exchange")), placement_, settings.topology,
-                meter_, state_),
+      exchange_(exchange::make_transport(communicator, state_.memory(), settings.options.text("exchange")), placement_,
+                settings.topology, meter_, state_),
       task_(std::move(task)) {
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, placement_, settings_.speeds);
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
-  const int ranks_on_host = queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
+  const int ranks_on_host =
+      queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());
-    REQUIRE(settings.hyper.batch > 1 || task_->why_no_batch_of_one().empty(), "--batch 1: {}; use a larger batch, or group norm",
-            task_->why_no_batch_of_one());
+    REQUIRE(settings.hyper.batch > 1 || task_->why_no_batch_of_one().empty(),
+            "--batch 1: {}; use a larger batch, or group norm", task_->why_no_batch_of_one());
     task_->use_memory(state_.memory());
     task_->reserve(settings.hyper.batch);
-    feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
-                                       partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
+    feed_ = std::make_unique<DataFeed>(
+        dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
+        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
     ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
-    if (!settings.initial_model.empty() && !settings.task) ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());
+    if (!settings.initial_model.empty() && !settings.task)
+      ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());
     if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
     ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
     if (const Streams* streams = feed_->streams()) {
       ctx_->record("stream_rate", "arriving samples per second", [streams](int i) { return streams->rate(i); });
       ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
                    [streams](int i) { return streams->buffered(i); });
-      ctx_->record("stream_wait", "time spent waiting for samples, in s", [streams](int i) { return streams->waited(i); });
+      ctx_->record("stream_wait", "time spent waiting for samples, in s",
+                   [streams](int i) { return streams->waited(i); });
     }
-    if (settings.hyper.absence.any()) ctx_->samples().count_with([this](int64_t step) { return samples_of_present_workers(step); });
-    if (settings.algorithm_file) algorithm_ = make_python_algorithm(*ctx_, settings);
-    else algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
+    if (settings.hyper.absence.any())
+      ctx_->samples().count_with([this](int64_t step) { return samples_of_present_workers(step); });
+    if (settings.algorithm_file)
+      algorithm_ = make_python_algorithm(*ctx_, settings);
+    else
+      algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
     record_samples();
     if (queue_)
-      add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()), task_->bytes_per_stream(settings.hyper.batch),
-                  ranks_on_host);
+      add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()),
+                  task_->bytes_per_stream(settings.hyper.batch), ranks_on_host);
   });
 }
 
@@ -102,9 +112,11 @@ template <class T>
 void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
   const topology::Graph& graph = settings_.topology.graph(0);
   REQUIRE(std::ssize(graph.in(0)) == settings_.workers - 1 && std::ssize(graph.out(0)) == settings_.workers - 1,
-          "--dataset {} needs an edge between worker 0 and every other worker, which {} lacks; use --topology star or complete",
+          "--dataset {} needs an edge between worker 0 and every other worker, which {} lacks; use --topology star or "
+          "complete",
           settings_.options.text("dataset"), settings_.topology.name);
-  for (const auto& [name, messages] : {std::pair{"setup_requests", &dataset.setup_requests}, {"setup_replies", &dataset.setup_replies}}) {
+  for (const auto& [name, messages] :
+       {std::pair{"setup_requests", &dataset.setup_requests}, {"setup_replies", &dataset.setup_replies}}) {
     const bool is_reply = messages == &dataset.setup_replies;
     const auto longest = std::ranges::max_element(*messages, {}, &std::vector<float>::size);
     const int channel = exchange_.open({.name = name,
@@ -116,7 +128,8 @@ void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
     for (const auto& [from, to] : graph.edges()) {
       const std::vector<float>& message = (*messages)[static_cast<std::size_t>(is_reply ? to : from)];
       const bool is_sent = (is_reply ? from : to) == 0;
-      if (placement_.hosts(from)) exchange_.post(channel, from, to, {message.data(), is_sent ? std::ssize(message) : 0});
+      if (placement_.hosts(from))
+        exchange_.post(channel, from, to, {message.data(), is_sent ? std::ssize(message) : 0});
     }
     exchange_.run(/*phase=*/0, {channel});
   }
@@ -134,12 +147,14 @@ int64_t Trainer<T>::samples_of_present_workers(int64_t step) const {
 template <class T>
 void Trainer<T>::record_samples() {
   if (!ctx_->samples().is_uneven() && !feed_->streams()) return;
-  ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
+  ctx_->record("samples_seen", "training samples that the worker has drawn",
+               [this](int i) { return feed_->samples_drawn(i); });
   if (!ctx_->samples().is_uneven()) return;
-  ctx_->record("share_of_updates", "a worker's share of the samples that all have trained on (fraction)", [this](int i) {
-    const int64_t all = ctx_->samples().after(state_.global<int64_t>(steps_)[0]);
-    return all > 0 ? static_cast<double>(feed_->samples_drawn(i)) / static_cast<double>(all) : std::nan("");
-  });
+  ctx_->record(
+      "share_of_updates", "a worker's share of the samples that all have trained on (fraction)", [this](int i) {
+        const int64_t all = ctx_->samples().after(state_.global<int64_t>(steps_)[0]);
+        return all > 0 ? static_cast<double>(feed_->samples_drawn(i)) / static_cast<double>(all) : std::nan("");
+      });
 }
 
 /// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour, not in the past.
@@ -147,7 +162,9 @@ void Trainer<T>::record_samples() {
 template <class T>
 void Trainer<T>::set_clocks_of_returning_workers() {
   const int64_t step = ctx_->step();
-  const auto returns = [&](int i) { return step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1); };
+  const auto returns = [&](int i) {
+    return step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1);
+  };
   bool any_returns = false;
   for (int i = 0; i < settings_.workers && !any_returns; ++i) any_returns = returns(i);
   if (!any_returns) return;
@@ -191,9 +208,10 @@ template <class T>
 std::string Trainer<T>::warning_between_averages(int64_t steps) const {
   const int64_t since = algorithm_->steps_since_average();
   if (since == 0 || settings_.workers == 1) return "";
-  return fmt::format(
-      "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps,
-      since == steps ? "before its first average" : fmt::format("between two averages (the last at step {})", steps - since));
+  return fmt::format("{} ended at step {}, {}: the workers' own models may score worse than their average",
+                     settings_.options.text("algorithm"), steps,
+                     since == steps ? "before its first average"
+                                    : fmt::format("between two averages (the last at step {})", steps - since));
 }
 
 /// Collective. Empty unless workers that seldom took part are evaluated with running statistics of their own.
@@ -206,8 +224,9 @@ std::string Trainer<T>::warning_of_young_statistics() {
   const auto young = std::ranges::count_if(batches, [](int64_t count) { return count < kEnoughBatches; });
   if (young == 0) return "";
   return fmt::format(
-      "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use --running-stats mixed", young,
-      settings_.workers, kEnoughBatches);
+      "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use "
+      "--running-stats mixed",
+      young, settings_.workers, kEnoughBatches);
 }
 
 template <class T>

@@ -25,7 +25,9 @@ class Trainer {
   void step(double epoch) { begin_step(epoch), algorithm_->step(); }
 
   /// Not rounded.
-  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count); }
+  double steps_in(const Duration& duration) const {
+    return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count);
+  }
   int64_t planned_steps() const { return std::llround(steps_in(settings_.epochs)); }  ///< of --epochs
 
   /// Returns the steps after which the models are evaluated, ascending. With an interval in virtual seconds, only the last is known.

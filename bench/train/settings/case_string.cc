@@ -21,16 +21,24 @@ struct Segment {
   const char* option;
   const char* mark;  // prefix of the value
 };
-constexpr std::array<Segment, 8> kSegments = {
-    {{"dataset", ""}, {"model", ""}, {"norm", ""}, {"topology", ""}, {"workers", "n"}, {"skew", ""}, {"algorithm", ""}, {"seed", "seed"}}};
+constexpr std::array<Segment, 8> kSegments = {{{"dataset", ""},
+                                               {"model", ""},
+                                               {"norm", ""},
+                                               {"topology", ""},
+                                               {"workers", "n"},
+                                               {"skew", ""},
+                                               {"algorithm", ""},
+                                               {"seed", "seed"}}};
 
 bool is_segment(const std::string& option) {
-  return std::any_of(kSegments.begin(), kSegments.end(), [&](const Segment& segment) { return option == segment.option; });
+  return std::any_of(kSegments.begin(), kSegments.end(),
+                     [&](const Segment& segment) { return option == segment.option; });
 }
 
 bool is_number_after(const std::string& text, const std::string& mark) {
   return text.size() > mark.size() && text.starts_with(mark) &&
-         std::all_of(text.begin() + static_cast<std::ptrdiff_t>(mark.size()), text.end(), [](unsigned char c) { return std::isdigit(c); });
+         std::all_of(text.begin() + static_cast<std::ptrdiff_t>(mark.size()), text.end(),
+                     [](unsigned char c) { return std::isdigit(c); });
 }
 
 /// Converts an option value for use in a file name: label:100 becomes label100.
@@ -39,8 +47,10 @@ std::string file_name_word(const std::string& value) {
   std::string word;
   for (std::size_t i = 0; i < value.size() && word.size() < kLongestWord; ++i) {
     const auto at = [&](std::size_t k) { return static_cast<unsigned char>(value[k]); };
-    if (std::isalnum(at(i)) || at(i) == '.') word += value[i];
-    else if (i > 0 && !(std::isalpha(at(i - 1)) && std::isdigit(at(i + 1)))) word += '_';
+    if (std::isalnum(at(i)) || at(i) == '.')
+      word += value[i];
+    else if (i > 0 && !(std::isalpha(at(i - 1)) && std::isdigit(at(i + 1))))
+      word += '_';
   }
   return word;
 }
@@ -50,16 +60,18 @@ std::string file_name_word(const std::string& value) {
 std::vector<std::string> split_at(char separator, const std::string& text) {
   std::vector<std::string> parts(1);
   for (const char c : text) {
-    if (c == separator) parts.emplace_back();
-    else parts.back() += c;
+    if (c == separator)
+      parts.emplace_back();
+    else
+      parts.back() += c;
   }
   return parts;
 }
 
 std::string to_case_string(const Options& options) {
   for (const auto& [name, value] : options.all())
-    REQUIRE(value.find('/') == std::string::npos, "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH",
-            name, value);
+    REQUIRE(value.find('/') == std::string::npos,
+            "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH", name, value);
   std::vector<std::string> parts;
   for (const Segment& segment : kSegments) parts.push_back(segment.mark + options.text(segment.option));
   const Options defaults;
@@ -71,8 +83,10 @@ std::string to_case_string(const Options& options) {
 Options from_case_string(const std::string& text) {
   REQUIRE(text.starts_with(kPrefix), "a case starts with '{}'; '{}' does not", kPrefix, text);
   const std::vector<std::string> parts = split_at('/', text.substr(kPrefix.size()));
-  REQUIRE(parts.size() >= kSegments.size() && is_number_after(parts[4], "n") && is_number_after(parts[7], "seed"),
-          "a case has the form train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED[/key=value...], not '{}'", text);
+  REQUIRE(
+      parts.size() >= kSegments.size() && is_number_after(parts[4], "n") && is_number_after(parts[7], "seed"),
+      "a case has the form train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED[/key=value...], not '{}'",
+      text);
   Options options;
   for (std::size_t i = 0; i < kSegments.size(); ++i) {
     REQUIRE(!parts[i].empty(), "the {} of case '{}' is empty", kSegments[i].option, text);
@@ -82,7 +96,8 @@ Options from_case_string(const std::string& text) {
   for (std::size_t i = kSegments.size(); i < parts.size(); ++i) {
     const std::size_t equals = parts[i].find('=');
     const std::string name = parts[i].substr(0, equals);
-    REQUIRE(equals != std::string::npos && !is_segment(name), "'{}' in case '{}' is not a valid key=value", parts[i], text);
+    REQUIRE(equals != std::string::npos && !is_segment(name), "'{}' in case '{}' is not a valid key=value", parts[i],
+            text);
     REQUIRE(name != "data", "a case cannot contain '{}': pass --data alongside --case", parts[i]);
     REQUIRE(given.insert(name).second, "case '{}' has {}= twice", text, name);
     options.set(name, parts[i].substr(equals + 1));

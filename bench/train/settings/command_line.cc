@@ -18,17 +18,21 @@ namespace skewbench::train {
 namespace {
 
 /// A case stores this option as its model.
-const Option kTask = {"task", "",
-                      "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset defaults to own. With "
-                      "--case, it says where the file is. See bench/python/README.md.",
-                      kCommon};
+const Option kTask = {
+    "task", "",
+    "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset defaults to own. With "
+    "--case, it says where the file is. See bench/python/README.md.",
+    kCommon};
 
 const OptionGroup kExecution = {
     "Execution (not part of the case)",
     {{"data", "", "Folder with the dataset and the files that options refer to."},
      {"save-model", "none",
-      "Store trained models in the result: none | average | all (also every worker's). skewbench.load and --init file:PATH read them."},
-     {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with --task."},
+      "Store trained models in the result: none | average | all (also every worker's). skewbench.load and --init "
+      "file:PATH read them."},
+     {"threads", "1",
+      "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with "
+      "--task."},
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
@@ -36,22 +40,31 @@ const OptionGroup kExecution = {
       "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
       "SKEWBENCH_HEARTBEATS=off."},
      {"preflight", "false",
-      "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the exchange."},
-     {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
-     {"if-changed", "refuse", "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
+      "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the "
+      "exchange."},
+     {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
+      "Minutes between checkpoints. 0: only on SIGUSR1."},
+     {"if-changed", "refuse",
+      "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
 
 const OptionGroup kOutput = {
     "Case and result",
-    {{"out", "", "Result file NAME.h5, or a FOLDER/ for it. In a folder its name is TOPOLOGY-ALGORITHM-SKEW-ID.h5.", kCommon},
+    {{"out", "", "Result file NAME.h5, or a FOLDER/ for it. In a folder its name is TOPOLOGY-ALGORITHM-SKEW-ID.h5.",
+      kCommon},
      {"case", "", "All options as one string, as printed in logs.", kCommon},
-     {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
+     {"variant", "",
+      "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
      {"time-on", "",
-      "Do not train, but print the virtual time of every evaluation on each of these networks, such as gaia,regions,mine.csv."},
-     {"trace", "", "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the case."}}};
+      "Do not train, but print the virtual time of every evaluation on each of these networks, such as "
+      "gaia,regions,mine.csv."},
+     {"trace", "",
+      "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the "
+      "case."}}};
 
 const OptionGroup kQueries = {
     "Print and exit",
-    {{"list", "false", "All algorithms, topologies, models and other names. Columns: kind, name, description.", kCommon},
+    {{"list", "false", "All algorithms, topologies, models and other names. Columns: kind, name, description.",
+      kCommon},
      {"show-case", "false", "The case string."},
      {"show-config", "false", "The case string, the build hash and every option."},
      {"show-configs", "false", "The same for each tab-separated command line on the standard input."},
@@ -87,15 +100,16 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
     std::string value = "true";
     if (equals != std::string::npos) {
       value = word.substr(equals + 1);
-      REQUIRE(option.default_value != "false" || value == "true" || value == "false", "--{} must be true or false, not '{}'", option.name,
-              value);
+      REQUIRE(option.default_value != "false" || value == "true" || value == "false",
+              "--{} must be true or false, not '{}'", option.name, value);
     } else if (option.default_value == "false") {
       REQUIRE(is_last || words[i + 1].starts_with('-'), "{} takes no value, but '{}' follows it", word, words[i + 1]);
     } else {
       REQUIRE(!is_last && !words[i + 1].starts_with("--"), "{} needs a value", word);
       value = words[++i];
     }
-    REQUIRE(given.emplace(option.name, value).second, "--{} is given twice: {}, {}", option.name, given[option.name], value);
+    REQUIRE(given.emplace(option.name, value).second, "--{} is given twice: {}, {}", option.name, given[option.name],
+            value);
   }
   return given;
 }
@@ -103,9 +117,9 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
 /// Points the task or algorithm of a --case to a file in another folder. `option` is the one that names it in the case.
 void relocate(const char* option, const PythonFile& given, Options& options) {
   std::optional<PythonFile> name = parse_python_file(options.text(option));
-  REQUIRE(
-      name && std::filesystem::path(given.file).filename() == name->file && (given.arguments.empty() || given.arguments == name->arguments),
-      "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
+  REQUIRE(name && std::filesystem::path(given.file).filename() == name->file &&
+              (given.arguments.empty() || given.arguments == name->arguments),
+          "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
   name->file = given.file;
   options.set(option, name->text());
 }
@@ -134,7 +148,8 @@ std::string list_text() {
         if (!entry.paper.empty()) text += fmt::format("paper\t{}\t{}\n", entry.name, entry.paper);
       if constexpr (requires { entry.parameters; })
         for (const auto& [name, default_value, range, help] : entry.parameters)
-          text += fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
+          text +=
+              fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
     }
   };
   add("algorithm", algorithm_table());
@@ -150,7 +165,8 @@ std::string list_text() {
   add("model", list_all_models());
   add("norm", norm_table());
   for (const auto& [name, operation] : device::operations())
-    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.ideas, ", "), operation.has_vendor ? "; cuDNN" : "");
+    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.ideas, ", "),
+                        operation.has_vendor ? "; cuDNN" : "");
   for (const OptionGroup& group : case_options_and({kExecution}))
     for (const auto& [name, value, help, is_common] : group.options)
       text += fmt::format("option\t{}\t{}{}\n", name, help, value.empty() ? "" : " (default: " + value + ")");
@@ -159,7 +175,8 @@ std::string list_text() {
 
 /// Returns the configuration that a result file would store, as lines of name, tab and value.
 std::string config_text(const Settings& settings) {
-  static std::map<std::pair<std::string, std::string>, std::string> builds;  // cached, because a sweep has thousands of cases
+  static std::map<std::pair<std::string, std::string>, std::string>
+      builds;  // cached, because a sweep has thousands of cases
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
@@ -197,9 +214,12 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   if (given.contains("task")) {
     const std::optional<PythonFile> task = parse_python_file(given["task"]);
     REQUIRE(task, "--task must be FILE.py[:KEY=VALUE,...], not '{}'", given["task"]);
-    REQUIRE(!given.contains("model"), "--model {} does not apply to --task {}, which defines its own", given["model"], task->file);
-    if (given.contains("case")) relocate("model", *task, line.options);
-    else given["model"] = given["task"];
+    REQUIRE(!given.contains("model"), "--model {} does not apply to --task {}, which defines its own", given["model"],
+            task->file);
+    if (given.contains("case"))
+      relocate("model", *task, line.options);
+    else
+      given["model"] = given["task"];
   }
   if (given.contains("case") && given.contains("algorithm") && parse_python_file(given["algorithm"])) {
     relocate("algorithm", *parse_python_file(given["algorithm"]), line.options);
@@ -217,7 +237,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   }
   if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"]);
   for (const char* name : {"cuda-graph", "cuda-streams"})
-    REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name, given[name]);
+    REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name,
+            given[name]);
   for (const Option& option : kExecution.options) given.emplace(option.name, option.default_value);
   for (const char* name : {"save-model", "cuda-graph", "if-changed"}) given[name] = in_lower_case(given[name]);
   line.data = given["data"];
@@ -228,9 +249,11 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   for (std::string& network : line.time_on) network = as_listed(network, topology::list_networks());
   REQUIRE(line.time_on.empty() || (line.trace.empty() && given["save-model"] == "none"),
           "--time-on trains nothing, so omit --trace and --save-model");
-  const auto normal = [](const std::string& path) { return (std::filesystem::current_path() / path).lexically_normal(); };
-  REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out), "--trace and --out must name different files, not both {}",
-          line.out);
+  const auto normal = [](const std::string& path) {
+    return (std::filesystem::current_path() / path).lexically_normal();
+  };
+  REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out),
+          "--trace and --out must name different files, not both {}", line.out);
   line.save_model = given["save-model"];
   const std::vector<std::string> saved = {"none", "average", "all"};
   if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
@@ -242,12 +265,14 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
   line.threads = static_cast<int>(threads);
   line.cuda_graph = given["cuda-graph"] == "on";
-  REQUIRE(line.cuda_graph || given["cuda-graph"] == "off", "--cuda-graph must be on or off, not {}", given["cuda-graph"]);
+  REQUIRE(line.cuda_graph || given["cuda-graph"] == "off", "--cuda-graph must be on or off, not {}",
+          given["cuda-graph"]);
   const int64_t streams = parse_integer(given["cuda-streams"], "--cuda-streams");
   REQUIRE(streams >= 1 && streams <= 32, "--cuda-streams must be from 1 to 32, not {}", streams);
   line.cuda_streams = static_cast<int>(streams);
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
-  REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}", given["checkpoint-every"]);
+  REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}",
+          given["checkpoint-every"]);
   const std::vector<std::string> actions = {"refuse", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);

@@ -23,7 +23,9 @@ using Fit = std::optional<FittingValue>;  // empty if the default fits
 
 bool has_default(const Options& options, const char* name) { return options.text(name) == Options().text(name); }
 
-std::string option_text(const Options& options, const char* name) { return fmt::format("--{} {}", name, options.text(name)); }
+std::string option_text(const Options& options, const char* name) {
+  return fmt::format("--{} {}", name, options.text(name));
+}
 
 /// Returns an option's value, with the whole path if it names a file.
 std::string with_path(const Options& options, const char* name, const std::string& data) {
@@ -41,7 +43,8 @@ Fit fit_device(const Options& options, const std::string&) {
 bool is_collaboration(const Options& options) { return options.text("dataset").starts_with("collaboration:"); }
 
 Fit fit_model(const Options& options, const std::string&) {
-  if (options.text("dataset") == "ag_news" || is_collaboration(options)) return {{"mlp", "because these samples are no images"}};
+  if (options.text("dataset") == "ag_news" || is_collaboration(options))
+    return {{"mlp", "because these samples are no images"}};
   return {};
 }
 
@@ -58,14 +61,18 @@ Fit fit_algorithm(const Options& options, const std::string&) {
 }
 
 Fit fit_workers(const Options& options, const std::string& data) {
-  const auto count = [](auto workers, const std::string& reason) { return FittingValue{fmt::format("{}", workers), reason}; };
-  if (const auto workers = topology::fixed_size(with_path(options, "topology", data))) return count(*workers, "the size of the graph");
+  const auto count = [](auto workers, const std::string& reason) {
+    return FittingValue{fmt::format("{}", workers), reason};
+  };
+  if (const auto workers = topology::fixed_size(with_path(options, "topology", data)))
+    return count(*workers, "the size of the graph");
   if (options.text("skew").starts_with("file:")) {
     const std::string path = split_argument(with_path(options, "skew", data)).argument;
     return count(partitions::read_partition_file(path).partition.size(), "as in the file of --skew");
   }
   if (options.text("model") == "quadratics" && options.text("dataset").starts_with("file:"))
-    return count(load_quadratics(split_argument(with_path(options, "dataset", data)).argument).workers, "as in the file of --dataset");
+    return count(load_quadratics(split_argument(with_path(options, "dataset", data)).argument).workers,
+                 "as in the file of --dataset");
   for (const std::string name : {"sample-time", "stream", "latency", "bandwidth"}) {
     const auto values = std::ranges::count(options.text(name), ',') + 1;
     const auto side = std::lround(std::sqrt(values));
@@ -93,7 +100,8 @@ bool runs_on_default_graph(const AlgorithmEntry& algorithm, const Options& optio
 Fit fit_topology(const Options& options, const std::string&) {
   const AlgorithmEntry& algorithm = find_algorithm(options.text("algorithm")).entry;
   if (!runs_on_default_graph(algorithm, options)) return {{algorithm.own_topology, "the graph of " + algorithm.name}};
-  if (is_collaboration(options) && options.integer("workers") > 3) return {{"star", "because worker 0 aligns the data of all"}};
+  if (is_collaboration(options) && options.integer("workers") > 3)
+    return {{"star", "because worker 0 aligns the data of all"}};
   return {};
 }
 
@@ -124,8 +132,11 @@ struct FittingRule {
   Fit (*fit)(const Options& options, const std::string& data);
 };
 // A rule sees what those before it have chosen.
-constexpr FittingRule kFittingRules[] = {
-    {"device", fit_device}, {"model", fit_model}, {"algorithm", fit_algorithm}, {"workers", fit_workers}, {"topology", fit_topology}};
+constexpr FittingRule kFittingRules[] = {{"device", fit_device},
+                                         {"model", fit_model},
+                                         {"algorithm", fit_algorithm},
+                                         {"workers", fit_workers},
+                                         {"topology", fit_topology}};
 
 }  // namespace
 

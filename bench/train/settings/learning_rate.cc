@@ -47,12 +47,14 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
       REQUIRE(!has_argument, "'{}' in --lr-schedule: cosine takes no argument, since it ends with the run", part);
       REQUIRE(!std::exchange(has_cosine_, true), "--lr-schedule '{}' has cosine twice", schedule);
     } else if (name == "decay" && has_second) {
-      decays_.push_back({parse_duration(first, "the time in '" + part + "'"), parse_number(second, "the factor of '" + part + "'")});
+      decays_.push_back(
+          {parse_duration(first, "the time in '" + part + "'"), parse_number(second, "the factor of '" + part + "'")});
       REQUIRE(decays_.back().from.count >= 0 && decays_.back().factor > 0,
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
       fail(
-          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR, inverse:EPOCHS "
+          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR, "
+          "inverse:EPOCHS "
           "and cosine, not '{}'",
           part);
     }
@@ -62,14 +64,16 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
 double LearningRate::at(double epoch, int64_t step, double epochs_per_step, int64_t steps) const {
   if (!has_cosine_) return rate(epoch, step, epochs_per_step, 1);
   const double begin = warmup_.is_steps ? warmup_.count : warmup_.count / epochs_per_step;
-  return rate(epoch, step, epochs_per_step, cosine_factor(static_cast<double>(step) - begin, static_cast<double>(steps) - begin));
+  return rate(epoch, step, epochs_per_step,
+              cosine_factor(static_cast<double>(step) - begin, static_cast<double>(steps) - begin));
 }
 
 double LearningRate::at(double epoch, int64_t step, const SampleCount& samples, int64_t steps) const {
   if (!samples.is_uneven()) return at(epoch, step, samples.epoch_after(1), steps);
   const double epochs_in_step = samples.epoch_after(step + 1) - samples.epoch_after(step);
   if (!has_cosine_) return rate(epoch, step, epochs_in_step, 1);
-  const double begin = warmup_.is_steps ? samples.epoch_after(std::min(steps, static_cast<int64_t>(warmup_.count))) : warmup_.count;
+  const double begin =
+      warmup_.is_steps ? samples.epoch_after(std::min(steps, static_cast<int64_t>(warmup_.count))) : warmup_.count;
   return rate(epoch, step, epochs_in_step, cosine_factor(epoch - begin, samples.epoch_after(steps) - begin));
 }
 

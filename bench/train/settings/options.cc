@@ -18,30 +18,44 @@ const std::vector<OptionGroup>& case_options() {
         {"model", "lenet", "Network. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
-         "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch (biases too) | "
+         "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch "
+         "(biases too) | "
          "file:RESULT.h5 (every worker starts from the averaged model that --save-model has stored there)."},
         {"pixels", "standard",
-         "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean training image) | "
-         "relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of torchvision's networks)."},
+         "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean "
+         "training image) | "
+         "relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of torchvision's "
+         "networks)."},
         {"augment", "none",
-         "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the image, and mirrors). "
+         "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the "
+         "image, and mirrors). "
          "Determined by seed, worker, sample and pass."},
-        {"running-stats", "local", "Batch norm's running statistics: local | mixed (exchanged like parameters) | frozen."}}},
+        {"running-stats", "local",
+         "Batch norm's running statistics: local | mixed (exchanged like parameters) | frozen."}}},
       {"Communication",
-       {{"workers", "16", "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},
-        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default takes its own.", kCommon},
-        {"algorithm", "d_psgd",
-         "Training algorithm, as NAME[:KEY=VALUE,...], or your own as FILE.py[:KEY=VALUE,...]. With --case, it says where that file is.",
+       {{"workers", "16",
+         "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},
+        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default takes its own.",
          kCommon},
-        {"weights", "metropolis", "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
+        {"algorithm", "d_psgd",
+         "Training algorithm, as NAME[:KEY=VALUE,...], or your own as FILE.py[:KEY=VALUE,...]. With --case, it says "
+         "where that file is.",
+         kCommon},
+        {"weights", "metropolis",
+         "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
         {"codec", "none", "Message compression, for algorithms that support it."},
-        {"as-published", "false", "Allow a published codec with which training can diverge. The result carries a warning."},
-        {"drop", "0", "Probability of losing a message, determined by seed, edge and round. Each algorithm has its own rule for this."},
+        {"as-published", "false",
+         "Allow a published codec with which training can diverge. The result carries a warning."},
+        {"drop", "0",
+         "Probability of losing a message, determined by seed, edge and round. Each algorithm has its own rule for "
+         "this."},
         {"absence", "none",
-         "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) | FILE.csv (with "
+         "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) "
+         "| FILE.csv (with "
          "the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
-         "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is nccl). library does not "
+         "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is "
+         "nccl). library does not "
          "give the same bits on other rank counts, and the result carries a warning."},
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
@@ -49,23 +63,30 @@ const std::vector<OptionGroup>& case_options() {
         {"batch", "32", "Samples per worker and step.", kCommon},
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
-         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that starts above 0), "
-         "decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 from the end of the warm-up to the end "
+         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that "
+         "starts above 0), "
+         "decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 from the end of "
+         "the warm-up to the end "
          "of the run). Times may be steps: decay:5900steps:0.1."},
         {"optimizer", "sgd", "Local optimiser: sgd | adam | adamw (beta1 is --momentum, beta2 is 0.999)."},
         {"momentum", "0.9", "Momentum of the local optimiser, or 0 for none."},
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
         {"weight-decay", "0.0001", "L2 penalty, added to the gradient; adamw applies it to the model directly."},
         {"clip-norm", "none",
-         "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum and any averaging."},
-        {"stop-at", "none", "Quadratics only: stop at the first evaluation where the mean model's loss is this close to the optimum."},
-        {"seed", "1", "Seed of all random numbers. Covers the initial parameters, the split and the sample order.", kCommon},
+         "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
+         "and any averaging."},
+        {"stop-at", "none",
+         "Quadratics only: stop at the first evaluation where the mean model's loss is this close to the optimum."},
+        {"seed", "1", "Seed of all random numbers. Covers the initial parameters, the split and the sample order.",
+         kCommon},
         {"device", "host", "Compute device: host (or cpu) | cuda (or gpu).", kCommon},
         {"kernels", "auto",
-         "Kernel versions: auto (the device's defaults) | ref (reference loops on the host, accumulating in double). On cuda also hand "
+         "Kernel versions: auto (the device's defaults) | ref (reference loops on the host, accumulating in double). "
+         "On cuda also hand "
          "(same as auto) | vendor (cuDNN where available) | hand:OPERATION=VERSION,..."},
         {"precision", "fp32",
-         "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) | 3xtf32 (three tf32 "
+         "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) "
+         "| 3xtf32 (three tf32 "
          "products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1", "Epochs between evaluations. May be a fraction, steps (50steps) or virtual seconds (30s)."},
@@ -74,26 +95,35 @@ const std::vector<OptionGroup>& case_options() {
         {"eval-workers", "64", "Maximum number of workers to evaluate. Larger runs evaluate a fixed sample."},
         {"eval-point", "after_mixing",
          "Models to evaluate: after_mixing | before_mixing (after the local step). Does not affect training."},
-        {"eval-gossip", "0", "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
+        {"eval-gossip", "0",
+         "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
         {"eval-own", "false",
-         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share with its mix of "
+         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share "
+         "with its mix of "
          "labels."},
-        {"holdout", "0", "Size of a class-balanced validation set, held out from training and evaluated instead of the test set."},
+        {"holdout", "0",
+         "Size of a class-balanced validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
       {"Virtual clock",
        {{"sample-time", "0.001",
-         "Compute time per sample in seconds: one value, a comma-separated value per worker, uniform:LOW:HIGH or normal:MEAN:SD."},
+         "Compute time per sample in seconds: one value, a comma-separated value per worker, uniform:LOW:HIGH or "
+         "normal:MEAN:SD."},
         {"network", "none",
-         "Simulated links between the workers: a name, or FILE.csv. With none, --latency and --bandwidth describe them."},
-        {"mean-route", "fastest", "Way of an exact mean: fastest | ring | tree | hub | hub:WORKER. Changes virtual times only."},
+         "Simulated links between the workers: a name, or FILE.csv. With none, --latency and --bandwidth describe "
+         "them."},
+        {"mean-route", "fastest",
+         "Way of an exact mean: fastest | ring | tree | hub | hub:WORKER. Changes virtual times only."},
         {"latency", "0.0001",
-         "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by sender and "
+         "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by "
+         "sender and "
          "receiver."},
         {"bandwidth", "125000000",
-         "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n values have the latter on "
+         "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n "
+         "values have the latter on "
          "the diagonal."},
         {"stream", "none",
-         "Samples that arrive at each worker per second, from 8 to 1024. Workers wait for their batches. Takes the forms of --sample-time, "
+         "Samples that arrive at each worker per second, from 8 to 1024. Workers wait for their batches. Takes the "
+         "forms of --sample-time, "
          "or the ScaDLES paper's uniform38, uniform300, normal64 or normal256."}}},
   };
   return table;

@@ -40,7 +40,8 @@ std::optional<PythonFile> parse_python_file(const std::string& text) {
     const std::string key = argument.substr(0, equals);
     REQUIRE(values.emplace(key, spell_python_value(argument.substr(equals + 1))).second, "{} has {}= twice", text, key);
   }
-  for (const auto& [key, value] : values) name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);
+  for (const auto& [key, value] : values)
+    name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);
   return name;
 }
 

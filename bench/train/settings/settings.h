@@ -4,11 +4,11 @@
 #include <map>
 #include <string>
 
-#include "bench/train/step/context.h"
 #include "bench/train/models/architecture.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
 #include "bench/train/settings/python_file.h"
+#include "bench/train/step/context.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/queue.h"
 
@@ -20,8 +20,8 @@ inline constexpr int kCudaStreams = 4;
 struct Settings {
   Options options;  ///< with files identified by their content
   std::string case_string;
-  std::string data;                            ///< the folder of --data, or empty
-  std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
+  std::string data;       ///< the folder of --data, or empty
+  std::string variant{};  ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
   std::map<std::string, std::string> located;  ///< the options that may name a file, with its path
   std::optional<PythonFile> task{};            ///< --task, with the path of its file
   std::optional<PythonFile> algorithm_file{};  ///< --algorithm FILE.py, likewise

@@ -44,7 +44,8 @@ TEST(CaseString, EachOptionRoundTrips) {
 
 TEST(CaseString, AllOptionsTogetherSortedByKey) {
   Options options;
-  for (const auto& [name, default_value] : kDefaults.all()) options.set(name, is_digits_only(name) ? "12" : std::string("not-") + name);
+  for (const auto& [name, default_value] : kDefaults.all())
+    options.set(name, is_digits_only(name) ? "12" : std::string("not-") + name);
   const std::string text = to_case_string(options);
   EXPECT_EQ(from_case_string(text), options);
   const std::string segments = "train:not-dataset/not-model/not-norm/not-topology/n12/not-skew/not-algorithm/seed12/";
@@ -69,46 +70,51 @@ TEST(CaseString, ValuesMayContainColonsAndResembleSegments) {
     const Options options = with(changes);
     EXPECT_EQ(from_case_string(to_case_string(options)), options) << to_case_string(options);
   }
-  EXPECT_NE(refusal([] { to_case_string(with({{"topology", "a/b"}})); }).find("--topology cannot be 'a/b'"), std::string::npos);
+  EXPECT_NE(refusal([] { to_case_string(with({{"topology", "a/b"}})); }).find("--topology cannot be 'a/b'"),
+            std::string::npos);
 }
 
 TEST(CaseString, OneValueHasOneSpelling) {
-  EXPECT_EQ(
-      to_case_string(with({{"seed", "007"}, {"skew", "label:80.0"}, {"lr", "1e-1"}, {"epochs", "3.0"}, {"lr-schedule", "decay:02:.1"}})),
-      "train:fashion_mnist/lenet/group/ring/n16/label:80/d_psgd/seed7/lr=0.1/lr-schedule=decay:2:0.1");
+  EXPECT_EQ(to_case_string(with({{"seed", "007"},
+                                 {"skew", "label:80.0"},
+                                 {"lr", "1e-1"},
+                                 {"epochs", "3.0"},
+                                 {"lr-schedule", "decay:02:.1"}})),
+            "train:fashion_mnist/lenet/group/ring/n16/label:80/d_psgd/seed7/lr=0.1/lr-schedule=decay:2:0.1");
   EXPECT_EQ(from_case_string("train:fashion_mnist/lenet/group/ring/n016/iid/d_psgd/seed01/lr=5e-2"), Options());
 }
 
 TEST(CaseString, EachNumberHasOneSpelling) {
-  for (const auto& [typed, spelled] : std::map<std::string, std::string>{{"007", "7"},
-                                                                         {"0.10", "0.1"},
-                                                                         {"1e-1", "0.1"},
-                                                                         {".5", "0.5"},
-                                                                         {"5.", "5"},
-                                                                         {"1e3", "1000"},
-                                                                         {"-0.0", "0"},
-                                                                         {"-0", "0"},
-                                                                         {"0.1000000000000000055511151231257827", "0.1"},
-                                                                         {"9223372036854775807", "9223372036854775807"},
-                                                                         {"18446744073709551615", "18446744073709551615"},
-                                                                         {"label:80.0", "label:80"},
-                                                                         {"decay:02:1e-1,warmup:0.50", "decay:2:0.1,warmup:0.5"},
-                                                                         {"synthetic:08x8.0x1,4,064,16", "synthetic:8x8x1,4,64,16"},
-                                                                         {"hand:mix=01", "hand:mix=1"},
-                                                                         {"050steps", "50steps"},
-                                                                         {"mirror+crop:02", "mirror+crop:2"},
-                                                                         {"resnet20", "resnet20"},
-                                                                         {"resnet020", "resnet020"},
-                                                                         {"fan-in", "fan-in"},
-                                                                         {"nan", "nan"},
-                                                                         {"inf", "inf"},
-                                                                         {"1e999", "1e999"},
-                                                                         {"0.9x", "0.9x"},
-                                                                         {"", ""},
-                                                                         {":", ":"},
-                                                                         {"a::b", "a::b"},
-                                                                         {"x", "x"},
-                                                                         {"file:007.h5", "file:007.h5"}}) {
+  for (const auto& [typed, spelled] :
+       std::map<std::string, std::string>{{"007", "7"},
+                                          {"0.10", "0.1"},
+                                          {"1e-1", "0.1"},
+                                          {".5", "0.5"},
+                                          {"5.", "5"},
+                                          {"1e3", "1000"},
+                                          {"-0.0", "0"},
+                                          {"-0", "0"},
+                                          {"0.1000000000000000055511151231257827", "0.1"},
+                                          {"9223372036854775807", "9223372036854775807"},
+                                          {"18446744073709551615", "18446744073709551615"},
+                                          {"label:80.0", "label:80"},
+                                          {"decay:02:1e-1,warmup:0.50", "decay:2:0.1,warmup:0.5"},
+                                          {"synthetic:08x8.0x1,4,064,16", "synthetic:8x8x1,4,64,16"},
+                                          {"hand:mix=01", "hand:mix=1"},
+                                          {"050steps", "50steps"},
+                                          {"mirror+crop:02", "mirror+crop:2"},
+                                          {"resnet20", "resnet20"},
+                                          {"resnet020", "resnet020"},
+                                          {"fan-in", "fan-in"},
+                                          {"nan", "nan"},
+                                          {"inf", "inf"},
+                                          {"1e999", "1e999"},
+                                          {"0.9x", "0.9x"},
+                                          {"", ""},
+                                          {":", ":"},
+                                          {"a::b", "a::b"},
+                                          {"x", "x"},
+                                          {"file:007.h5", "file:007.h5"}}) {
     EXPECT_EQ(partitions::one_spelling(typed), spelled) << typed;
     EXPECT_EQ(partitions::one_spelling(spelled), spelled);
   }
@@ -117,7 +123,8 @@ TEST(CaseString, EachNumberHasOneSpelling) {
 TEST(CaseString, OptionsMayComeInAnyOrderWithTheirDefaults) {
   const std::string start = std::string(kStandard) + "/";
   EXPECT_EQ(from_case_string(start + "lr=0.05/epochs=3"), Options());
-  EXPECT_EQ(from_case_string(start + "lr=0.1/batch=8/epochs=9"), with({{"lr", "0.1"}, {"batch", "8"}, {"epochs", "9"}}));
+  EXPECT_EQ(from_case_string(start + "lr=0.1/batch=8/epochs=9"),
+            with({{"lr", "0.1"}, {"batch", "8"}, {"epochs", "9"}}));
 }
 
 TEST(CaseString, RejectsMalformedInput) {
@@ -161,14 +168,20 @@ TEST(Options, SuggestTheNearestName) {
 }
 
 TEST(Options, ParseWholeValuesAndNameTheOption) {
-  const Options options =
-      with({{"lr", "1e-3"}, {"seed", "12"}, {"trajectory", "true"}, {"momentum", "0.9x"}, {"batch", "1.5"}, {"init", "yes"}});
+  const Options options = with({{"lr", "1e-3"},
+                                {"seed", "12"},
+                                {"trajectory", "true"},
+                                {"momentum", "0.9x"},
+                                {"batch", "1.5"},
+                                {"init", "yes"}});
   EXPECT_EQ(options.number("lr"), 1e-3);
   EXPECT_EQ(options.integer("seed"), 12);
   EXPECT_TRUE(options.flag("trajectory"));
   EXPECT_FALSE(Options().flag("trajectory"));
-  EXPECT_NE(refusal([&] { options.number("momentum"); }).find("--momentum must be a number, not '0.9x'"), std::string::npos);
-  EXPECT_NE(refusal([&] { options.integer("batch"); }).find("--batch must be an integer, not '1.5'"), std::string::npos);
+  EXPECT_NE(refusal([&] { options.number("momentum"); }).find("--momentum must be a number, not '0.9x'"),
+            std::string::npos);
+  EXPECT_NE(refusal([&] { options.integer("batch"); }).find("--batch must be an integer, not '1.5'"),
+            std::string::npos);
   EXPECT_NE(refusal([&] { options.flag("init"); }).find("--init must be true or false, not 'yes'"), std::string::npos);
 }
 
@@ -194,13 +207,15 @@ TEST(LearningRate, Constant) {
 TEST(LearningRate, WarmsUpStepByStepFromZero) {
   const LearningRate rate(0.5, "warmup:2");
   constexpr int kStepsPerEpoch = 8;  // a power of two: all rates are exact
-  for (int step = 0; step < 2 * kStepsPerEpoch; ++step) EXPECT_EQ(rate.at(step / 8.0), 0.5 * step / 16.0) << "step " << step;
+  for (int step = 0; step < 2 * kStepsPerEpoch; ++step)
+    EXPECT_EQ(rate.at(step / 8.0), 0.5 * step / 16.0) << "step " << step;
   EXPECT_EQ(rate.at(2), 0.5);
   EXPECT_EQ(rate.at(7), 0.5);
   EXPECT_EQ(LearningRate(0.5, "warmup:0").at(0), 0.5) << "no warm-up at all, not a division by zero";
   EXPECT_EQ(LearningRate(0.5, "warmup:0.25").at(0.125), 0.25);
   for (const char* ramp : {"ramp:2", "ramp:4steps"})  // one step ahead
-    for (int step = 0; step < 6; ++step) EXPECT_EQ(LearningRate(4, ramp).at(step / 2.0, step, 0.5), std::min(step + 1, 4)) << ramp;
+    for (int step = 0; step < 6; ++step)
+      EXPECT_EQ(LearningRate(4, ramp).at(step / 2.0, step, 0.5), std::min(step + 1, 4)) << ramp;
 }
 
 TEST(LearningRate, DecaysFromTheirEpochOn) {
@@ -227,9 +242,11 @@ TEST(LearningRate, InverseFallsAsOneOverTheStep) {
 TEST(LearningRate, CosineIsThatOfPyTorchAndHuggingFace) {  // six steps, two to an epoch
   const std::vector<double> annealed = {1, 0.9330127018922194, 0.75, 0.5, 0.25, 0.0669872981077807};
   const std::vector<double> warmed = {0, 0.5, 1, 0.8535533905932737, 0.5, 0.14644660940672627};
-  for (const auto& [schedule, factors] : {std::pair{"cosine", annealed}, {"warmup:2steps,cosine", warmed}, {"cosine,warmup:1", warmed}})
+  for (const auto& [schedule, factors] :
+       {std::pair{"cosine", annealed}, {"warmup:2steps,cosine", warmed}, {"cosine,warmup:1", warmed}})
     for (std::size_t step = 0; step < 6; ++step)
-      EXPECT_NEAR(LearningRate(2, schedule).at(static_cast<double>(step) / 2, static_cast<int64_t>(step), 0.5, 6), 2 * factors[step], 1e-15)
+      EXPECT_NEAR(LearningRate(2, schedule).at(static_cast<double>(step) / 2, static_cast<int64_t>(step), 0.5, 6),
+                  2 * factors[step], 1e-15)
           << schedule;
   EXPECT_EQ(LearningRate(2, "warmup:8steps,cosine").at(2, 4, 0.5, 6), 1) << "a run that ends in its warm-up";
 }
@@ -267,7 +284,8 @@ TEST(LearningRate, RejectsMalformedSchedules) {
                                "Constant",
                                "warmup: 1"}) {
     const std::string sentence = refusal([&] { LearningRate(0.05, schedule); });
-    EXPECT_TRUE(sentence.find("--lr-schedule") != std::string::npos || sentence.find('\'') != std::string::npos) << schedule;
+    EXPECT_TRUE(sentence.find("--lr-schedule") != std::string::npos || sentence.find('\'') != std::string::npos)
+        << schedule;
   }
   for (const double base : {0.0, -0.1}) EXPECT_THROW(LearningRate(base, "constant"), Error);
 }

@@ -17,8 +17,8 @@
 #include <string>
 
 #include "bench/harness/environment.h"
-#include "bench/train/run/case_runner.h"
 #include "bench/train/models/models.h"
+#include "bench/train/run/case_runner.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/tasks/make_task.h"
@@ -41,8 +41,12 @@ void describe(CLI::App& app, CommandLine& line) {
   std::vector<std::string> models;
   for (const Named& model : list_models()) models.push_back(model.name);
   app.add_flag("--list")->description("List the networks");
-  app.add_option("--batch", line.speed.batch, "Samples per worker and step")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_option("--repetitions", line.speed.repetitions, "Repetitions per median")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--batch", line.speed.batch, "Samples per worker and step")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
+  app.add_option("--repetitions", line.speed.repetitions, "Repetitions per median")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
   app.add_option("--micro-batch", line.speed.micro_batch, "Networks: micro-batch size; 0: the model's default")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
@@ -51,13 +55,20 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--model", line.speed.model, "Time only this network")
       ->transform([](const std::string& model) { return as_listed(model, list_models()); })
       ->check(CLI::IsMember(models).description(""));
-  app.add_option("--threads", line.speed.threads, "Networks: compute threads")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for 'skewbench bench pytorch')")->needs("--model");
-  app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")->check(CLI::PositiveNumber);
-  app.add_option("--limit", line.memory_limit, "Memory: limit in GB")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--threads", line.speed.threads, "Networks: compute threads")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
+  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for 'skewbench bench pytorch')")
+      ->needs("--model");
+  app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")
+      ->check(CLI::PositiveNumber);
+  app.add_option("--limit", line.memory_limit, "Memory: limit in GB")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
   for (const std::string name : {"algorithm", "topology", "dataset"}) {
     const auto set = [&line, name](const std::string& value) { line.options.set(name, value); };
-    app.add_option_function<std::string>("--" + name, set, "Memory: as for train")->default_str(line.options.text(name));
+    app.add_option_function<std::string>("--" + name, set, "Memory: as for train")
+        ->default_str(line.options.text(name));
   }
   app.add_option("--data", line.data, "Memory: as for train");
   app.add_option("--device", line.device, "cuda: time whole steps on one GPU")
@@ -74,7 +85,8 @@ void describe(CLI::App& app, CommandLine& line) {
 void require_options_of_device(const CLI::App& app, bool on_device, int ranks) {
   for (const char* name : {"--workers", "--kernels", "--precision", "--cuda-graph", "--cuda-streams"})
     REQUIRE(on_device || app.count(name) == 0, "{} requires --device cuda", name);
-  for (const char* name : {"--training", "--memory", "--layers", "--threads", "--micro-batch", "--algorithm", "--topology", "--dataset"})
+  for (const char* name :
+       {"--training", "--memory", "--layers", "--threads", "--micro-batch", "--algorithm", "--topology", "--dataset"})
     REQUIRE(!on_device || app.count(name) == 0, "{} requires --device host", name);
   REQUIRE(!on_device || ranks == 1, "--device cuda times one GPU on 1 rank, not {}", ranks);
 }
@@ -85,8 +97,9 @@ void print_header(const exchange::Communicator& communicator, int threads, bool&
   if (communicator.rank() != 0) return;
   std::map<std::string, std::string> known;
   for (const auto& [key, value] : harness::describe_environment(cores, "")) known[key] = value;
-  fmt::print("# {}, {}, oneDNN {}\n# ranks: {} of {}; cores: {}; {}oversubscribed\n", known["cpu"], dnnl_support::instruction_set(),
-             dnnl_support::onednn_version(), cores.ranks, threads == 1 ? "one thread" : fmt::format("{} threads", threads), cores.cores,
+  fmt::print("# {}, {}, oneDNN {}\n# ranks: {} of {}; cores: {}; {}oversubscribed\n", known["cpu"],
+             dnnl_support::instruction_set(), dnnl_support::onednn_version(), cores.ranks,
+             threads == 1 ? "one thread" : fmt::format("{} threads", threads), cores.cores,
              cores.is_oversubscribed ? "" : "not ");
 }
 

@@ -8,7 +8,9 @@
 
 namespace skewbench::train {
 
-inline double now() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
+inline double now() {
+  return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count();
+}
 
 /// Requires at least one value. Returns the upper median for an even count.
 inline double median(std::vector<double> values) {

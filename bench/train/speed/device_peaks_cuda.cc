@@ -36,8 +36,12 @@ Peaks device_peaks() {
   const squared_distance::Distance reading{count, a.data(), b.data(), distance.data()};
   Peaks peaks;
   peaks.bytes_per_second =  // a read-only stream is expected to be faster: no bus turnarounds
-      std::max(best_rate([&] { return launch_triad(a.data(), b.data(), out.data(), count, nullptr), 12.0 * static_cast<double>(count); }),
-               best_rate([&] { return squared_distance::launch<1>(reading, out.data(), nullptr), 8.0 * static_cast<double>(count); }));
+      std::max(best_rate([&] {
+                 return launch_triad(a.data(), b.data(), out.data(), count, nullptr), 12.0 * static_cast<double>(count);
+               }),
+               best_rate([&] {
+                 return squared_distance::launch<1>(reading, out.data(), nullptr), 8.0 * static_cast<double>(count);
+               }));
   peaks.flops_per_second = best_rate([&] { return launch_fma(sums.data(), blocks, 4096, nullptr); });
   peaks.tensor_flops_per_second = best_rate([&] { return launch_tensor(sums.data(), blocks, 2048, nullptr); });
   peaks.measure = device_peaks;

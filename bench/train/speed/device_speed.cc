@@ -6,11 +6,11 @@
 
 #include "bench/harness/spread.h"
 #include "bench/train/models/network.h"
+#include "bench/train/run/trainer.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/device_peaks.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/speed/verdict.h"
-#include "bench/train/run/trainer.h"
 
 namespace skewbench::train {
 namespace {
@@ -28,7 +28,8 @@ using Phases = std::array<double, kPhases>;  // seconds per worker
 class DeviceRun {
  public:
   DeviceRun(const Settings& settings, const exchange::Communicator& communicator)
-      : settings_(settings), data_(load_case(settings)), trainer_(settings, data_.dataset, data_.partition, communicator) {
+      : settings_(settings), data_(load_case(settings)),
+        trainer_(settings, data_.dataset, data_.partition, communicator) {
     trainer_.begin_step(0);
   }
 
@@ -48,8 +49,10 @@ class DeviceRun {
     ctx_.memory().wait();
     const double start = now();
     for (int64_t step = 0; step < steps; ++step) {
-      if (is_alone) ctx_.train_and_step(0, ctx_.optimizer(), ctx_.x(0), {momentum_(0)});
-      else trainer_.step(0);
+      if (is_alone)
+        ctx_.train_and_step(0, ctx_.optimizer(), ctx_.x(0), {momentum_(0)});
+      else
+        trainer_.step(0);
     }
     ctx_.memory().wait();
     return (now() - start) / static_cast<double>(steps * (is_alone ? 1 : ctx_.workers()));
@@ -77,7 +80,8 @@ class DeviceRun {
     events.back().wait();
     trainer_.queue()->use_graphs(settings_.cuda_graph);
     ctx_.task().between_layers = original;
-    REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the network has {}", done, layers);
+    REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the network has {}", done,
+            layers);
     if (was_too_short && hold_ < kLongestHold) return hold_ *= 2, time_phases();
     Phases seconds{};
     for (std::size_t i = 0; i < phases.size(); ++i) seconds[phases[i]] += events[i + 1].seconds_since(events[i]);
@@ -86,7 +90,8 @@ class DeviceRun {
   }
 
  private:
-  static constexpr int64_t kLongestHold = 1 << 23;  // tens of milliseconds; no delay helps if the launches fill CUDA's queue
+  static constexpr int64_t kLongestHold =
+      1 << 23;  // tens of milliseconds; no delay helps if the launches fill CUDA's queue
 
   void gradient() { ctx_.train(0, ctx_.x(0), ctx_.gradient()); }
   void update() { ctx_.step_of(ctx_.optimizer(), ctx_.x(0), ctx_.gradient(), ctx_.x(0), {momentum_(0)}); }
@@ -102,12 +107,13 @@ class DeviceRun {
 };
 
 double flops_peak(const Peaks& peaks, const std::string& precision) {
-  return std::max(peaks.flops_per_second, precision == "fp32" ? 0 : peaks.tensor_flops_per_second / (precision == "tf32" ? 1 : 3));
+  return std::max(peaks.flops_per_second,
+                  precision == "fp32" ? 0 : peaks.tensor_flops_per_second / (precision == "tf32" ? 1 : 3));
 }
 
 /// Without `peaks` the device is emulated: everything runs once, and no time is printed.
-bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settings& settings, const std::optional<Peaks>& peaks,
-             const exchange::Communicator& communicator) {
+bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settings& settings,
+             const std::optional<Peaks>& peaks, const exchange::Communicator& communicator) {
   DeviceRun run(settings, communicator);
   if (!run.has_right_gradient()) {
     fmt::print("INCORRECT {}: its gradient differs from the host's\n", c.name());
@@ -122,8 +128,10 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settin
   std::array<std::vector<double>, 2> steps;  // [is_alone][repetition]
   for (const bool is_alone : {true, false}) {
     run.time_steps(kWarmUps, is_alone);
-    const double fitting = peaks ? kRepetitionSeconds / run.time_steps(1, is_alone) / (is_alone ? 1 : options.workers) : 0;
-    for (int64_t i = 0; i < repetitions; ++i) steps[is_alone].push_back(run.time_steps(1 + static_cast<int64_t>(fitting), is_alone));
+    const double fitting =
+        peaks ? kRepetitionSeconds / run.time_steps(1, is_alone) / (is_alone ? 1 : options.workers) : 0;
+    for (int64_t i = 0; i < repetitions; ++i)
+      steps[is_alone].push_back(run.time_steps(1 + static_cast<int64_t>(fitting), is_alone));
   }
   std::array<std::vector<double>, kPhases> phases;
   for (int64_t i = 0; i < repetitions; ++i) {
@@ -137,11 +145,11 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settin
   bool is_plausible = true;
   if (peaks) {
     for (const bool is_alone : {true, false})
-      is_plausible &= print_device_row(c.name(), run.architecture(), options.batch, is_alone ? 1 : options.workers, median(steps[is_alone]),
-                                       peak, peaks->bytes_per_second);
+      is_plausible &= print_device_row(c.name(), run.architecture(), options.batch, is_alone ? 1 : options.workers,
+                                       median(steps[is_alone]), peak, peaks->bytes_per_second);
     if (is_plausible)
-      fmt::print("       device ms: forward {:.3f}, backward {:.3f}, update {:.3f}, mix {:.3f}\n", median(phases[kForward]),
-                 median(phases[kBackward]), median(phases[kUpdate]), median(phases[kMix]));
+      fmt::print("       device ms: forward {:.3f}, backward {:.3f}, update {:.3f}, mix {:.3f}\n",
+                 median(phases[kForward]), median(phases[kBackward]), median(phases[kUpdate]), median(phases[kMix]));
   } else {
     fmt::print("PASSED {}: not timed\n", c.name());
   }
@@ -152,17 +160,20 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settin
 
 }  // namespace
 
-bool print_device_row(const std::string& name, const Architecture& architecture, int64_t batch, int workers, double seconds,
-                      double flops_peak, double bytes_peak) {
+bool print_device_row(const std::string& name, const Architecture& architecture, int64_t batch, int workers,
+                      double seconds, double flops_peak, double bytes_peak) {
   const double samples = static_cast<double>(batch) / seconds, rate = samples * architecture.flops_per_sample();
   const int64_t passes = workers == 1 ? 8 : 10;  // over a flat vector: forward 1, backward 2, update 5, mix 2
-  const auto bytes = static_cast<double>(4 * (2 * batch * architecture.activation_size() + passes * architecture.layout().parameters()));
+  const auto bytes = static_cast<double>(
+      4 * (2 * batch * architecture.activation_size() + passes * architecture.layout().parameters()));
   const double by_compute = rate / flops_peak, by_memory = bytes / seconds / bytes_peak;
-  const std::string why = harness::why_mistrusted(by_compute, samples * architecture.least_flops_per_sample() / flops_peak);
-  if (!why.empty()) fmt::print("MISTRUSTED {}, {} workers: {}\n", name, workers, why);
+  const std::string why =
+      harness::why_mistrusted(by_compute, samples * architecture.least_flops_per_sample() / flops_peak);
+  if (!why.empty())
+    fmt::print("MISTRUSTED {}, {} workers: {}\n", name, workers, why);
   else
-    fmt::print("PASSED {:<29}{:>4}{:>9.3f}{:>11.0f}{:>9.0f}{:>7.1f} % {}\n", name, workers, 1e3 * seconds, samples, 1e-9 * rate,
-               100 * std::max(by_compute, by_memory), by_compute > by_memory ? 'c' : 'm');
+    fmt::print("PASSED {:<29}{:>4}{:>9.3f}{:>11.0f}{:>9.0f}{:>7.1f} % {}\n", name, workers, 1e3 * seconds, samples,
+               1e-9 * rate, 100 * std::max(by_compute, by_memory), by_compute > by_memory ? 'c' : 'm');
   return why.empty();
 }
 
@@ -173,7 +184,8 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
        options.model.empty() ? std::vector<std::string>{"resnet20", "lenet", "resnet18"} : std::vector{options.model}) {
     const MeasuredNetwork c = measured_networks(model).front();
     Settings settings =
-        settings_of(c, options.workers, options.batch, {{"device", "cuda"}, {"kernels", options.kernels}, {"precision", options.precision}},
+        settings_of(c, options.workers, options.batch,
+                    {{"device", "cuda"}, {"kernels", options.kernels}, {"precision", options.precision}},
                     /*samples=*/8 * options.workers * options.batch);
     settings.cuda_graph = options.cuda_graph == "on", settings.cuda_streams = options.cuda_streams;
     cases.emplace_back(c, std::move(settings));
@@ -182,13 +194,16 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
   const device::Properties gpu = device::properties();
   REQUIRE(!gpu.is_on_cpu || !options.takes_turns, "the CUDA device is emulated, so its times cannot be compared");
   const std::optional<Peaks> peaks = gpu.is_on_cpu ? std::nullopt : std::optional(device_peaks());
-  fmt::print("# {}\n# d_psgd on a ring, batch {}, kernels {}, {}, graph {}\n", gpu.name, options.batch, options.kernels, options.precision,
-             options.cuda_graph);
+  fmt::print("# {}\n# d_psgd on a ring, batch {}, kernels {}, {}, graph {}\n", gpu.name, options.batch, options.kernels,
+             options.precision, options.cuda_graph);
   if (peaks)
-    fmt::print("# Measured peaks: {:.0f} GFLOP/s, {:.0f} GB/s; medians of {}, per worker and step\n{:<33}{:>7}{:>9}{:>11}{:>9}{:>11}\n",
-               1e-9 * flops_peak(*peaks, options.precision), 1e-9 * peaks->bytes_per_second, options.repetitions, "# verdict network",
-               "workers", "ms", "samples/s", "GFLOP/s", "roofline");
-  else fmt::print("# The device is emulated: steps are checked, but not timed.\n");
+    fmt::print(
+        "# Measured peaks: {:.0f} GFLOP/s, {:.0f} GB/s; medians of {}, per worker and "
+        "step\n{:<33}{:>7}{:>9}{:>11}{:>9}{:>11}\n",
+        1e-9 * flops_peak(*peaks, options.precision), 1e-9 * peaks->bytes_per_second, options.repetitions,
+        "# verdict network", "workers", "ms", "samples/s", "GFLOP/s", "roofline");
+  else
+    fmt::print("# The device is emulated: steps are checked, but not timed.\n");
   bool is_right = true;
   for (const auto& [c, settings] : cases) {
     is_right &= measure(c, options, settings, peaks, communicator);

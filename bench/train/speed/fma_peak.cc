@@ -33,17 +33,17 @@ struct Loop {
 
 constexpr float kOne = 1;
 
-#define RUN_X86(width)                                                                                                                     \
-  asm volatile("vzeroall\n vbroadcastss %1, %%" width                                                                                      \
-               "mm12\n"                                                                                                                    \
-               "1: .irp i, 0,1,2,3,4,5,6,7,8,9,10,11\n"                                                                                    \
-               "vfmadd231ps %%" width "mm12, %%" width "mm12, %%" width                                                                    \
-               "mm\\i\n .endr\n"                                                                                                           \
-               "dec %0\n jnz 1b\n vzeroupper"                                                                                              \
-               : "+r"(rounds)                                                                                                              \
-               : "m"(kOne)                                                                                                                 \
-               : "cc", "xmm0", "xmm1", "xmm2", "xmm3", "xmm4", "xmm5", "xmm6", "xmm7", "xmm8", "xmm9", "xmm10", "xmm11", "xmm12", "xmm13", \
-                 "xmm14", "xmm15")
+#define RUN_X86(width)                                                                                          \
+  asm volatile("vzeroall\n vbroadcastss %1, %%" width                                                           \
+               "mm12\n"                                                                                         \
+               "1: .irp i, 0,1,2,3,4,5,6,7,8,9,10,11\n"                                                         \
+               "vfmadd231ps %%" width "mm12, %%" width "mm12, %%" width                                         \
+               "mm\\i\n .endr\n"                                                                                \
+               "dec %0\n jnz 1b\n vzeroupper"                                                                   \
+               : "+r"(rounds)                                                                                   \
+               : "m"(kOne)                                                                                      \
+               : "cc", "xmm0", "xmm1", "xmm2", "xmm3", "xmm4", "xmm5", "xmm6", "xmm7", "xmm8", "xmm9", "xmm10", \
+                 "xmm11", "xmm12", "xmm13", "xmm14", "xmm15")
 
 Loop widest_loop() {
   if (__builtin_cpu_supports("avx512f")) return {16, 12, [](int64_t rounds) { RUN_X86("z"); }};
@@ -54,22 +54,25 @@ Loop widest_loop() {
 #elif defined(__aarch64__)
 
 #define SUMS "0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23"
-#define RUN_ARM(one, zero, multiply_add)                                                                                                  \
-  asm volatile(one "\n .irp i, " SUMS "\n" zero                                                                                           \
-                   "\n .endr\n"                                                                                                           \
-                   "1: .irp i, " SUMS "\n" multiply_add "\n .endr\n subs %0, %0, #1\n b.ne 1b"                                            \
-               : "+r"(rounds)                                                                                                             \
-               :                                                                                                                          \
-               : "cc", "p0", "v0", "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13", "v14", "v15", "v16", \
-                 "v17", "v18", "v19", "v20", "v21", "v22", "v23", "v24")
+#define RUN_ARM(one, zero, multiply_add)                                                                             \
+  asm volatile(one "\n .irp i, " SUMS "\n" zero                                                                      \
+                   "\n .endr\n"                                                                                      \
+                   "1: .irp i, " SUMS "\n" multiply_add "\n .endr\n subs %0, %0, #1\n b.ne 1b"                       \
+               : "+r"(rounds)                                                                                        \
+               :                                                                                                     \
+               : "cc", "p0", "v0", "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13", \
+                 "v14", "v15", "v16", "v17", "v18", "v19", "v20", "v21", "v22", "v23", "v24")
 
 Loop widest_loop() {
   if (!(getauxval(AT_HWCAP) & HWCAP_SVE))
-    return {4, 24, [](int64_t rounds) { RUN_ARM("fmov v24.4s, #1.0", "movi v\\i\\().4s, #0", "fmla v\\i\\().4s, v24.4s, v24.4s"); }};
+    return {4, 24, [](int64_t rounds) {
+              RUN_ARM("fmov v24.4s, #1.0", "movi v\\i\\().4s, #0", "fmla v\\i\\().4s, v24.4s, v24.4s");
+            }};
   int64_t lanes;
   asm(".arch_extension sve\n cntw %0" : "=r"(lanes));
   return {lanes, 24, [](int64_t rounds) {
-            RUN_ARM(".arch_extension sve\n ptrue p0.s\n fmov z24.s, #1.0", "mov z\\i\\().s, #0", "fmla z\\i\\().s, p0/m, z24.s, z24.s");
+            RUN_ARM(".arch_extension sve\n ptrue p0.s\n fmov z24.s, #1.0", "mov z\\i\\().s, #0",
+                    "fmla z\\i\\().s, p0/m, z24.s, z24.s");
           }};
 }
 

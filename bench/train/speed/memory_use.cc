@@ -7,9 +7,9 @@
 #include <string>
 
 #include "bench/train/run/evaluation.h"
+#include "bench/train/run/trainer.h"
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/run/trainer.h"
 
 namespace skewbench::train {
 namespace {
@@ -26,7 +26,8 @@ double peak_resident_bytes() {
 
 }  // namespace
 
-bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes, const exchange::Communicator& communicator) {
+bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes,
+                    const exchange::Communicator& communicator) {
   Trainer<float> trainer(settings, data.dataset, data.partition, communicator);
   Context<float>& ctx = trainer.context();
   Evaluator<float> evaluator(ctx, data.dataset, settings.eval_samples, settings.eval_workers);
@@ -39,7 +40,8 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
   sums[kState] = static_cast<double>(ctx.state().bytes());
   sums[kBuffers] = static_cast<double>(ctx.exchange().buffer_bytes());
   sums[kSamples] = static_cast<double>(data.dataset.train.bytes().size() + data.dataset.test.bytes().size());
-  const Verdict checked = check_gradient(ctx, settings);  // allocates a second network, so it comes after reading the peak
+  const Verdict checked =
+      check_gradient(ctx, settings);  // allocates a second network, so it comes after reading the peak
   sums[kFaults] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sums.data(), kCount, MPI_DOUBLE, MPI_SUM, communicator.handle()));
 
@@ -48,7 +50,8 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
     const double gigabytes = 1e-9 * sums[kPeak];
     const std::string name = fmt::format("{} {}", settings.options.text("algorithm"), settings.topology.name);
     if (!is_right)
-      fmt::print("INCORRECT {} workers, {}: a gradient differs from the reference, or a loss is not finite\n", settings.workers, name);
+      fmt::print("INCORRECT {} workers, {}: a gradient differs from the reference, or a loss is not finite\n",
+                 settings.workers, name);
     else
       fmt::print("{:<8}{:>5} {:<24}{:>6.2f}{:>7.2f}{:>8.3f}{:>7.2f}  {}\n", "PASSED", settings.workers, name, gigabytes,
                  1e-9 * sums[kState], 1e-9 * sums[kBuffers], 1e-9 * sums[kSamples],

@@ -25,35 +25,44 @@ namespace {
 template <class Kind>
 std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
   if constexpr (std::is_same_v<Kind, ConvLayer>)
-    return fmt::format(R"("kind": "conv", "c": {}, "k": {}, "size": {}, "stride": {}, "pad": {}, "bias": {}, "relu": {})", layer.problem.c,
-                       layer.problem.k, layer.problem.r, layer.problem.stride, layer.problem.pad, layer.bias >= 0, layer.relu);
+    return fmt::format(
+        R"("kind": "conv", "c": {}, "k": {}, "size": {}, "stride": {}, "pad": {}, "bias": {}, "relu": {})",
+        layer.problem.c, layer.problem.k, layer.problem.r, layer.problem.stride, layer.problem.pad, layer.bias >= 0,
+        layer.relu);
   else if constexpr (std::is_same_v<Kind, LinearLayer>)
-    return fmt::format(R"("kind": "linear", "c": {}, "k": {}, "relu": {})", layer.problem.c, layer.problem.k, layer.relu);
-  else if constexpr (std::is_same_v<Kind, NormLayer>)
-    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.c, layer.groups, layer.scale >= 0,
+    return fmt::format(R"("kind": "linear", "c": {}, "k": {}, "relu": {})", layer.problem.c, layer.problem.k,
                        layer.relu);
+  else if constexpr (std::is_same_v<Kind, NormLayer>)
+    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.c,
+                       layer.groups, layer.scale >= 0, layer.relu);
   else if constexpr (std::is_same_v<Kind, PoolLayer>)
     return fmt::format(R"("kind": "{}", "window": {}, "stride": {}, "pad": {}, "ceil": {})",
-                       std::array{"max", "average", "global_average"}[static_cast<std::size_t>(layer.problem.kind)], layer.problem.window,
-                       layer.problem.stride, layer.problem.pad, layer.problem.ceil);
+                       std::array{"max", "average", "global_average"}[static_cast<std::size_t>(layer.problem.kind)],
+                       layer.problem.window, layer.problem.stride, layer.problem.pad, layer.problem.ceil);
   else if constexpr (std::is_same_v<Kind, LrnLayer>)
-    return fmt::format(R"("kind": "response_norm", "size": {}, "alpha": {}, "beta": {})", layer.problem.size, layer.problem.alpha,
-                       layer.problem.beta);
-  else if constexpr (std::is_same_v<Kind, DropoutLayer>) return fmt::format(R"("kind": "dropout", "p": {})", layer.probability);
-  else if constexpr (std::is_same_v<Kind, ConcatenationLayer>) return R"("kind": "concatenation")";
-  else if constexpr (std::is_same_v<Kind, ReluLayer>) return R"("kind": "relu")";
-  else throw Error("a layer has no counterpart in pytorch_steps.py");
+    return fmt::format(R"("kind": "response_norm", "size": {}, "alpha": {}, "beta": {})", layer.problem.size,
+                       layer.problem.alpha, layer.problem.beta);
+  else if constexpr (std::is_same_v<Kind, DropoutLayer>)
+    return fmt::format(R"("kind": "dropout", "p": {})", layer.probability);
+  else if constexpr (std::is_same_v<Kind, ConcatenationLayer>)
+    return R"("kind": "concatenation")";
+  else if constexpr (std::is_same_v<Kind, ReluLayer>)
+    return R"("kind": "relu")";
+  else
+    throw Error("a layer has no counterpart in pytorch_steps.py");
 }
 
 void print_as_json(const MeasuredNetwork& c, const Architecture& architecture, double peak) {
-  REQUIRE(!architecture.has_norm() || c.norm == std::string("group"), "only networks with group norm or none are compared with PyTorch");
+  REQUIRE(!architecture.has_norm() || c.norm == std::string("group"),
+          "only networks with group norm or none are compared with PyTorch");
   std::vector<std::string> layers;
   for (const LayerNode& node : architecture.nodes())
-    layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual, node.loss_weight,
+    layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual,
+                                 node.loss_weight,
                                  std::visit([](const auto& layer) { return pytorch_layer(layer); }, node.kind)));
-  fmt::print(R"({{"norm": "{}", "image": [{}, {}, {}], "parameters": {}, "flops": {}, "peak": {}, "layers": [{}]}}{})", c.norm, c.input.c,
-             c.input.h, c.input.w, architecture.layout().parameters(), architecture.flops_per_sample(), peak, fmt::join(layers, ", "),
-             '\n');
+  fmt::print(R"({{"norm": "{}", "image": [{}, {}, {}], "parameters": {}, "flops": {}, "peak": {}, "layers": [{}]}}{})",
+             c.norm, c.input.c, c.input.h, c.input.w, architecture.layout().parameters(),
+             architecture.flops_per_sample(), peak, fmt::join(layers, ", "), '\n');
 }
 
 // Prints microseconds per sample.
@@ -80,7 +89,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
   const InputTransform transform{std::vector<float>(channels, 127.5f), std::vector<float>(channels, 1 / 64.0f)};
-  Network network(architecture, transform, Kernels::host, options.threads), reference(architecture, transform, Kernels::ref);
+  Network network(architecture, transform, Kernels::host, options.threads),
+      reference(architecture, transform, Kernels::ref);
 
   Random random(1, 0, 0, Purpose::synthetic_data);
   std::vector<std::byte> images(static_cast<std::size_t>(options.batch * c.input.size()));
@@ -93,7 +103,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   network.initial_parameters(1, x.data());
 
   // The reference is slow, so check only a few samples, and only two for a large network.
-  const auto affordable = std::clamp(static_cast<int64_t>(2e9 / architecture.flops_per_sample()), int64_t{2}, int64_t{9});
+  const auto affordable =
+      std::clamp(static_cast<int64_t>(2e9 / architecture.flops_per_sample()), int64_t{2}, int64_t{9});
   const int64_t checked = std::min(options.batch, affordable);
   int64_t next = 0;
   const Verdict verdict = check_gradient(network, reference, x.data(), [&] {
@@ -111,7 +122,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     const double middle = now();
     run_host(sgd::Step{{&network.layout()}, sgd_options, x.data(), gradient.data(), momentum.data(), x.data(), true});
     const double end = now();
-    return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward, end - middle};
+    return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward,
+                   end - middle};
   };
   if (options.takes_turns) {
     answer_turns(c, architecture, peak, [&](int64_t steps) {
@@ -130,7 +142,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     Seconds sum;
     for (int64_t i = 0; i < inner; ++i) {
       const Seconds seconds = step();
-      sum.step += seconds.step, sum.forward += seconds.forward, sum.backward += seconds.backward, sum.update += seconds.update;
+      sum.step += seconds.step, sum.forward += seconds.forward, sum.backward += seconds.backward,
+          sum.update += seconds.update;
     }
     const auto count = static_cast<double>(inner);
     steps.push_back(sum.step / count);
@@ -145,10 +158,11 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     fmt::print("MISTRUSTED {}: {}\n", c.name(), why);
     return false;
   }
-  fmt::print("{:<7}{:<28}{:>7.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name(), samples / seconds, 1e-9 * rate,
-             100 * rate / peak, 1e3 * median(forwards), 1e3 * median(backwards), 1e3 * median(updates));
+  fmt::print("{:<7}{:<28}{:>7.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name(), samples / seconds,
+             1e-9 * rate, 100 * rate / peak, 1e3 * median(forwards), 1e3 * median(backwards), 1e3 * median(updates));
   if (options.layers) {
-    fmt::print("    first step {:.0f} ms, {:.2f} MFLOP a sample\n", 1e3 * first, 1e-6 * architecture.flops_per_sample());
+    fmt::print("    first step {:.0f} ms, {:.2f} MFLOP a sample\n", 1e3 * first,
+               1e-6 * architecture.flops_per_sample());
     print_layers(network, before, peak, static_cast<double>(options.repetitions * inner) * samples);
   }
   return true;
@@ -156,20 +170,25 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
 
 }  // namespace
 
-std::string MeasuredNetwork::name() const { return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c); }
+std::string MeasuredNetwork::name() const {
+  return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c);
+}
 
 std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
   constexpr Shape kGrey{28, 28, 1}, kColour{32, 32, 3};
-  std::vector<MeasuredNetwork> found = {{"resnet20", "group", kColour}, {"lenet", "group", kGrey},          {"lenet", "none", kGrey},
-                                        {"lenet5", "none", kGrey},      {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
-                                        {"vgg11", "none", kColour},     {"resnet18", "group", kColour}};
+  std::vector<MeasuredNetwork> found = {{"resnet20", "group", kColour},     {"lenet", "group", kGrey},
+                                        {"lenet", "none", kGrey},           {"lenet5", "none", kGrey},
+                                        {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
+                                        {"vgg11", "none", kColour},         {"resnet18", "group", kColour}};
   std::erase_if(found, [&](const MeasuredNetwork& network) { return !model.empty() && network.model != model; });
   if (found.empty())
-    found.push_back(find_model(model).has_norms ? MeasuredNetwork{model, "group", kColour} : MeasuredNetwork{model, "none", kGrey});
+    found.push_back(find_model(model).has_norms ? MeasuredNetwork{model, "group", kColour}
+                                                : MeasuredNetwork{model, "none", kGrey});
   return found;
 }
 
-void answer_turns(const MeasuredNetwork& c, const Architecture& architecture, double peak, const std::function<double(int64_t)>& time) {
+void answer_turns(const MeasuredNetwork& c, const Architecture& architecture, double peak,
+                  const std::function<double(int64_t)>& time) {
   print_as_json(c, architecture, peak);
   for (int64_t steps = 0; std::fflush(stdout) == 0 && std::cin >> steps;) fmt::print("{}\n", time(steps));
 }
@@ -178,7 +197,8 @@ bool measure_networks(const SpeedOptions& options, double peak) {
   if (options.takes_turns) return measure(measured_networks(options.model).front(), options, peak);
   fmt::print("# The network alone: forward, backward and update of one worker, batch {}\n", options.batch);
   fmt::print("# FMA peak of the core: {:.1f} GFLOP/s float32; medians of {}\n", 1e-9 * peak, options.repetitions);
-  fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms", "bwd ms", "upd ms");
+  fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms",
+             "bwd ms", "upd ms");
   const CoreShare core;
   bool is_right = true;
   for (const MeasuredNetwork& c : measured_networks(options.model)) is_right &= measure(c, options, peak);

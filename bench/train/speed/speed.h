@@ -25,8 +25,8 @@ struct MeasuredNetwork {
 std::vector<MeasuredNetwork> measured_networks(const std::string& model);
 
 /// Returns the settings of a run on `samples` synthetic images. `others` are options of train. Throws if they are invalid.
-Settings settings_of(const MeasuredNetwork& network, int workers, int64_t batch, const std::map<std::string, std::string>& others = {},
-                     int64_t samples = 50000);
+Settings settings_of(const MeasuredNetwork& network, int workers, int64_t batch,
+                     const std::map<std::string, std::string>& others = {}, int64_t samples = 50000);
 
 /// Prints the network and the peak as a line of JSON, then answers each step count on stdin with time(count), the seconds per step.
 void answer_turns(const MeasuredNetwork& network, const Architecture& architecture, double peak,
@@ -58,10 +58,11 @@ bool measure_training(const SpeedOptions& options, double peak, const exchange::
 bool measure_device(const SpeedOptions& options, const exchange::Communicator& communicator);
 
 /// Prints a row of measure_device() for the `seconds` of a worker's step. Peaks are per second. Returns whether the speed is plausible.
-bool print_device_row(const std::string& name, const Architecture& architecture, int64_t batch, int workers, double seconds,
-                      double flops_peak, double bytes_peak);
+bool print_device_row(const std::string& name, const Architecture& architecture, int64_t batch, int workers,
+                      double seconds, double flops_peak, double bytes_peak);
 
 /// Collective. Runs a few steps and an evaluation, and sums the ranks' peak resident sets. Peaks persist, so call it once per process.
-bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes, const exchange::Communicator& communicator);
+bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes,
+                    const exchange::Communicator& communicator);
 
 }  // namespace skewbench::train

@@ -32,7 +32,8 @@ void expect_mistrusted(int rows, Measure measure, std::size_t others = 0) {
 
 TEST(Speed, WholeStepsAboveThePeakAreMistrusted) {
   const SpeedOptions options{.batch = 4, .repetitions = 1, .workers_per_rank = 2};
-  expect_mistrusted(4, [&] { return measure_training(options, kTooLow, *exchange::test_communicator()); }, algorithm_table().size());
+  expect_mistrusted(
+      4, [&] { return measure_training(options, kTooLow, *exchange::test_communicator()); }, algorithm_table().size());
 }
 
 TEST(Speed, NetworksAboveThePeakAreMistrusted) {

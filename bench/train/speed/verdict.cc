@@ -17,7 +17,8 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
   const Memory memory = task.memory().on_device() ? task.memory() : Memory();
   Buffer<float> gradient(memory, std::ssize(got));
   const int64_t bytes = std::ssize(got) * int64_t{sizeof(float)};
-  if (memory.on_device()) task.loss_and_gradient(parameters, batch, gradient.data());  // only later calls use the graph that is timed
+  if (memory.on_device())
+    task.loss_and_gradient(parameters, batch, gradient.data());  // only later calls use the graph that is timed
   memory.zero(gradient.data(), bytes);
   const double loss = task.loss_and_gradient(parameters, batch, gradient.data());
   memory.download(got.data(), gradient.data(), bytes);
@@ -28,15 +29,16 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
     error += std::pow(static_cast<double>(got[i]) - want[i], 2);
     length += std::pow(static_cast<double>(want[i]), 2);
   }
-  const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);  // infinity would pass any relative tolerance
+  const bool is_finite =
+      std::isfinite(wanted_loss) && std::isfinite(length);  // infinity would pass any relative tolerance
   return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= tolerance / 10 * std::fabs(wanted_loss) &&
          std::sqrt(error) <= tolerance * std::sqrt(length);
 }
 
 }  // namespace
 
-Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw,
-                       double tolerance) {
+Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters,
+                       const std::function<Batch()>& draw, double tolerance) {
   for (int batch = 0; batch < 3; ++batch)
     if (is_same(task, reference, parameters, draw(), tolerance)) return Verdict::passed;
   return Verdict::incorrect;
@@ -51,12 +53,15 @@ Verdict check_gradient(Context<float>& ctx, Settings settings) {
 
 bool is_finite(Context<float>& ctx) {
   bool finite = !ctx.diverged();
-  ctx.for_each_worker(
-      [&](int i) { finite &= std::all_of(ctx.x(i), ctx.x(i) + ctx.layout().size(), [](float value) { return std::isfinite(value); }); });
+  ctx.for_each_worker([&](int i) {
+    finite &= std::all_of(ctx.x(i), ctx.x(i) + ctx.layout().size(), [](float value) { return std::isfinite(value); });
+  });
   return finite;
 }
 
-std::string requirement(const std::string& what, bool is_reached) { return fmt::format("{}: {}", what, is_reached ? "reached" : "MISSED"); }
+std::string requirement(const std::string& what, bool is_reached) {
+  return fmt::format("{}: {}", what, is_reached ? "reached" : "MISSED");
+}
 
 std::string quietness(double core_share) {
   return fmt::format("# Each rank had its core for {:.1f} % of the time{}.\n", 100 * core_share,

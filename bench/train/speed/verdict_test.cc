@@ -15,7 +15,8 @@ namespace {
 /// Half the square of the distance to (3, -4, 0, ...), with one element of the gradient and the loss off by a factor.
 class Parabola : public Task<float> {
  public:
-  explicit Parabola(double gradient_factor = 1, double loss_factor = 1) : gradient_factor_(gradient_factor), loss_factor_(loss_factor) {
+  explicit Parabola(double gradient_factor = 1, double loss_factor = 1)
+      : gradient_factor_(gradient_factor), loss_factor_(loss_factor) {
     layout_.add("x", TensorKind::weight, 1, 16);
   }
   const Layout& layout() const override { return layout_; }

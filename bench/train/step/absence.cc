@@ -28,10 +28,12 @@ Absence::Absence(const std::string& text, int workers, uint64_t seed) : seed_(se
     read_file(typed.argument);
     return;
   }
-  REQUIRE(typed.name == "random" && lengths.has_argument, "--absence must be none, random:ON:OFF or FILE.csv, not '{}'", text);
+  REQUIRE(typed.name == "random" && lengths.has_argument, "--absence must be none, random:ON:OFF or FILE.csv, not '{}'",
+          text);
   const double online = parse_number(lengths.name, "the mean steps online of --absence");
   const double offline = parse_number(lengths.argument, "the mean steps offline of --absence");
-  REQUIRE(std::min(online, offline) >= 1 && std::max(online, offline) <= 1e9, "--absence {}: both means must be from 1 to 1e9 steps", text);
+  REQUIRE(std::min(online, offline) >= 1 && std::max(online, offline) <= 1e9,
+          "--absence {}: both means must be from 1 to 1e9 steps", text);
   means_ = {online, offline};
 }
 
@@ -47,8 +49,10 @@ void Absence::draw_interval(int worker) const {
   std::vector<Interval>& own = intervals_[static_cast<std::size_t>(worker)];
   Random random(seed_, static_cast<uint32_t>(worker), static_cast<uint32_t>(own.size()), Purpose::absence);
   int64_t from = draw_geometric(random, means_->online);
-  if (!own.empty()) from += own.back().until;
-  else if (random.uniform() < means_->offline / (means_->online + means_->offline)) from = 0;
+  if (!own.empty())
+    from += own.back().until;
+  else if (random.uniform() < means_->offline / (means_->online + means_->offline))
+    from = 0;
   own.push_back({from, from + draw_geometric(random, means_->offline)});
 }
 
@@ -63,8 +67,10 @@ void Absence::read_file(const std::string& path) {
     const std::vector<std::string> fields = csv_fields(line);
     if (fields.empty()) continue;
     try {
-      if (has_header) add_row(fields);
-      else REQUIRE(fields == columns, "the first row must be worker,from,until");
+      if (has_header)
+        add_row(fields);
+      else
+        REQUIRE(fields == columns, "the first row must be worker,from,until");
     } catch (const Error& error) {
       fail("--absence: {}, line {}: {}", path, number, error.what());
     }
@@ -76,8 +82,10 @@ void Absence::read_file(const std::string& path) {
 void Absence::add_row(const std::vector<std::string>& fields) {
   REQUIRE(fields.size() == 2 || fields.size() == 3, "it has {} values instead of worker,from,until", fields.size());
   const int64_t worker = parse_integer(fields[0], "the worker"), from = parse_integer(fields[1], "the step `from`");
-  const int64_t until = fields.size() == 3 ? parse_integer(fields[2], "the step `until`") : std::numeric_limits<int64_t>::max();
-  REQUIRE(worker >= 0 && worker < std::ssize(intervals_), "the worker must be from 0 to {}, not {}", intervals_.size() - 1, worker);
+  const int64_t until =
+      fields.size() == 3 ? parse_integer(fields[2], "the step `until`") : std::numeric_limits<int64_t>::max();
+  REQUIRE(worker >= 0 && worker < std::ssize(intervals_), "the worker must be from 0 to {}, not {}",
+          intervals_.size() - 1, worker);
   REQUIRE(from >= 0 && from < until, "the steps must satisfy 0 <= from < until, but `from` is {}{}", from,
           from < 0 ? "" : fmt::format(" and `until` is {}", until));
   std::vector<Interval>& own = intervals_[static_cast<std::size_t>(worker)];

@@ -35,7 +35,8 @@ class Absence {
   void add_row(const std::vector<std::string>& fields);
   void draw_interval(int worker) const;
 
-  mutable std::vector<std::vector<Interval>> intervals_;  // [worker], ascending and disjoint; random ones are drawn on demand
+  mutable std::vector<std::vector<Interval>>
+      intervals_;  // [worker], ascending and disjoint; random ones are drawn on demand
   std::optional<Means> means_;
   uint64_t seed_ = 0;
 };

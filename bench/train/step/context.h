@@ -60,8 +60,8 @@ class Vectors {
       : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Location::compute, keep)) {}
   /// Looks up vectors that are already declared.
   Vectors(StateTable& state, const std::string& name)
-      : state_(&state),
-        handle_(static_cast<int>(std::ranges::find(state.arrays(), name, &StateTable::Array::name) - state.arrays().begin())) {
+      : state_(&state), handle_(static_cast<int>(std::ranges::find(state.arrays(), name, &StateTable::Array::name) -
+                                                 state.arrays().begin())) {
     REQUIRE(handle_ < std::ssize(state.arrays()), "no vectors named {} have been declared", name);
   }
   T* operator()(int worker) const { return state_->worker<T>(handle_, worker).data(); }
@@ -85,9 +85,9 @@ class Context {
   /// Sets every local worker's model to the task's initial vector. The references must outlive the context. The task, the state and the
   /// exchange must use the same memory.
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
-      : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
-        sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), distance_(memory(), 1),
-        origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
+      : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()),
+        x(vectors("x")), sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()),
+        distance_(memory(), 1), origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
         loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
         counted_batches_(state.declare_worker("counted_batches", ScalarType::f64, 1, Location::host)),
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
@@ -108,7 +108,9 @@ class Context {
   /// Declares another vector per worker under a unique name. Scratch vectors are valid only within a step.
   Vectors<T> vectors(const char* name, Keep keep = Keep::kept) { return {state_, name, layout_.size(), keep}; }
   /// Declares a zero-initialised vector that all workers share. It must be the same on every rank.
-  T* shared_vector(const char* name) { return state_.global<T>(state_.declare_global(name, scalar_type<T>(), layout_.size())).data(); }
+  T* shared_vector(const char* name) {
+    return state_.global<T>(state_.declare_global(name, scalar_type<T>(), layout_.size())).data();
+  }
 
   /// Declares zero-initialised numbers in host memory. They must be the same on every rank.
   template <class Number>
@@ -139,11 +141,13 @@ class Context {
     for_each_worker([&](int i) { clock().compute(i, static_cast<double>(hyper_.batch)); });
   }
   /// Returns the batches that a local worker has trained on. Ask before it draws in this step.
-  int64_t updates_so_far(int worker) const { return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_; }
+  int64_t updates_so_far(int worker) const {
+    return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_;
+  }
 
   int64_t step() const { return step_; }
-  double epoch() const { return epoch_; }                                    ///< epochs completed before this step
-  double lr() const { return rates_[0]; }                                    ///< current learning rate; 0 when a warm-up starts
+  double epoch() const { return epoch_; }  ///< epochs completed before this step
+  double lr() const { return rates_[0]; }  ///< current learning rate; 0 when a warm-up starts
   double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< the schedule's current factor
   /// Returns lr() divided by the previous step's learning rate, or 0 if that was 0 or this is the first step.
   double change_of_lr() const { return rates_[1] > 0 ? rates_[0] / rates_[1] : 0; }
@@ -164,7 +168,9 @@ class Context {
     for (int i = first(); i < last(); ++i) action(i);
   }
   /// The same, but a device may overlap the workers. action(i) may write only gradient() and vectors that no other worker uses.
-  void for_each_worker_in_parallel(const std::function<void(int)>& action) const { device::take_turns(memory(), first(), last(), action); }
+  void for_each_worker_in_parallel(const std::function<void(int)>& action) const {
+    device::take_turns(memory(), first(), last(), action);
+  }
 
   /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
@@ -233,7 +239,8 @@ class Context {
     bool is_stored = true;
   };
   /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
-  void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
+  void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first,
+               Moment second = {}) {
     const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     apply(update_of(optimizer, parameters, gradient, out, first, second));
   }
@@ -266,7 +273,8 @@ class Context {
   double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
   double distance_squared(const T* a, const T* b, int64_t count) {
     double square = 0;
-    device::run(memory(), squared_distance::BasicDistance<T>{count, a, b, distance_.data()});  // the gaps are zero in both
+    device::run(memory(),
+                squared_distance::BasicDistance<T>{count, a, b, distance_.data()});  // the gaps are zero in both
     memory().download(&square, distance_.data(), sizeof square);
     return square;
   }
@@ -281,11 +289,17 @@ class Context {
   };
   /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
   /// given order. out may be one of the x_k.
-  void combine_parameters(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.statistics_begin()); }
+  void combine_parameters(std::initializer_list<Term> terms, T* out) {
+    combine_range(terms, out, 0, layout_.statistics_begin());
+  }
   /// The same over all that a message carries: the parameters and, with --running-stats mixed, the running statistics.
-  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, exchanged()); }
+  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) {
+    combine_range(terms, out, 0, exchanged());
+  }
   /// The same over the whole vector, whatever --running-stats says.
-  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.size()); }
+  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) {
+    combine_range(terms, out, 0, layout_.size());
+  }
   /// The same over only the running statistics that a message carries, if any.
   void combine_mixed_statistics(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, layout_.statistics_begin(), exchanged());
@@ -294,13 +308,16 @@ class Context {
   void combine_range(std::initializer_list<Term> terms, T* out, int64_t begin, int64_t end) {
     const auto& tensors = layout_.tensors();
     const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
-    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
+    for (std::size_t t = 0;
+         t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
       const Tensor& tensor = tensors[t];
       const auto is_alike = [&](const Tensor& other) {
-        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
+        return is_plain ||
+               (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
       };
       while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
-      const int64_t first = std::max(begin, tensor.offset), next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
+      const int64_t first = std::max(begin, tensor.offset),
+                    next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
       if (first >= next) continue;
       std::vector<mix::Input<T>> inputs;
       for (const Term& term : terms) inputs.push_back({term.x + first, 1, static_cast<T>(weight_of(term, tensor))});
@@ -313,7 +330,9 @@ class Context {
   void zero(T* vector, int64_t count) { memory().zero(vector, count * static_cast<int64_t>(sizeof(T))); }
 
   /// Copies the elements that are not exchanged (local running statistics) between two vectors of a worker.
-  void copy_unexchanged(const T* from, T* to) { copy(from + exchanged(), to + exchanged(), layout_.size() - exchanged()); }
+  void copy_unexchanged(const T* from, T* to) {
+    copy(from + exchanged(), to + exchanged(), layout_.size() - exchanged());
+  }
 
   /// Collective. Takes one record per local worker and returns the records of all workers, in worker order.
   template <class Record>
@@ -350,7 +369,9 @@ class Context {
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
   }
   const std::vector<Recorded>& recorded() const { return recorded_; }
-  void set_step(int64_t step, double epoch, double lr) { step_ = step, epoch_ = epoch, rates_[1] = rates_[0], rates_[0] = lr; }
+  void set_step(int64_t step, double epoch, double lr) {
+    step_ = step, epoch_ = epoch, rates_[1] = rates_[0], rates_[0] = lr;
+  }
   /// The first non-finite training loss of a local worker.
   struct Divergence {
     int64_t step;
@@ -380,7 +401,8 @@ class Context {
     if (of.loss == kNoTargets) return;
     state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
     counted_batches(of.worker) += batches;
-    const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
+    const bool is_first =
+        !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
     if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
   }
 
@@ -402,12 +424,16 @@ class Context {
     if (factor > 0 && factor < 1) combine_parameters({{factor, gradient}}, gradient);
   }
 
-  sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first, Moment second) const {
-    return {sgd_layout_.table(), optimizer, from, gradient, first.values, out, first.is_stored, second.values, second.is_stored};
+  sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first,
+                              Moment second) const {
+    return {sgd_layout_.table(), optimizer,       from, gradient, first.values, out, first.is_stored,
+            second.values,       second.is_stored};
   }
   void apply(const sgd::BasicStep<T>& update) {
-    if (hyper_.plain_loops && !memory().on_device()) run_ref(update);
-    else device::run(memory(), update);
+    if (hyper_.plain_loops && !memory().on_device())
+      run_ref(update);
+    else
+      device::run(memory(), update);
   }
 
   /// Waits for the device and records the pending losses.
@@ -421,10 +447,14 @@ class Context {
   double weight_of(const Term& term, const Tensor& tensor) const {
     const double rate = lr() * tensor.lr_multiplier;
     switch (term.times) {
-      case Times::per_rate: return term.weight / std::max(rate, 1e-8);
-      case Times::rate: return term.weight * rate;
-      case Times::decay: return hyper_.is_adamw ? 0 : term.weight * hyper_.weight_decay * tensor.decay_multiplier;
-      default: return term.weight;
+      case Times::per_rate:
+        return term.weight / std::max(rate, 1e-8);
+      case Times::rate:
+        return term.weight * rate;
+      case Times::decay:
+        return hyper_.is_adamw ? 0 : term.weight * hyper_.weight_decay * tensor.decay_multiplier;
+      default:
+        return term.weight;
     }
   }
 

@@ -6,11 +6,14 @@
 
 namespace skewbench::train {
 
-DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state, uint64_t seed,
-                   const partitions::Augmentation& augmentation, bool task_changes_images, partitions::FeatureSkew features)
-    : dataset_(dataset), state_(state), place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
+DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state,
+                   uint64_t seed, const partitions::Augmentation& augmentation, bool task_changes_images,
+                   partitions::FeatureSkew features)
+    : dataset_(dataset), state_(state),
+      place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
       augmentation_(augmentation), task_changes_images_(task_changes_images), features_(std::move(features)) {
-  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});  // rejects invalid options early
+  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {},
+                           {});  // rejects invalid options early
   if (const auto& dims = dataset.shape.dims; dims.size() == 3) {
     images_ = {dims[0], dims[1], dims[2] * partitions::element_bytes(dataset.shape.type)};
     const auto& from = dataset.train_shape().dims;
@@ -25,7 +28,8 @@ const Batch& DataFeed::draw(int worker, int64_t count) {
   if (streams_) streams_->take(worker, count);
   Feed& feed = feeds_[static_cast<std::size_t>(worker - state_.first())];
   const std::span<int64_t> place = state_.worker<int64_t>(place_, worker);
-  if (place[0] != feed.sampler.pass() || place[1] != feed.sampler.position()) feed.sampler.restore(place[0], place[1]);  // after a restart
+  if (place[0] != feed.sampler.pass() || place[1] != feed.sampler.position())
+    feed.sampler.restore(place[0], place[1]);  // after a restart
   const int64_t before = feed.sampler.samples_seen();
   indices_.clear();
   passes_.clear();
@@ -78,7 +82,8 @@ int64_t DataFeed::samples_drawn(int worker) const {
   return place[0] * shard_size(worker) + place[1];
 }
 
-std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& how, bool is_left_to_task, Copies& of) {
+std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
+                                              Copies& of) {
   std::vector<augment::Change> changes;
   if (!how.any() && dataset_.larger.empty()) return changes;
   const auto number = [](int64_t value) { return static_cast<int32_t>(value); };

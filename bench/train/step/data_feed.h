@@ -22,18 +22,23 @@ class DataFeed {
   /// Serves the workers of `state` and stores their positions there. The dataset and state must outlive the feed. With
   /// `task_changes_images`, batches hold the original images and the augmentation to apply. `features` comes from --skew.
   DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state, uint64_t seed,
-           const partitions::Augmentation& augmentation, bool task_changes_images = false, partitions::FeatureSkew features = {});
+           const partitions::Augmentation& augmentation, bool task_changes_images = false,
+           partitions::FeatureSkew features = {});
 
   /// Returns the worker's next `count` samples, valid until its next draw. An exhausted shard is reshuffled.
   const Batch& draw(int worker, int64_t count);
 
   /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
-  void arrive_as_streams(const SpreadValues& rates, exchange::VirtualClock& clock) { streams_.emplace(rates, clock, state_); }
+  void arrive_as_streams(const SpreadValues& rates, exchange::VirtualClock& clock) {
+    streams_.emplace(rates, clock, state_);
+  }
   Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null without streaming
 
   /// Returns unaugmented samples by their index in the worker's shard, without affecting draw(). Valid until the next call.
   const Batch& batch_of(int worker, std::span<const int64_t> numbers);
-  int64_t shard_size(int worker) const { return shard_sizes_[static_cast<std::size_t>(worker)]; }  ///< also for remote workers
+  int64_t shard_size(int worker) const {
+    return shard_sizes_[static_cast<std::size_t>(worker)];
+  }  ///< also for remote workers
 
   /// Samples drawn so far by this rank's workers.
   int64_t samples_drawn() const;
@@ -55,7 +60,8 @@ class DataFeed {
   };
   void copy_samples(int worker, Copies& to);  ///< gathers indices_ and applies the worker's feature skew
   /// Draws the augmentation for indices_ and passes_. Returns it if `is_left_to_task`, and applies it otherwise.
-  std::vector<augment::Change> change(int worker, const partitions::Augmentation& how, bool is_left_to_task, Copies& samples);
+  std::vector<augment::Change> change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
+                                      Copies& samples);
 
   const partitions::Dataset& dataset_;
   StateTable& state_;

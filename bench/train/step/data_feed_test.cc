@@ -18,7 +18,8 @@ constexpr uint64_t kSeed = 3;
 
 struct Data {
   partitions::Dataset dataset = partitions::load_dataset("synthetic:6x5x2,3,103,9", "", kSeed);
-  partitions::Partition partition = partitions::make_partition("dirichlet:0.3", dataset.train.labels, 3, kWorkers, kSeed);
+  partitions::Partition partition =
+      partitions::make_partition("dirichlet:0.3", dataset.train.labels, 3, kWorkers, kSeed);
   std::deque<StateTable> states{};  // one per feed
   DataFeed feed(int first, int last, const partitions::Augmentation& augmentation = {}, uint64_t seed = kSeed) {
     return {dataset, partition, states.emplace_back(first, last), seed, augmentation};
@@ -26,7 +27,9 @@ struct Data {
   std::size_t sample_bytes() const { return static_cast<std::size_t>(dataset.shape.bytes()); }
 };
 
-std::string sample_of(const Data& data, const std::byte* first) { return {reinterpret_cast<const char*>(first), data.sample_bytes()}; }
+std::string sample_of(const Data& data, const std::byte* first) {
+  return {reinterpret_cast<const char*>(first), data.sample_bytes()};
+}
 
 /// Serialises a batch: samples, labels, and the key of the task's random numbers.
 std::string bytes_of(const Batch& batch, std::size_t sample_bytes) {
@@ -61,7 +64,8 @@ TEST(DataFeed, ABatchContinuesIntoTheNextPass) {
   DataFeed one_by_one = data.feed(1, 2), in_batches = data.feed(1, 2);
   std::string singles, batches;
   const auto samples = [&](const Batch& batch) {
-    return std::string(reinterpret_cast<const char*>(batch.samples), static_cast<std::size_t>(batch.count) * data.sample_bytes());
+    return std::string(reinterpret_cast<const char*>(batch.samples),
+                       static_cast<std::size_t>(batch.count) * data.sample_bytes());
   };
   const int64_t size = shard / 2 + 2;  // the second and every later batch crosses into a pass
   for (int64_t i = 0; i < 4 * size; ++i) singles += samples(one_by_one.draw(1, 1));
@@ -75,7 +79,8 @@ TEST(DataFeed, LabelsBelongToTheirSamples) {
   Data data;
   std::map<std::string, int32_t> label_of;
   for (int64_t i = 0; i < data.dataset.train.count; ++i)
-    label_of[sample_of(data, data.dataset.train.sample(i, data.dataset.shape))] = data.dataset.train.labels[static_cast<std::size_t>(i)];
+    label_of[sample_of(data, data.dataset.train.sample(i, data.dataset.shape))] =
+        data.dataset.train.labels[static_cast<std::size_t>(i)];
   DataFeed feed = data.feed(0, kWorkers);
   for (int worker = 0; worker < kWorkers; ++worker) {
     const Batch& batch = feed.draw(worker, 11);
@@ -89,9 +94,11 @@ TEST(DataFeed, LabelsBelongToTheirSamples) {
 
 TEST(DataFeed, SameBytesForAnyPlacement) {
   Data data;
-  for (const auto& augmentation : {partitions::Augmentation{}, partitions::Augmentation{.mirror = true, .crop_pad = 2}}) {
+  for (const auto& augmentation :
+       {partitions::Augmentation{}, partitions::Augmentation{.mirror = true, .crop_pad = 2}}) {
     DataFeed everybody = data.feed(0, kWorkers, augmentation);
-    DataFeed parts[] = {data.feed(0, 2, augmentation), data.feed(2, 3, augmentation), data.feed(3, kWorkers, augmentation)};
+    DataFeed parts[] = {data.feed(0, 2, augmentation), data.feed(2, 3, augmentation),
+                        data.feed(3, kWorkers, augmentation)};
     // The draw order differs too: a worker's samples depend only on its own draws.
     std::map<int, std::string> together, apart;
     for (int step = 0; step < 12; ++step)
@@ -99,7 +106,11 @@ TEST(DataFeed, SameBytesForAnyPlacement) {
         together[worker] += bytes_of(everybody.draw(worker, 3 + worker), data.sample_bytes());
     for (int worker = kWorkers - 1; worker >= 0; --worker)
       for (int step = 0; step < 12; ++step)
-        apart[worker] += bytes_of(parts[worker < 2 ? 0 : worker < 3 ? 1 : 2].draw(worker, 3 + worker), data.sample_bytes());
+        apart[worker] += bytes_of(parts[worker < 2   ? 0
+                                        : worker < 3 ? 1
+                                                     : 2]
+                                      .draw(worker, 3 + worker),
+                                  data.sample_bytes());
     EXPECT_EQ(together, apart);
   }
 }
@@ -110,7 +121,8 @@ TEST(DataFeed, DeferredAugmentationGivesTheSameImages) {
   larger.dataset.larger = data.dataset.shape.dims;
   larger.dataset.shape.dims = {4, 3, 2};
   for (Data* of : {&data, &larger}) {
-    for (const auto& augmentation : {partitions::Augmentation{.mirror = true, .crop_pad = 2}, parse_augmentation("resized_crop")}) {
+    for (const auto& augmentation :
+         {partitions::Augmentation{.mirror = true, .crop_pad = 2}, parse_augmentation("resized_crop")}) {
       DataFeed changed = of->feed(0, kWorkers, augmentation);
       StateTable state(0, kWorkers);
       DataFeed left(of->dataset, of->partition, state, kSeed, augmentation, true);
@@ -120,8 +132,8 @@ TEST(DataFeed, DeferredAugmentationGivesTheSameImages) {
         EXPECT_EQ(want.changes, nullptr);
         ASSERT_NE(batch.changes, nullptr);
         std::vector<std::byte> got(static_cast<std::size_t>(batch.count) * of->sample_bytes());
-        run_ref(augment::Augment{batch.change, batch.count, reinterpret_cast<const uint8_t*>(batch.samples), batch.changes,
-                                 reinterpret_cast<uint8_t*>(got.data())});
+        run_ref(augment::Augment{batch.change, batch.count, reinterpret_cast<const uint8_t*>(batch.samples),
+                                 batch.changes, reinterpret_cast<uint8_t*>(got.data())});
         EXPECT_EQ(std::memcmp(got.data(), want.samples, got.size()), 0);
         EXPECT_NE(std::memcmp(got.data(), batch.samples, got.size()), 0) << "nothing was changed";
       }
@@ -137,7 +149,8 @@ TEST(DataFeed, LargerImagesAreCentreCropped) {
   for (const Batch* batch : {&feed.draw(2, 1), &feed.batch_of(2, std::vector<int64_t>{0})}) {
     const int64_t index = batch->numbers ? batch->numbers[0] : data.partition[2][0];
     const std::byte* const image = data.dataset.train.sample(index, data.dataset.train_shape());
-    for (int row = 0; row < 4; ++row) EXPECT_EQ(std::memcmp(batch->samples + 6 * row, image + 10 * (row + 1) + 2, 6), 0);
+    for (int row = 0; row < 4; ++row)
+      EXPECT_EQ(std::memcmp(batch->samples + 6 * row, image + 10 * (row + 1) + 2, 6), 0);
   }
 }
 
@@ -194,7 +207,8 @@ TEST(DataFeed, IndexedAccessDoesNotAffectDraws) {
       EXPECT_EQ(apart.labels[k], data.dataset.train.labels[index]);
     }
     for (int worker = 0; worker < kWorkers; ++worker)
-      EXPECT_EQ(bytes_of(feed.draw(worker, 7), data.sample_bytes()), bytes_of(untouched.draw(worker, 7), data.sample_bytes()));
+      EXPECT_EQ(bytes_of(feed.draw(worker, 7), data.sample_bytes()),
+                bytes_of(untouched.draw(worker, 7), data.sample_bytes()));
   }
 }
 
@@ -207,8 +221,8 @@ TEST(Augmentation, Names) {
   EXPECT_TRUE(same("mirror", true, 0));
   EXPECT_TRUE(same("crop:4", false, 4));
   EXPECT_TRUE(same("mirror+crop:2", true, 2));
-  for (const char* text : {"", "miror", "crop", "crop:", "crop:0", "crop:-1", "crop:x", "crop:1.5", "mirror+", "mirror+none",
-                           "mirror+mirror", "crop:4+mirror", "none+mirror"})
+  for (const char* text : {"", "miror", "crop", "crop:", "crop:0", "crop:-1", "crop:x", "crop:1.5", "mirror+",
+                           "mirror+none", "mirror+mirror", "crop:4+mirror", "none+mirror"})
     EXPECT_THROW(parse_augmentation(text), Error) << text;
 }
 

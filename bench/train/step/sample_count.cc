@@ -14,12 +14,15 @@ constexpr int64_t kMostIdleSteps = 100'000, kMostCountedSteps = 100'000'000;
 
 int64_t SampleCount::after(int64_t steps) const {
   if (!is_uneven()) return steps * per_full_step_;
-  REQUIRE(steps <= kMostCountedSteps, "a run whose workers draw unequally may have {} steps, not {} or more", kMostCountedSteps, steps);
+  REQUIRE(steps <= kMostCountedSteps, "a run whose workers draw unequally may have {} steps, not {} or more",
+          kMostCountedSteps, steps);
   while (std::ssize(after_) <= steps) after_.push_back(after_.back() + of_step_(std::ssize(after_) - 1));
   return after_[static_cast<std::size_t>(steps)];
 }
 
-double SampleCount::full_steps_in(double epochs) const { return epochs / (static_cast<double>(per_full_step_) / per_epoch_) * kRoundUp; }
+double SampleCount::full_steps_in(double epochs) const {
+  return epochs / (static_cast<double>(per_full_step_) / per_epoch_) * kRoundUp;
+}
 
 double SampleCount::steps_in(double epochs) const {
   if (!is_uneven()) return full_steps_in(epochs);
@@ -27,11 +30,13 @@ double SampleCount::steps_in(double epochs) const {
   for (int64_t steps = std::ssize(after_); static_cast<double>(after_.back()) < samples; ++steps) {
     const int64_t drawn = after(steps);
     REQUIRE(steps < kMostIdleSteps || drawn > after(steps - kMostIdleSteps),
-            "no worker takes part in the {} steps from step {} on, so the run stays at epoch {:.3g} of {:g}; --absence must leave a worker "
+            "no worker takes part in the {} steps from step {} on, so the run stays at epoch {:.3g} of {:g}; --absence "
+            "must leave a worker "
             "present for a whole round",
             kMostIdleSteps, steps - kMostIdleSteps, epoch_after(steps), epochs);
   }
-  const auto reached = std::ranges::partition_point(after_, [&](int64_t drawn) { return static_cast<double>(drawn) < samples; });
+  const auto reached =
+      std::ranges::partition_point(after_, [&](int64_t drawn) { return static_cast<double>(drawn) < samples; });
   if (reached == after_.begin()) return 0;
   const auto before = static_cast<double>(reached[-1]);
   const double part = (epochs * per_epoch_ * kRoundUp - before) / (static_cast<double>(*reached) - before);

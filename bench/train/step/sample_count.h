@@ -13,7 +13,8 @@ namespace skewbench::train {
 class SampleCount {
  public:
   /// `per_full_step` is the sum of all workers' batches.
-  SampleCount(int64_t per_epoch, int64_t per_full_step) : per_epoch_(static_cast<double>(per_epoch)), per_full_step_(per_full_step) {}
+  SampleCount(int64_t per_epoch, int64_t per_full_step)
+      : per_epoch_(static_cast<double>(per_epoch)), per_full_step_(per_full_step) {}
 
   /// Declares that not every worker draws one batch in each step, which makes the run "uneven". `of_step` returns the samples that all draw in a step. Call it before the first step.
   void count_with(std::function<int64_t(int64_t step)> of_step) { of_step_ = std::move(of_step); }

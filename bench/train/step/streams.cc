@@ -12,11 +12,13 @@ SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed) {
                                                                {"normal64", "normal:64:24"},
                                                                {"normal256", "normal:256:28"}};
   const auto named = published.find(text);
-  return SpreadValues("--stream", named == published.end() ? text : named->second, {8, 1024}, workers, seed, Purpose::stream);
+  return SpreadValues("--stream", named == published.end() ? text : named->second, {8, 1024}, workers, seed,
+                      Purpose::stream);
 }
 
 Streams::Streams(const SpreadValues& rates, exchange::VirtualClock& clock, StateTable& state)
-    : rates_(rates), clock_(clock), state_(state), handle_(state.declare_worker("streams", ScalarType::f64, 2, Location::host)) {}
+    : rates_(rates), clock_(clock), state_(state),
+      handle_(state.declare_worker("streams", ScalarType::f64, 2, Location::host)) {}
 
 int64_t Streams::buffered(int worker) const {
   // After waiting for sample k the clock reads k / rate, and the product may round to just below k.

@@ -21,7 +21,9 @@ Settings settings_of(const std::string& algorithm, const std::string& stream, co
 /// Returns the recorded metrics after `steps` steps, as [name][worker].
 std::map<std::string, std::vector<double>> after(int steps, const std::string& algorithm, const std::string& stream,
                                                  const std::string& options) {
-  return train(settings_of(algorithm, stream, options), *exchange::test_communicator(), {.steps = steps, .evaluate = false}).recorded;
+  return train(settings_of(algorithm, stream, options), *exchange::test_communicator(),
+               {.steps = steps, .evaluate = false})
+      .recorded;
 }
 
 void expect_near(const std::vector<double>& got, const std::vector<double>& want) {
@@ -72,14 +74,16 @@ TEST(Streams, SharedSamplesAreCountedOnceForEachReceiver) {
 }
 
 TEST(Streams, RejectsRatesOutOfRange) {
-  for (const char* rate : {"0", "-1", "7.9", "1025", "10,0", "nan"}) EXPECT_NE(refusal([&] { settings_of("scadles", rate); }), "") << rate;
+  for (const char* rate : {"0", "-1", "7.9", "1025", "10,0", "nan"})
+    EXPECT_NE(refusal([&] { settings_of("scadles", rate); }), "") << rate;
   EXPECT_EQ(refusal([&] { settings_of("scadles", "0"); }), "--stream must be from 8 to 1024, not 0");
   EXPECT_NE(refusal([&] { settings_of("scadles", "uniform39"); }), "");
 }
 
 // Means from the paper's table I. Clamping at 8 raises the mean of the slowest distribution.
 TEST(Streams, PublishedDistributionsHaveTheirMeans) {
-  for (const auto& [name, mean] : {std::pair{"uniform38", 38.8}, {"uniform300", 300.0}, {"normal64", 64.0}, {"normal256", 256.0}}) {
+  for (const auto& [name, mean] :
+       {std::pair{"uniform38", 38.8}, {"uniform300", 300.0}, {"normal64", 64.0}, {"normal256", 256.0}}) {
     const SpreadValues rates = parse_stream(name, 10000, 3);
     double sum = 0;
     for (int i = 0; i < 10000; ++i) {

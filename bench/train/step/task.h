@@ -29,10 +29,11 @@ struct Batch {
   const float* weights = nullptr;            ///< [count] sample weights; null: all 1
   const augment::Change* changes = nullptr;  ///< [count] pending augmentation, or null; only if Task::changes_images()
   int worker = 0;                            ///< the worker that drew the samples
-  int64_t before = 0;                        ///< samples it drew earlier; with `worker`, the key of the task's random numbers
-  const int64_t* numbers = nullptr;          ///< [count] indices into the training set, or null if unknown
-  augment::Problem change{};                 ///< image geometry for `changes`
-  std::span<double> correct_by_class{};      ///< empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes
+  int64_t before = 0;                ///< samples it drew earlier; with `worker`, the key of the task's random numbers
+  const int64_t* numbers = nullptr;  ///< [count] indices into the training set, or null if unknown
+  augment::Problem change{};         ///< image geometry for `changes`
+  std::span<double>
+      correct_by_class{};  ///< empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes
 };
 
 /// The training loss of a batch in which no target counts, as when all are padding. It is left out of the mean, and is no divergence.
@@ -43,10 +44,10 @@ constexpr std::size_t kMaxMetrics = 16;
 /// Sums over samples, and what to divide them by. Without classes, only the loss is meaningful.
 struct Evaluation {
   double loss_sum = 0, correct = 0, correct_top5 = 0;
-  double loss_weight = 0;                     ///< what the loss's mean divides by: samples, counted targets or their class weights
-  double targets = 0;                         ///< the predictions that count
+  double loss_weight = 0;  ///< what the loss's mean divides by: samples, counted targets or their class weights
+  double targets = 0;      ///< the predictions that count
   std::array<double, kMaxMetrics> metrics{};  ///< the values of Task::metric_names(); they are no sums
-  bool is_at_chance = false;                  ///< see chance_level.h; false if the task cannot tell. It is no sum either
+  bool is_at_chance = false;  ///< see chance_level.h; false if the task cannot tell. It is no sum either
 
   /// For `count` samples that have one target each, and the same weight.
   static Evaluation of_samples(int64_t count, double loss_sum, double correct = 0, double correct_top5 = 0) {
@@ -74,7 +75,8 @@ class Task {
   virtual ~Task() = default;
 
   virtual const Layout& layout() const = 0;
-  virtual double flops_per_sample() const = 0;  ///< forward and backward, by the suite's convention; 0 if not meaningful
+  virtual double flops_per_sample()
+      const = 0;  ///< forward and backward, by the suite's convention; 0 if not meaningful
   virtual bool has_classes() const = 0;
 
   /// Names what evaluate() computes besides loss and accuracy, at most kMaxMetrics.
@@ -121,7 +123,9 @@ class Task {
   }
   /// The same at update.x, followed by the update, whose gradient must be `gradient`. Both can then be one CUDA graph. A task that cannot
   /// combine them does nothing and returns false.
-  virtual bool enqueue_step(const Batch&, T* /*gradient*/, const sgd::BasicStep<T>& /*update*/, double& /*loss*/) { return false; }
+  virtual bool enqueue_step(const Batch&, T* /*gradient*/, const sgd::BasicStep<T>& /*update*/, double& /*loss*/) {
+    return false;
+  }
   virtual void settle() {}
 
   /// Returns sums over all samples, using the running statistics in `parameters`. The task chooses the batch size.

@@ -87,7 +87,8 @@ Matrix least_squares(const Matrix& a, const Matrix& z) {
 void collaborate(partitions::Dataset& dataset, const partitions::Partition& partition, uint64_t seed) {
   const partitions::SampleShape shape = dataset.shape;
   REQUIRE(shape.type == partitions::SampleType::u8, "collaboration needs 8-bit images, but {} has none", dataset.name);
-  REQUIRE(dataset.larger.empty(), "collaboration needs training and test images of one size, but those of {} differ", dataset.name);
+  REQUIRE(dataset.larger.empty(), "collaboration needs training and test images of one size, but those of {} differ",
+          dataset.name);
   const int64_t size = shape.elements(), workers = std::ssize(partition);
   int64_t d = std::min(kDimensions, size);
   for (const auto& share : partition) d = std::min(d, std::ssize(share));
@@ -99,14 +100,17 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
                      [](std::byte value) { return static_cast<double>(value); });
     return x;
   };
-  const auto random = [&](int64_t worker, uint32_t draw) { return Random(seed, static_cast<uint32_t>(worker), draw, Purpose::anchors); };
+  const auto random = [&](int64_t worker, uint32_t draw) {
+    return Random(seed, static_cast<uint32_t>(worker), draw, Purpose::anchors);
+  };
 
   Matrix anchors{kAnchors, size};
   for (Random values = random(0, 0); double& value : anchors.values) value = static_cast<double>(values.below(256));
   std::vector<Matrix> maps, seen_anchors, seen;  // f_i, A f_i, X_i f_i
   for (int64_t i = 0; i < workers; ++i) {
     const auto& share = partition[static_cast<std::size_t>(i)];
-    const Matrix some = images(dataset.train, std::span(share).first(static_cast<std::size_t>(std::min(kMostForMap, std::ssize(share)))));
+    const Matrix some = images(
+        dataset.train, std::span(share).first(static_cast<std::size_t>(std::min(kMostForMap, std::ssize(share)))));
     maps.push_back(leading({transposed(some)}, d, random(i, 1)));
     seen_anchors.push_back(anchors * maps.back());
     seen.push_back(images(dataset.train, share) * maps.back());
@@ -134,7 +138,8 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
   dataset.shape.dims = {1, 1, d};
   dataset.channel_mean.assign(static_cast<std::size_t>(d), kMiddle);
   dataset.channel_std.assign(static_cast<std::size_t>(d), kDeviation);
-  const auto replace = [&](partitions::Split& split, AlignedVector<std::byte>& samples, std::span<const int64_t> numbers, const Matrix& x) {
+  const auto replace = [&](partitions::Split& split, AlignedVector<std::byte>& samples,
+                           std::span<const int64_t> numbers, const Matrix& x) {
     samples.resize(static_cast<std::size_t>(split.count * d));
     for (int64_t i = 0; i < x.rows; ++i)
       for (int64_t k = 0; k < d; ++k)
@@ -150,8 +155,10 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
 
     std::vector<float>& request = dataset.setup_requests.emplace_back(seen[i].values.begin(), seen[i].values.end());
     request.insert(request.end(), seen_anchors[i].values.begin(), seen_anchors[i].values.end());
-    for (const int64_t s : partition[i]) request.push_back(static_cast<float>(dataset.train.labels[static_cast<std::size_t>(s)]));
-    std::vector<float>& reply = dataset.setup_replies.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
+    for (const int64_t s : partition[i])
+      request.push_back(static_cast<float>(dataset.train.labels[static_cast<std::size_t>(s)]));
+    std::vector<float>& reply =
+        dataset.setup_replies.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
     reply.insert(reply.end(), shift.values.begin(), shift.values.end());
   }
   dataset.train.samples = std::move(train);

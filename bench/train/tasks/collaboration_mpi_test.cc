@@ -29,7 +29,8 @@ TEST(Collaboration, MapsAgree) {
   const auto distance = [&](int64_t a, int64_t b) {
     double sum = 0;
     for (int64_t k = 0; k < 50; ++k)
-      sum += std::pow(std::to_integer<int>(test.sample(a, data.shape)[k]) - std::to_integer<int>(test.sample(b, data.shape)[k]), 2);
+      sum += std::pow(
+          std::to_integer<int>(test.sample(a, data.shape)[k]) - std::to_integer<int>(test.sample(b, data.shape)[k]), 2);
     return sum;
   };
   double same = 0, others = 0;  // distances across workers, for the same image and for different images
@@ -38,8 +39,9 @@ TEST(Collaboration, MapsAgree) {
 }
 
 TEST(Collaboration, SendsSetupMessagesOnceAndTrains) {
-  const Settings settings =
-      parse_case("train:collaboration:synthetic:12x12x1,4,400,100/logistic/none/complete/n4/label:50/all_reduce_sgd/seed1/batch=10");
+  const Settings settings = parse_case(
+      "train:collaboration:synthetic:12x12x1,4,400,100/logistic/none/complete/n4/label:50/all_reduce_sgd/seed1/"
+      "batch=10");
   const CaseData data = load_case(settings);
   const Outcome before = train(settings, data, *exchange::test_communicator(), {.steps = 0, .evaluate = false}),
                 after = train(settings, data, *exchange::test_communicator(), {.steps = 100});

@@ -21,11 +21,13 @@ namespace skewbench::train {
 namespace {
 
 constexpr const char* kQuadraticsSentence =
-    "one quadratic function per worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random, or from an HDF5 file with A, b, x0 (--dataset "
+    "one quadratic function per worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random, or from an HDF5 file with A, "
+    "b, x0 (--dataset "
     "file:PATH --model quadratics)";
 
 constexpr const char* kPcaSentence =
-    "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - (v'u)^2 / |v|^2";
+    "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - "
+    "(v'u)^2 / |v|^2";
 
 Parameters parameters_of(const Settings& settings) {
   const auto [name, argument, has_argument] = split_argument(settings.options.text("dataset"));
@@ -36,24 +38,27 @@ QuadraticsData quadratics_of(const Settings& settings) {
   const auto [name, path, has_path] = split_argument(settings.located.at("dataset"));
   if (name != "file") {
     const Parameters of = parameters_of(settings);
-    return random_quadratics(settings.workers, of.count("dimension"), of.number("zeta2"), of.number("distance"), settings.hyper.seed);
+    return random_quadratics(settings.workers, of.count("dimension"), of.number("zeta2"), of.number("distance"),
+                             settings.hyper.seed);
   }
   QuadraticsData data = load_quadratics(path);
-  REQUIRE(data.workers == settings.workers, "{} holds the functions of {} workers, not of {} (--workers)", path, data.workers,
-          settings.workers);
+  REQUIRE(data.workers == settings.workers, "{} holds the functions of {} workers, not of {} (--workers)", path,
+          data.workers, settings.workers);
   return data;
 }
 
 /// The mean of the training images, byte by byte.
 std::vector<float> mean_image(const partitions::Dataset& dataset) {
-  REQUIRE(dataset.larger.empty(), "--pixels 0..255-mean needs training and test images of one size; those of {} differ", dataset.name);
+  REQUIRE(dataset.larger.empty(), "--pixels 0..255-mean needs training and test images of one size; those of {} differ",
+          dataset.name);
   std::vector<int64_t> sums(static_cast<std::size_t>(dataset.shape.bytes()));
   for (int64_t i = 0; i < dataset.train.count; ++i) {
     const std::byte* byte = dataset.train.sample(i, dataset.shape);
     for (int64_t& sum : sums) sum += std::to_integer<int>(*byte++);
   }
   std::vector<float> mean;
-  for (const int64_t sum : sums) mean.push_back(static_cast<float>(static_cast<double>(sum) / static_cast<double>(dataset.train.count)));
+  for (const int64_t sum : sums)
+    mean.push_back(static_cast<float>(static_cast<double>(sum) / static_cast<double>(dataset.train.count)));
   return mean;
 }
 
@@ -65,9 +70,10 @@ struct ColourStatistics {
 constexpr ColourStatistics kRelaysumColours{{0.4914, 0.4822, 0.4465}, {0.2023, 0.1994, 0.2010}};
 constexpr ColourStatistics kImagenetColours{{0.485, 0.456, 0.406}, {0.229, 0.224, 0.225}};
 
-InputTransform normalised_by(const ColourStatistics& colours, const std::string& pixels, const partitions::Dataset& dataset) {
-  REQUIRE(dataset.channel_mean.size() == 3, "--pixels {} needs images with 3 channels; those of {} have {}", pixels, dataset.name,
-          dataset.channel_mean.size());
+InputTransform normalised_by(const ColourStatistics& colours, const std::string& pixels,
+                             const partitions::Dataset& dataset) {
+  REQUIRE(dataset.channel_mean.size() == 3, "--pixels {} needs images with 3 channels; those of {} have {}", pixels,
+          dataset.name, dataset.channel_mean.size());
   InputTransform transform;
   for (int c = 0; c < 3; ++c) {
     transform.mean.push_back(static_cast<float>(255 * colours.mean[c]));
@@ -81,7 +87,8 @@ InputTransform normalised_by(const ColourStatistics& colours, const std::string&
 class CopyThroughTask : public Task<float> {
  public:
   CopyThroughTask(std::unique_ptr<Task<float>> task, Memory memory)
-      : task_(std::move(task)), memory_(memory), parameters_(static_cast<std::size_t>(layout().size())), gradient_(parameters_.size()) {
+      : task_(std::move(task)), memory_(memory), parameters_(static_cast<std::size_t>(layout().size())),
+        gradient_(parameters_.size()) {
     task_->between_layers = [this] { between_layers(); };
   }
 
@@ -91,14 +98,18 @@ class CopyThroughTask : public Task<float> {
   std::string why_no_batch_of_one() const override { return task_->why_no_batch_of_one(); }
   std::string why_no_evaluation_of(int64_t samples) const override { return task_->why_no_evaluation_of(samples); }
   Memory memory() const override { return memory_; }
-  void initial_parameters(uint64_t seed, float* parameters) const override { task_->initial_parameters(seed, parameters); }
+  void initial_parameters(uint64_t seed, float* parameters) const override {
+    task_->initial_parameters(seed, parameters);
+  }
 
   double loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) override {
     const double loss = task_->loss_and_gradient(on_host(parameters), batch, gradient_.data());
     memory_.upload(gradient, gradient_.data(), bytes());
     return loss;
   }
-  Evaluation evaluate(const float* parameters, const Batch& samples) override { return task_->evaluate(on_host(parameters), samples); }
+  Evaluation evaluate(const float* parameters, const Batch& samples) override {
+    return task_->evaluate(on_host(parameters), samples);
+  }
 
  private:
   int64_t bytes() const { return layout().size() * static_cast<int64_t>(sizeof(float)); }
@@ -118,15 +129,17 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
   const auto per_channel = [&](float value) { return std::vector<float>(dataset.channel_mean.size(), value); };
   if (pixels == "-1..1") return {per_channel(127.5f), per_channel(1 / 127.5f)};
   if (pixels == "0..1") return {per_channel(0), per_channel(1 / 255.0f)};
-  if (pixels == "0..255-mean") return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
+  if (pixels == "0..255-mean")
+    return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
   if (pixels == "relaysum") return normalised_by(kRelaysumColours, pixels, dataset);
   if (pixels == "imagenet") return normalised_by(kImagenetColours, pixels, dataset);
   InputTransform transform;
   for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
-    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
-            dataset.channel_mean[c],
-            std::ranges::max(dataset.channel_std) > 0 ? fmt::format("remove it with numpy.delete(images, {}, axis=3)", c)
-                                                      : "all training images are blank, so write them again with values from 0 to 255");
+    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}",
+            c, dataset.name, dataset.channel_mean[c],
+            std::ranges::max(dataset.channel_std) > 0
+                ? fmt::format("remove it with numpy.delete(images, {}, axis=3)", c)
+                : "all training images are blank, so write them again with values from 0 to 255");
     transform.mean.push_back(static_cast<float>(dataset.channel_mean[c]));
     transform.scale.push_back(static_cast<float>(1 / dataset.channel_std[c]));
   }
@@ -137,12 +150,13 @@ std::vector<Named> list_all_datasets() {
   std::vector<Named> table = partitions::list_datasets();
   const auto add = [&](const char* name, std::string sentence, const std::vector<Parameter>& parameters) {
     for (const Parameter& parameter : parameters)
-      sentence += fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.sentence);
+      sentence +=
+          fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.sentence);
     table.push_back({name, sentence});
   };
-  table.push_back(
-      {"collaboration:NAME",
-       "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per image; for mlp or logistic"});
+  table.push_back({"collaboration:NAME",
+                   "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per "
+                   "image; for mlp or logistic"});
   add(kOwn, "the data that the file of --task brings; the default with --task", {});
   add("quadratics", kQuadraticsSentence, quadratics_parameters());
   add("pca", kPcaSentence, pca_parameters());
@@ -168,13 +182,15 @@ CaseData load_case(const Settings& settings, int local_rank) {
   const auto [name, images, has_images] = split_argument(settings.located.at("dataset"));
   const bool is_collaboration = name == "collaboration";
   if (settings.task) data.python = std::make_shared<PythonTask>(settings, local_rank);
-  data.dataset = data.python           ? data.python->take_dataset()
-                 : settings.has_images ? partitions::load_dataset(is_collaboration ? images : settings.located.at("dataset"), settings.data,
-                                                                  settings.hyper.seed)
-                                       : pca_dataset(parameters_of(settings), settings.hyper.seed);
+  data.dataset = data.python ? data.python->take_dataset()
+                 : settings.has_images
+                     ? partitions::load_dataset(is_collaboration ? images : settings.located.at("dataset"),
+                                                settings.data, settings.hyper.seed)
+                     : pca_dataset(parameters_of(settings), settings.hyper.seed);
   if (settings.holdout > 0) partitions::hold_out(data.dataset, settings.holdout, settings.hyper.seed);
-  data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels, data.dataset.classes,
-                                              settings.workers, settings.hyper.seed, settings.options.text("dataset"), &data.dataset);
+  data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels,
+                                              data.dataset.classes, settings.workers, settings.hyper.seed,
+                                              settings.options.text("dataset"), &data.dataset);
   if (split_argument(settings.located.at("skew")).name == "similar")
     data.dataset.test.workers = partitions::best_workers(data.dataset, data.partition, settings.hyper.seed);
   if (is_collaboration) collaborate(data.dataset, data.partition, settings.hyper.seed);
@@ -192,8 +208,9 @@ std::string content_digits(const partitions::Dataset& dataset) {
 
 Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset) {
   const auto& dims = dataset.shape.dims;
-  const double run_samples = settings.epochs.is_steps ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
-                                                      : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
+  const double run_samples = settings.epochs.is_steps
+                                 ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
+                                 : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
   const ModelOptions options{.input = {dims[0], dims[1], dims[2]},
                              .classes = dataset.classes,
                              .norm = settings.norm,
@@ -202,13 +219,15 @@ Architecture architecture_of(const Settings& settings, const partitions::Dataset
                              .seed = settings.hyper.seed,
                              .run_samples = run_samples};
   Architecture architecture = make_architecture(settings.options.text("model"), options);
-  if (const std::string& init = settings.options.text("init"); init != "published") architecture.start_from_fan_in(init == "pytorch");
+  if (const std::string& init = settings.options.text("init"); init != "published")
+    architecture.start_from_fan_in(init == "pytorch");
   return architecture;
 }
 
 template <>
 std::unique_ptr<Task<double>> make_task(const Settings& settings, const partitions::Dataset&, Memory) {
-  return std::make_unique<Quadratics>(quadratics_of(settings), parameters_of(settings).number("noise"), settings.hyper.seed);
+  return std::make_unique<Quadratics>(quadratics_of(settings), parameters_of(settings).number("noise"),
+                                      settings.hyper.seed);
 }
 
 template <>

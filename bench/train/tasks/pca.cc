@@ -9,7 +9,8 @@
 namespace skewbench::train {
 
 const std::vector<Parameter>& pca_parameters() {
-  static const std::vector<Parameter> table = {{"dimension", "5", "2 ..", "sample length"}, {"samples", "1000000", "1 ..", "total count"}};
+  static const std::vector<Parameter> table = {{"dimension", "5", "2 ..", "sample length"},
+                                               {"samples", "1000000", "1 ..", "total count"}};
   return table;
 }
 

@@ -52,18 +52,22 @@ TEST(Pca, SamplesHaveTheirEigenvalues) {
     for (int c = 0; c <= r; ++c) {
       double covariance = 0;
       for (int i = 0; i < kSamples; ++i) covariance += static_cast<double>(z[5 * i + r]) * z[5 * i + c] / kSamples;
-      EXPECT_NEAR(covariance, r == c ? 0.2 * (r + 1) : 0, 4 * std::sqrt(2.0 / kSamples));  // four standard deviations at most
+      EXPECT_NEAR(covariance, r == c ? 0.2 * (r + 1) : 0,
+                  4 * std::sqrt(2.0 / kSamples));  // four standard deviations at most
     }
 }
 
 /// Ten workers with batches of 10, gamma = 80, as published; a step is a thousandth of the epoch.
 TEST(Pca, AllReduceMatchesDmKrasulina) {
   const Settings settings = parse_case(
-      "train:pca:samples=100000/pca/none/complete/n10/iid/all_reduce_sgd/seed1/batch=10/lr=80/lr-schedule=inverse:0.001/momentum=0"
+      "train:pca:samples=100000/pca/none/complete/n10/iid/all_reduce_sgd/seed1/batch=10/lr=80/"
+      "lr-schedule=inverse:0.001/momentum=0"
       "/weight-decay=0");
   const CaseData data = load_case(settings);
   const auto v_after = [&](int steps) {
-    return train(settings, data, *exchange::test_communicator(), {.steps = steps, .steps_per_epoch = 1000, .evaluate = false}).x[0];
+    return train(settings, data, *exchange::test_communicator(),
+                 {.steps = steps, .steps_per_epoch = 1000, .evaluate = false})
+        .x[0];
   };
   StateTable state(0, 10);
   DataFeed feed(data.dataset, data.partition, state, settings.hyper.seed, {});

@@ -24,20 +24,24 @@ constexpr int kPollMilliseconds = 4, kExitMilliseconds = 10'000;
 std::string find_interpreter() {
   if (const char* chosen = std::getenv("SKEWBENCH_PYTHON"); chosen && *chosen) return chosen;
   const std::filesystem::path beside = std::filesystem::read_symlink("/proc/self/exe").replace_filename("python");
-  REQUIRE(std::filesystem::exists(beside), "Python files need {}: run 'make python', or set SKEWBENCH_PYTHON", beside.string());
+  REQUIRE(std::filesystem::exists(beside), "Python files need {}: run 'make python', or set SKEWBENCH_PYTHON",
+          beside.string());
   return beside;
 }
 
 /// Returns this rank's environment without the launcher's variables, from which libraries would conclude that Python is a rank too.
 std::vector<std::string> python_environment(int threads) {
   std::vector<std::string> variables;
-  std::vector<std::string> dropped = {"OMPI_", "OPAL_", "ORTE_",     "PRTE_",         "PMI_",           "PMIX_",        "HYDRA_",
-                                      "MV2_",  "PALS_", "MPI_LOCAL", "SLURM_PROCID=", "SLURM_LOCALID=", "SLURM_NTASKS="};
+  std::vector<std::string> dropped = {"OMPI_",         "OPAL_",          "ORTE_",        "PRTE_", "PMI_",
+                                      "PMIX_",         "HYDRA_",         "MV2_",         "PALS_", "MPI_LOCAL",
+                                      "SLURM_PROCID=", "SLURM_LOCALID=", "SLURM_NTASKS="};
   for (const char* name : {"OMP_NUM_THREADS=", "MKL_NUM_THREADS=", "OPENBLAS_NUM_THREADS="})
     variables.push_back(dropped.emplace_back(name) + std::to_string(threads));
-  variables.push_back(dropped.emplace_back("PYTHONHASHSEED=") + "0");  // a vocabulary made from a set has the same order on every rank
+  variables.push_back(dropped.emplace_back("PYTHONHASHSEED=") +
+                      "0");  // a vocabulary made from a set has the same order on every rank
   for (char** at = environ; *at; ++at)
-    if (std::ranges::none_of(dropped, [at](const std::string& start) { return std::string_view(*at).starts_with(start); }))
+    if (std::ranges::none_of(dropped,
+                             [at](const std::string& start) { return std::string_view(*at).starts_with(start); }))
       variables.emplace_back(*at);
   return variables;
 }
@@ -51,7 +55,8 @@ std::vector<char*> null_terminated(std::vector<std::string>& texts) {
 
 /// Returns the child's id, or minus the error number. fork() is unsafe with some interconnects, and posix_spawn() cannot tie the child's
 /// life to ours.
-[[gnu::noinline]] int spawn_child(char* const* command, char* const* environment, int socket, const std::vector<int>& open_files) {
+[[gnu::noinline]] int spawn_child(char* const* command, char* const* environment, int socket,
+                                  const std::vector<int>& open_files) {
   volatile int error = 0;
   const int child = vfork();
   if (child == 0) {
@@ -80,13 +85,17 @@ std::string address_for_python(const Arena& arena, const void* data) {
   return fmt::format("host:/proc/{}/fd/{}:{}", getpid(), arena.file(), arena.offset_of(data));
 }
 
-PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads) : name_(std::move(name)) {
-  std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.serve"}, environment = python_environment(threads);
+PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads)
+    : name_(std::move(name)) {
+  std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.serve"},
+                           environment = python_environment(threads);
   command.insert(command.end(), arguments.begin(), arguments.end());
   std::vector<int> open_files;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd")) open_files.push_back(std::stoi(entry.path().filename()));
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd"))
+    open_files.push_back(std::stoi(entry.path().filename()));
   int ends[2];
-  REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0, "cannot create a socket to Python: {}", std::strerror(errno));
+  REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0, "cannot create a socket to Python: {}",
+          std::strerror(errno));
   socket_ = ends[0];
   process_ = spawn_child(null_terminated(command).data(), null_terminated(environment).data(), ends[1], open_files);
   close(ends[1]);
@@ -101,7 +110,8 @@ PythonProcess::~PythonProcess() {
   close(socket_);
 }
 
-std::istringstream PythonProcess::call(const std::string& request, const Answer& answer, const std::function<void()>& meanwhile) {
+std::istringstream PythonProcess::call(const std::string& request, const Answer& answer,
+                                       const std::function<void()>& meanwhile) {
   send(request);
   while (true) {
     std::istringstream words(receive(meanwhile));
@@ -117,8 +127,10 @@ void PythonProcess::send(const std::string& line) {
   const std::string text = line + "\n";
   for (std::size_t at = 0; at < text.size();) {
     const ssize_t sent = ::send(socket_, text.data() + at, text.size() - at, MSG_NOSIGNAL);
-    if (sent >= 0) at += static_cast<std::size_t>(sent);
-    else if (errno != EINTR) return;  // receive() reports why
+    if (sent >= 0)
+      at += static_cast<std::size_t>(sent);
+    else if (errno != EINTR)
+      return;  // receive() reports why
   }
 }
 
@@ -155,7 +167,8 @@ void PythonProcess::await_end() {
 void PythonProcess::fail_after_end(const std::string& last_words) {
   await_end();
   const int number = WIFSIGNALED(*status_) ? WTERMSIG(*status_) : 0;
-  if (number == SIGTERM) sleep(2);  // if the whole job is being terminated, the watchdog ends this rank with the proper code
+  if (number == SIGTERM)
+    sleep(2);  // if the whole job is being terminated, the watchdog ends this rank with the proper code
   fail("{}{}the Python process of {} {}{}", last_words, kEndOfTraceback, name_,
        number ? fmt::format("was ended by signal {} ({})", number, strsignal(number))
               : fmt::format("exited with code {}", WEXITSTATUS(*status_)),

@@ -32,7 +32,8 @@ class PythonProcess {
 
   /// Sends a request and returns the words of its reply. Until then it sleeps, and calls `meanwhile` every few milliseconds. Throws with
   /// the user's traceback if Python fails or ends.
-  std::istringstream call(const std::string& request, const Answer& answer, const std::function<void()>& meanwhile = [] {});
+  std::istringstream call(
+      const std::string& request, const Answer& answer, const std::function<void()>& meanwhile = [] {});
 
   std::string python_version, pytorch_version;  ///< from the first reply
 

@@ -25,8 +25,8 @@ bool has_real_gpu(const Settings& settings) {
   const std::string reason = device::why_unusable();
   REQUIRE(reason.empty(), "--device cuda: {}", reason);
   const bool is_real = !device::properties().is_on_cpu;
-  REQUIRE(is_real || settings.kernels.precision == "fp32", "--precision {} with --task needs a GPU, but the device is emulated",
-          settings.kernels.precision);
+  REQUIRE(is_real || settings.kernels.precision == "fp32",
+          "--precision {} with --task needs a GPU, but the device is emulated", settings.kernels.precision);
   return is_real;
 }
 
@@ -50,23 +50,28 @@ uint64_t checksum_of(const void* data, int64_t bytes) {
 }
 
 /// Returns a path as one word of a request.
-std::string path_in_hex(const std::string& path) { return fmt::format("{:02x}", fmt::join(std::as_bytes(std::span(path)), "")); }
+std::string path_in_hex(const std::string& path) {
+  return fmt::format("{:02x}", fmt::join(std::as_bytes(std::span(path)), ""));
+}
 
 }  // namespace
 
 PythonTask::PythonTask(const Settings& settings, int local_rank)
     : settings_(settings), is_on_gpu_(has_real_gpu(settings)), arena_(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE)),
-      python_(settings.task->file, {"task", settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
+      python_(settings.task->file, {"task", settings.task->file, settings.task->arguments, settings.data},
+              settings.threads) {
   if (!settings.initial_model.empty()) call("start_from " + path_in_hex(settings.initial_model));
-  std::istringstream reply =
-      call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
-                       is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu", settings.kernels.precision));
-  reply >> python_.python_version >> python_.pytorch_version >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
+  std::istringstream reply = call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
+                                              is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu",
+                                              settings.kernels.precision));
+  reply >> python_.python_version >> python_.pytorch_version >> digits_ >> has_accuracy_ >> takes_images_ >>
+      evaluation_batch_;
   reply = call("metrics");
   reply >> evaluations_add_up_;
   metric_names_.assign(std::istream_iterator<std::string>(reply), {});
-  REQUIRE(metric_names_.size() <= kMaxMetrics, "metrics= has {} entries besides the accuracy, but at most {} are possible",
-          metric_names_.size(), kMaxMetrics);
+  REQUIRE(metric_names_.size() <= kMaxMetrics,
+          "metrics= has {} entries besides the accuracy, but at most {} are possible", metric_names_.size(),
+          kMaxMetrics);
   reply = call("notes");
   for (std::string note; std::getline(reply >> std::ws, note);) notes_.push_back(note);
   std::getline(call("one_sample train") >> std::ws, why_not_train_one_);
@@ -84,13 +89,15 @@ PythonTask::PythonTask(const Settings& settings, int local_rank)
 
 partitions::Dataset PythonTask::take_dataset() {
   const std::string &file = settings_.task->file, &name = settings_.options.text("dataset");
-  REQUIRE(images_ || name == kOwn, "--dataset {} has no effect, because {} uses neither data.train nor data.test", name, file);
+  REQUIRE(images_ || name == kOwn, "--dataset {} has no effect, because {} uses neither data.train nor data.test", name,
+          file);
   partitions::Dataset dataset;
   if (takes_images_) {
     dataset = *std::exchange(images_, std::nullopt);
   } else {
     const std::string option = option_that_needs_images(settings_);
-    REQUIRE(option.empty(), "{} needs the suite's images, but {} does not pass on data.train and data.test unchanged", option, file);
+    REQUIRE(option.empty(), "{} needs the suite's images, but {} does not pass on data.train and data.test unchanged",
+            option, file);
     if (images_) digits_ += content_digits(*images_);
     dataset.name = dataset.source = file;
     dataset.shape = {partitions::SampleType::u8, {1, 1, sizeof(int64_t)}};
@@ -102,22 +109,27 @@ partitions::Dataset PythonTask::take_dataset() {
       REQUIRE(split->count > 0, "the {} set of {} is empty", is_test ? "test" : "training", file);
       dataset.classes = std::max(dataset.classes, std::ranges::max(split->labels) + 1);
       std::vector<int64_t> indices(split->labels.size());
-      std::iota(indices.begin(), indices.end(), is_test ? dataset.train.count : 0);  // distinct, as --holdout evaluates training samples
+      std::iota(indices.begin(), indices.end(),
+                is_test ? dataset.train.count : 0);  // distinct, as --holdout evaluates training samples
       const auto bytes = std::as_bytes(std::span(indices));
       split->samples.assign(bytes.begin(), bytes.end());
     }
     const std::string& skew = settings_.options.text("skew");
     const bool reads_labels = skew.starts_with("dirichlet") || skew.starts_with("label") || skew.starts_with("classes");
     REQUIRE(!reads_labels || std::ranges::max(dataset.train.labels) > 0,
-            "--skew {} splits by label, but all training samples of {} have the same; pass labels= to TorchTask", skew, file);
+            "--skew {} splits by label, but all training samples of {} have the same; pass labels= to TorchTask", skew,
+            file);
   }
-  const bool is_by_group = settings_.options.text("skew") == "groups", deals_test_set = settings_.eval_own && settings_.holdout == 0;
+  const bool is_by_group = settings_.options.text("skew") == "groups",
+             deals_test_set = settings_.eval_own && settings_.holdout == 0;
   if (std::vector<int64_t> groups = is_by_group ? read_groups("train") : std::vector<int64_t>(); !groups.empty()) {
     dataset.train.groups = std::move(groups);  // they replace those of --dataset
     dataset.test.groups = deals_test_set ? read_groups("test") : std::vector<int64_t>();
   }
   REQUIRE(is_by_group || !deals_test_set || call("knows_test_labels").str() == "done 1",
-          "--eval-own deals the test samples by label, but {} lists only those of the training set; pass test_labels= to TorchTask", file);
+          "--eval-own deals the test samples by label, but {} lists only those of the training set; pass test_labels= "
+          "to TorchTask",
+          file);
   sample_bytes_ = dataset.shape.bytes();
   return dataset;
 }
@@ -126,7 +138,8 @@ partitions::Dataset PythonTask::take_dataset() {
 std::vector<int64_t> PythonTask::read_groups(const std::string& part) {
   std::istringstream reply = call("groups " + part);
   const std::vector<int64_t> groups(std::istream_iterator<int64_t>(reply), {});
-  if (!groups.empty()) digits_ += fmt::format("{:08x}", checksum_of(groups.data(), std::ssize(groups) * int64_t{sizeof(int64_t)}));
+  if (!groups.empty())
+    digits_ += fmt::format("{:08x}", checksum_of(groups.data(), std::ssize(groups) * int64_t{sizeof(int64_t)}));
   return groups;
 }
 
@@ -140,9 +153,9 @@ void PythonTask::initial_parameters(uint64_t, float* parameters) const {
 double PythonTask::loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) {
   REQUIRE(!batch.weights, "{} cannot weight its samples", settings_.task->file);
   const std::string out = address_of(gradient);
-  std::istringstream reply =
-      call(fmt::format("gradient {} {} {} {} {}", share_parameters(parameters), share_samples(batch, 0, batch.count),
-                       out.empty() ? address_of(staged_gradient_.at_least(layout_.size())) : out, batch.worker, batch.before));
+  std::istringstream reply = call(fmt::format(
+      "gradient {} {} {} {} {}", share_parameters(parameters), share_samples(batch, 0, batch.count),
+      out.empty() ? address_of(staged_gradient_.at_least(layout_.size())) : out, batch.worker, batch.before));
   if (out.empty()) memory_.upload(gradient, staged_gradient_.data(), vector_bytes());
   return next_number(reply);
 }
@@ -157,7 +170,8 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
     reply = call(fmt::format("evaluate {} {} {:d}", x, share_samples(samples, first, count), is_last));
   }
   Evaluation sums;
-  for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5, &sums.loss_weight, &sums.targets}) *sum = next_number(reply);
+  for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5, &sums.loss_weight, &sums.targets})
+    *sum = next_number(reply);
   for (std::size_t m = 0; m < metric_names_.size(); ++m) sums.metrics[m] = next_number(reply);
   reply = call("class_shares");
   const std::vector<double> shares(std::istream_iterator<double>(reply), {});
@@ -174,7 +188,8 @@ void PythonTask::add_hits_by_class(const Batch& samples) {
   for (int64_t target = 0; reply >> target;) reply >> counted[target] >> hits[target];
   const bool are_classes = counted == labelled;
   for (const auto& [label, size] : labelled)
-    samples.correct_by_class[static_cast<std::size_t>(label)] += are_classes ? static_cast<double>(hits[label]) : std::nan("");
+    samples.correct_by_class[static_cast<std::size_t>(label)] +=
+        are_classes ? static_cast<double>(hits[label]) : std::nan("");
 }
 
 void PythonTask::save_model(const float* parameters, const std::string& path, const std::string& group) {
@@ -185,7 +200,8 @@ void PythonTask::save_model(const float* parameters, const std::string& path, co
 std::istringstream PythonTask::call(const std::string& request) const {
   memory_.wait();  // streams of two processes are not ordered, so each side drains its own before the other's turn
   return python_.call(
-      request, [this](const std::string& question, std::istream& words) { return answer(question, words); }, between_layers);
+      request, [this](const std::string& question, std::istream& words) { return answer(question, words); },
+      between_layers);
 }
 
 std::string PythonTask::answer(const std::string& question, std::istream& words) const {
@@ -202,8 +218,8 @@ std::string PythonTask::answer(const std::string& question, std::istream& words)
   words >> part >> index;
   const partitions::Split& split = part == "test" ? dataset.test : dataset.train;
   if (question == "targets") return fmt::format("{}", fmt::join(split.labels, " "));
-  REQUIRE(question == "image" && index >= 0 && index < split.count, "Python asks for '{} {} {}', which does not exist", question, part,
-          index);
+  REQUIRE(question == "image" && index >= 0 && index < split.count, "Python asks for '{} {} {}', which does not exist",
+          question, part, index);
   const partitions::SampleShape shape = part == "test" ? dataset.shape : dataset.train_shape();
   std::copy_n(split.sample(index, shape), shape.bytes(), image_.at_least(shape.bytes()));
   return fmt::format("{} {}", address_of(image_.data()), fmt::join(shape.dims, " "));
@@ -211,7 +227,8 @@ std::string PythonTask::answer(const std::string& question, std::istream& words)
 
 partitions::Dataset& PythonTask::images() const {
   const std::string& name = settings_.located.at("dataset");
-  REQUIRE(name != kOwn, "{} uses the suite's data, so it needs a dataset such as --dataset fashion_mnist", settings_.task->file);
+  REQUIRE(name != kOwn, "{} uses the suite's data, so it needs a dataset such as --dataset fashion_mnist",
+          settings_.task->file);
   if (!images_) images_ = partitions::load_dataset(name, settings_.data, settings_.hyper.seed);
   return *images_;
 }

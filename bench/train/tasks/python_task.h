@@ -4,8 +4,8 @@
 #include <optional>
 #include <sstream>
 
-#include "bench/train/tasks/python_process.h"
 #include "bench/train/step/task.h"
+#include "bench/train/tasks/python_process.h"
 #include "kernels/device/arena.h"
 #include "partitions/dataset.h"
 
@@ -24,7 +24,9 @@ class PythonTask : public Task<float> {
   partitions::Dataset take_dataset();
 
   PythonProcess& process() { return python_; }
-  const std::string& digits() const { return digits_; }            ///< checksums of the layout and of what Python holds outside the vector
+  const std::string& digits() const {
+    return digits_;
+  }  ///< checksums of the layout and of what Python holds outside the vector
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
   /// Sentences for the log about what the task's numbers mean, or why one is missing.

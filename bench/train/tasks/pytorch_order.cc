@@ -16,7 +16,8 @@ class PytorchOrder : public Task<float> {
     for (const LayerNode& node : network_->architecture().nodes()) {
       const int64_t channels = network_->architecture().shape(node.input).c;
       if (const auto* conv = std::get_if<ConvLayer>(&node.kind)) add_weights(layout().tensor(conv->weight), channels);
-      if (const auto* linear = std::get_if<LinearLayer>(&node.kind)) add_weights(layout().tensor(linear->weight), channels);
+      if (const auto* linear = std::get_if<LinearLayer>(&node.kind))
+        add_weights(layout().tensor(linear->weight), channels);
     }
   }
 
@@ -33,7 +34,9 @@ class PytorchOrder : public Task<float> {
     network_->reserve(batch);
     scratch();
   }
-  int64_t bytes_per_stream(int64_t batch) const override { return network_->bytes_per_stream(batch) + 2 * bytes_of(layout().size()); }
+  int64_t bytes_per_stream(int64_t batch) const override {
+    return network_->bytes_per_stream(batch) + 2 * bytes_of(layout().size());
+  }
 
   void initial_parameters(uint64_t seed, float* parameters) const override {
     AlignedVector<float> channels_last(static_cast<std::size_t>(layout().size()));
@@ -93,7 +96,8 @@ class PytorchOrder : public Task<float> {
     };
     for (const Weights& weights : transposed_) {
       copy_until(weights.offset);
-      elementwise::Transpose transpose{weights.outputs, weights.pixels, weights.channels, from + weights.offset, to + weights.offset};
+      elementwise::Transpose transpose{weights.outputs, weights.pixels, weights.channels, from + weights.offset,
+                                       to + weights.offset};
       if (order == Order::network) std::swap(transpose.rows, transpose.columns);
       device::run(place, transpose);
       done = weights.offset + weights.outputs * weights.pixels * weights.channels;
@@ -115,8 +119,9 @@ std::unique_ptr<Task<float>> in_pytorch_order(std::unique_ptr<Network> network) 
 void require_even_gaps(const Layout& layout) {
   const std::vector<Tensor>& tensors = layout.tensors();
   for (std::size_t t = 0; t + 1 < tensors.size() && tensors[t + 1].kind != TensorKind::running_statistic; ++t)
-    REQUIRE(tensors[t].length % 2 == 0, "--topology {} needs an even length in every tensor but the last; {} has {} elements",
-            kTreesInPytorchOrder, tensors[t].name, tensors[t].length);
+    REQUIRE(tensors[t].length % 2 == 0,
+            "--topology {} needs an even length in every tensor but the last; {} has {} elements", kTreesInPytorchOrder,
+            tensors[t].name, tensors[t].length);
 }
 
 }  // namespace skewbench::train

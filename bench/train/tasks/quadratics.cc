@@ -92,7 +92,9 @@ Vector solve(Vector h, Vector x) {
       const double start = at(r, c);
       double rest = start;
       for (int64_t k = 0; k < c; ++k) rest -= at(r, k) * at(c, k);
-      if (r == c) REQUIRE(rest > kSingular * start, "the quadratics have no unique optimum: sum of A^T A is not positive definite");
+      if (r == c)
+        REQUIRE(rest > kSingular * start,
+                "the quadratics have no unique optimum: sum of A^T A is not positive definite");
       at(r, c) = r == c ? std::sqrt(rest) : rest / at(c, c);
     }
   for (int64_t r = 0; r < d; ++r) {
@@ -112,18 +114,21 @@ std::pair<Vector, std::vector<hsize_t>> read(hid_t file, const std::string& path
   const auto set = hdf5::take(H5Dopen2(file, name, H5P_DEFAULT), H5Dclose, "'{}' of {} is not a dataset", name, path);
   const auto type = hdf5::take(H5Dget_type(set), H5Tclose, "dataset '{}' of {} cannot be read", name, path);
   const auto space = hdf5::take(H5Dget_space(set), H5Sclose, "dataset '{}' of {} cannot be read", name, path);
-  REQUIRE(H5Tget_class(type) == H5T_FLOAT && H5Tget_size(type) == sizeof(double), "dataset '{}' of {} is not of type float64", name, path);
+  REQUIRE(H5Tget_class(type) == H5T_FLOAT && H5Tget_size(type) == sizeof(double),
+          "dataset '{}' of {} is not of type float64", name, path);
   const int found = H5Sget_simple_extent_ndims(space);
   REQUIRE(found == rank, "dataset '{}' of {} has {} dimensions instead of {}", name, path, found, rank);
   std::vector<hsize_t> dims(index(rank));
   hdf5::check(H5Sget_simple_extent_dims(space, dims.data(), nullptr), "dataset '{}' of {} cannot be read", name, path);
   const auto count = H5Sget_simple_extent_npoints(space);
-  REQUIRE(count > 0 && count <= kMostElements, "dataset '{}' of {} has {} elements; 1 to {} can be read", name, path, count, kMostElements);
+  REQUIRE(count > 0 && count <= kMostElements, "dataset '{}' of {} has {} elements; 1 to {} can be read", name, path,
+          count, kMostElements);
   Vector values(index(count));
-  hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "dataset '{}' of {} cannot be read", name,
-              path);
+  hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()),
+              "dataset '{}' of {} cannot be read", name, path);
   const auto bad = std::ranges::find_if(values, [](double value) { return !std::isfinite(value); });
-  REQUIRE(bad == values.end(), "dataset '{}' of {} is not finite: element {} is {}", name, path, bad - values.begin(), *bad);
+  REQUIRE(bad == values.end(), "dataset '{}' of {} is not finite: element {} is {}", name, path, bad - values.begin(),
+          *bad);
   return {std::move(values), std::move(dims)};
 }
 
@@ -142,7 +147,8 @@ const std::vector<Parameter>& quadratics_parameters() {
 
 QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed) {
   REQUIRE(workers >= 1 && dimension >= 1 && dimension <= kLargestDimension,
-          "quadratics need at least 1 worker and 1 to {} dimensions, not {} and {}", kLargestDimension, workers, dimension);
+          "quadratics need at least 1 worker and 1 to {} dimensions, not {} and {}", kLargestDimension, workers,
+          dimension);
   REQUIRE(std::isfinite(zeta2) && zeta2 >= 0 && std::isfinite(r0) && r0 >= 0,
           "zeta2 = {} and r0 = {} of quadratics must be finite and not negative", zeta2, r0);
   REQUIRE(workers > 1 || zeta2 == 0, "one worker has no gradient at its own optimum: zeta2 must be 0, not {}", zeta2);
@@ -157,7 +163,8 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
     optima.insert(optima.end(), optimum.begin(), optimum.end());
   }
   const auto set_b = [&] {
-    for (int64_t i = 0; i < workers; ++i) multiply(&data.a[index(i * d * d)], &optima[index(i * d)], &data.b[index(i * d)], d);
+    for (int64_t i = 0; i < workers; ++i)
+      multiply(&data.a[index(i * d * d)], &optima[index(i * d)], &data.b[index(i * d)], d);
   };
 
   // With the common optimum at 0, the gradients there are -A_i^T b_i.
@@ -193,15 +200,16 @@ QuadraticsData load_quadratics(const std::string& path) {
   auto [x0, x0_dims] = read(file, path, "x0", 1);
   const hsize_t n = a_dims[0], d = a_dims[1];
   REQUIRE(a_dims[2] == d && d <= kLargestDimension,
-          "dataset 'A' of {} has shape {} x {} x {}: its matrices must be square and of at most {} rows", path, n, d, a_dims[2],
-          kLargestDimension);
-  REQUIRE(b_dims[0] == n && b_dims[1] == d, "dataset 'b' of {} has shape {} x {} instead of {} x {}, as A has", path, b_dims[0], b_dims[1],
-          n, d);
+          "dataset 'A' of {} has shape {} x {} x {}: its matrices must be square and of at most {} rows", path, n, d,
+          a_dims[2], kLargestDimension);
+  REQUIRE(b_dims[0] == n && b_dims[1] == d, "dataset 'b' of {} has shape {} x {} instead of {} x {}, as A has", path,
+          b_dims[0], b_dims[1], n, d);
   REQUIRE(x0_dims[0] == d, "dataset 'x0' of {} has {} elements instead of {}, as A has", path, x0_dims[0], d);
   QuadraticsData data{static_cast<int64_t>(n), static_cast<int64_t>(d), std::move(a), std::move(b), std::move(x0)};
   if (H5Lexists(file, "batches", H5P_DEFAULT) <= 0) return data;
   const Vector batches = read(file, path, "batches", 1).first;
-  REQUIRE(batches.size() == n, "dataset 'batches' of {} has {} elements instead of {}, as A has", path, batches.size(), n);
+  REQUIRE(batches.size() == n, "dataset 'batches' of {} has {} elements instead of {}, as A has", path, batches.size(),
+          n);
   for (const double count : batches) {
     REQUIRE(count >= 1 && count <= 10'000 && count == std::floor(count),
             "dataset 'batches' of {} must hold integers from 1 to 10000, not {}", path, count);
@@ -280,7 +288,8 @@ double Quadratics::loss_and_gradient(const double* parameters, const Batch& batc
       for (int64_t c = 0; c < d; ++c) gradient[c] += weight * residual_[index(r)] * a[r * d + c];
   }
   if (noise_ > 0) {
-    Random random(seed_, static_cast<uint32_t>(batch.worker), static_cast<uint32_t>(batch.before), Purpose::gradient_noise);
+    Random random(seed_, static_cast<uint32_t>(batch.worker), static_cast<uint32_t>(batch.before),
+                  Purpose::gradient_noise);
     for (int64_t c = 0; c < d; ++c) gradient[c] += noise_ / std::sqrt(static_cast<double>(d)) * random.normal();
   }
   return sum;

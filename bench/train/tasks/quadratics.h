@@ -18,11 +18,12 @@ namespace skewbench::train {
 /// The objectives of all n workers, in d dimensions.
 struct QuadraticsData {
   int64_t workers = 0, dimension = 0;
-  std::vector<double> a;                                          ///< [n, d, d], row-major
-  std::vector<double> b;                                          ///< [n, d]
-  std::vector<double> x0;                                         ///< [d], where every worker starts
-  double lowest_loss = std::numeric_limits<double>::quiet_NaN();  ///< the mean of all f_i at x*; known for random quadratics
-  std::vector<int64_t> batches{};                                 ///< [n] or empty: batches in a pass over each shard, 1 by default
+  std::vector<double> a;   ///< [n, d, d], row-major
+  std::vector<double> b;   ///< [n, d]
+  std::vector<double> x0;  ///< [d], where every worker starts
+  double lowest_loss =
+      std::numeric_limits<double>::quiet_NaN();  ///< the mean of all f_i at x*; known for random quadratics
+  std::vector<int64_t> batches{};                ///< [n] or empty: batches in a pass over each shard, 1 by default
 };
 
 /// The parameters in `--dataset quadratics:zeta2=0.1,noise=0.1`.

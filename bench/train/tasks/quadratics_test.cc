@@ -73,7 +73,8 @@ TEST(Quadratics, GradientMatchesCentralDifferences) {
       batch.weights = w;
       task.loss_and_gradient(x.data(), batch, gradient.data());
       const auto loss = [&] { return task.loss_and_gradient(x.data(), batch, unused.data()); };
-      EXPECT_TRUE(test_arrays::gradient_matches(loss, std::span(x).first(static_cast<std::size_t>(d)), gradient)) << "d = " << d;
+      EXPECT_TRUE(test_arrays::gradient_matches(loss, std::span(x).first(static_cast<std::size_t>(d)), gradient))
+          << "d = " << d;
     }
   }
 }
@@ -88,7 +89,8 @@ TEST(Quadratics, WeightsAndMeanOverTheBatch) {
   double loss = 0;
   const float weights[] = {0.5f, 2.0f, 1.0f};
   for (int64_t i = 0; i < 3; ++i) {
-    loss += weights[i] * task.loss_and_gradient(x.data(), batch_of(dataset.train, dataset.shape, i, 1), part.data()) / 3;
+    loss +=
+        weights[i] * task.loss_and_gradient(x.data(), batch_of(dataset.train, dataset.shape, i, 1), part.data()) / 3;
     for (std::size_t k = 0; k < x.size(); ++k) sum[k] += double(weights[i]) * part[k] / 3;
   }
   Batch batch = batch_of(dataset.train, dataset.shape, 0, 3);
@@ -109,7 +111,8 @@ TEST(Quadratics, NoiseDependsOnTheWorkerAndTheDraw) {
   const auto noise = [&](int worker, int64_t before) {
     batch.worker = worker, batch.before = before;
     AlignedVector<double> with(x.size()), without(x.size());
-    EXPECT_EQ(task.loss_and_gradient(x.data(), batch, with.data()), exact.loss_and_gradient(x.data(), batch, without.data()));
+    EXPECT_EQ(task.loss_and_gradient(x.data(), batch, with.data()),
+              exact.loss_and_gradient(x.data(), batch, without.data()));
     for (std::size_t k = 0; k < with.size(); ++k) with[k] -= without[k];
     return Vector(with.begin(), with.end());
   };
@@ -158,7 +161,8 @@ TEST(RandomQuadratics, ReachZeta2AndR0) {
       mean_square += square(gradient) / workers;
     }
     EXPECT_NEAR(mean_square, zeta2, 1e-5) << workers << " workers";
-    const double at_optimum = task.loss_and_gradient(x.data(), batch_of(dataset.train, dataset.shape, 0, workers), gradient.data());
+    const double at_optimum =
+        task.loss_and_gradient(x.data(), batch_of(dataset.train, dataset.shape, 0, workers), gradient.data());
     EXPECT_LT(std::sqrt(square(gradient)), 1e-11 * (1 + r0)) << "the mean gradient at the optimum";
 
     EXPECT_NEAR(task.lowest_loss(), at_optimum, 1e-11 * (1 + r0 * r0));
@@ -208,7 +212,8 @@ TEST(RandomQuadratics, SeedsAndInvalidArguments) {
   EXPECT_NE(refusal([] { random_quadratics(2, 10, -1, 1, 1); }).find("not negative"), std::string::npos);
   EXPECT_NE(refusal([] { random_quadratics(2, 10, 1, std::nan(""), 1); }).find("finite"), std::string::npos);
   EXPECT_NE(refusal([] { random_quadratics(1, 10, 1, 1, 1); }).find("one worker"), std::string::npos);
-  EXPECT_NE(refusal([] { quadratics_optimum({1, 2, {1, 1, 1, 1}, {0, 0}, {0, 0}}); }).find("no unique optimum"), std::string::npos);
+  EXPECT_NE(refusal([] { quadratics_optimum({1, 2, {1, 1, 1, 1}, {0, 0}, {0, 0}}); }).find("no unique optimum"),
+            std::string::npos);
 }
 
 // One dataset of a test file. Tests start from a valid file and replace or omit datasets.
@@ -222,17 +227,21 @@ class QuadraticsFile : public ::testing::Test {
  protected:
   void SetUp() override {
     hdf5::silence();
-    content_ = {
-        {"A", {H5T_NATIVE_DOUBLE, {2, 3, 3}, data_.a}}, {"b", {H5T_NATIVE_DOUBLE, {2, 3}, data_.b}}, {"x0", {H5T_NATIVE_DOUBLE, {3}, x0_}}};
+    content_ = {{"A", {H5T_NATIVE_DOUBLE, {2, 3, 3}, data_.a}},
+                {"b", {H5T_NATIVE_DOUBLE, {2, 3}, data_.b}},
+                {"x0", {H5T_NATIVE_DOUBLE, {3}, x0_}}};
   }
 
   void store() const {
-    const Handle file = hdf5::take(H5Fcreate(path_.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "cannot create");
+    const Handle file =
+        hdf5::take(H5Fcreate(path_.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "cannot create");
     for (const auto& [name, stored] : content_) {
       const Handle space(H5Screate_simple(static_cast<int>(stored.dims.size()), stored.dims.data(), nullptr), H5Sclose);
       const Handle set =
-          hdf5::take(H5Dcreate2(file, name.c_str(), stored.type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose, "cannot create");
-      hdf5::check(H5Dwrite(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, stored.values.data()), "cannot write");
+          hdf5::take(H5Dcreate2(file, name.c_str(), stored.type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT),
+                     H5Dclose, "cannot create");
+      hdf5::check(H5Dwrite(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, stored.values.data()),
+                  "cannot write");
     }
   }
   void expect_rejected(const std::string& part) const {
@@ -309,7 +318,8 @@ TEST_F(QuadraticsFile, BadDatasets) {
   expect_rejected("b", {f64, {3, 2}, data_.b}, "has shape 3 x 2 instead of 2 x 3");
   expect_rejected("x0", {f64, {2}, x0_}, "has 2 elements instead of 3");
   expect_rejected("batches", {f64, {3}, {1, 2, 3}}, "has 3 elements instead of 2");
-  for (const double bad : {0.0, 1.5, 1e9}) expect_rejected("batches", {f64, {2}, {1, bad}}, "must hold integers from 1");
+  for (const double bad : {0.0, 1.5, 1e9})
+    expect_rejected("batches", {f64, {2}, {1, bad}}, "must hold integers from 1");
   for (const double bad : {std::nan(""), std::numeric_limits<double>::infinity()}) {
     Vector a = data_.a, x0 = x0_;
     a.back() = x0[1] = bad;

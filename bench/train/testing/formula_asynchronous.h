@@ -73,7 +73,8 @@ inline void ad_psgd(World& all) {
   for (std::size_t i = 0; all.step == 0 && i < y.size(); ++i) all.number("due", i) = batch_seconds(all, i);
   for (int batches = 0; batches < all.n();) {
     const std::size_t i = next_event(all);
-    Random random(all.settings.hyper.seed, static_cast<uint32_t>(i), static_cast<uint32_t>(all.number("batches", i)), Purpose::partner);
+    Random random(all.settings.hyper.seed, static_cast<uint32_t>(i), static_cast<uint32_t>(all.number("batches", i)),
+                  Purpose::partner);
     const std::size_t j = neighbours_of(all, i)[random.below(neighbours_of(all, i).size())];
     if (std::exchange(all.number("exchanges", i), 1) == 0) {
       const double asking = all.settings.speeds.network.link(static_cast<int>(i), static_cast<int>(j)).latency;
@@ -100,16 +101,20 @@ inline void fedbuff(World& all) {
   const auto take = [&](std::size_t i, double arrives) {
     y[i] = taken[i] = all.x[0];
     all.number("read", i) = version;
-    if (with.word("momentum") == "reset") all.keep("m")[i] = all.keep("v")[i] = all.zeros()[i], all.number("batches", i) = 0;
+    if (with.word("momentum") == "reset")
+      all.keep("m")[i] = all.keep("v")[i] = all.zeros()[i], all.number("batches", i) = 0;
     all.number("left", i) = with.number("every");
     all.number("due", i) = arrives + batch_seconds(all, i);
   };
   if (all.step == 0) {
-    const std::vector<int64_t> order = permutation(all.n(), Random(all.settings.hyper.seed, 1, 0, Purpose::participation));
+    const std::vector<int64_t> order =
+        permutation(all.n(), Random(all.settings.hyper.seed, 1, 0, Purpose::participation));
     for (std::size_t k = 0; k < order.size(); ++k) {
       const auto i = static_cast<std::size_t>(order[k]);
-      if (with.count("busy") == 0 || static_cast<int64_t>(k) < with.count("busy")) take(i, 0);
-      else all.number("due", i) = INFINITY;
+      if (with.count("busy") == 0 || static_cast<int64_t>(k) < with.count("busy"))
+        take(i, 0);
+      else
+        all.number("due", i) = INFINITY;
     }
   }
   for (int batches = 0; batches < (with.count("busy") > 0 ? with.count("busy") : all.n());) {
@@ -120,7 +125,8 @@ inline void fedbuff(World& all) {
       ++batches;
       continue;
     }
-    const double staleness = version - all.number("read", i), weight = 1 / std::pow(1 + staleness, with.number("discount"));
+    const double staleness = version - all.number("read", i),
+                 weight = 1 / std::pow(1 + staleness, with.number("discount"));
     buffer = buffer.each([&](auto, auto k, double sum) { return sum + weight * (taken[i][k] - y[i][k]); });
     all.number("staleness", i) += staleness;
     all.number("updates", i) += 1;

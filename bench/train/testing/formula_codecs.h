@@ -34,17 +34,20 @@ inline float ternary_scale(const std::vector<float>& v, double clip) {
 }
 
 /// Encodes and decodes one tensor of one worker. `draws` are its random numbers, and `scale` is ternary's shared scale.
-inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Parameters& codec, const Draws& draws, float scale) {
+inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Parameters& codec, const Draws& draws,
+                                         float scale) {
   const std::string name = split_argument(codec.spelling()).name;
   const auto draw = [&](std::size_t e) { return draws.of(static_cast<int64_t>(e)); };
   std::vector<float> decoded = v;
   double sum = 0, squares = 0;
   float most = 0;
-  for (const float value : v) sum += std::fabs(value), squares += double(value) * value, most = std::max(most, std::fabs(value));
+  for (const float value : v)
+    sum += std::fabs(value), squares += double(value) * value, most = std::max(most, std::fabs(value));
   if (name == "top_k") return largest(v, codec.number("share"), 1, [&](std::size_t e) { return std::fabs(v[e]); });
   if (name == "random_k") {
     const double n = double(v.size()), k = std::max(1.0, std::floor(codec.number("share") * n));
-    return largest(v, codec.number("share"), codec.word("estimate") == "unbiased" ? static_cast<float>(n / k) : 1, draw);
+    return largest(v, codec.number("share"), codec.word("estimate") == "unbiased" ? static_cast<float>(n / k) : 1,
+                   draw);
   }
   for (std::size_t e = 0; e < v.size(); ++e) {
     const float sign = v[e] < 0 ? -1.0f : 1.0f, size = std::fabs(v[e]);
@@ -72,7 +75,8 @@ inline Matrix decoded(const World& all, const Matrix& p) {
   for (std::size_t begin = 0, end = 0; begin < all.position.size(); begin = end) {
     for (end = begin + 1; end < all.position.size() && all.position[end] % 16 != 0;) ++end;
     const auto of = [&](const Vector& row) {
-      return std::vector<float>(row.begin() + static_cast<std::ptrdiff_t>(begin), row.begin() + static_cast<std::ptrdiff_t>(end));
+      return std::vector<float>(row.begin() + static_cast<std::ptrdiff_t>(begin),
+                                row.begin() + static_cast<std::ptrdiff_t>(end));
     };
     float scale = 0;
     if (name == "ternary")
@@ -80,7 +84,8 @@ inline Matrix decoded(const World& all, const Matrix& p) {
     for (std::size_t i = 0; i < p.size(); ++i) {
       const Draws draws(all.settings.hyper.seed, name == "random_k" ? 0 : static_cast<uint32_t>(i),
                         static_cast<uint32_t>(all.step * all.rounds), Purpose::codec, all.position[begin]);
-      std::ranges::copy(decoded_tensor(of(p[i]), codec, draws, scale), result[i].begin() + static_cast<std::ptrdiff_t>(begin));
+      std::ranges::copy(decoded_tensor(of(p[i]), codec, draws, scale),
+                        result[i].begin() + static_cast<std::ptrdiff_t>(begin));
     }
   }
   if (name != "qsgd" || codec.word("estimate") == "unbiased") return result;

@@ -22,7 +22,8 @@ inline std::set<std::size_t> members(const World& all) {
     for (int64_t step = round * length; step < (round + 1) * length; ++step)
       if (all.settings.hyper.absence.is_absent(static_cast<int>(i), step)) present.erase(i);
   }
-  const auto wanted = static_cast<std::size_t>(std::max(1.0, std::round(all.parameters().number("fraction") * all.n())));
+  const auto wanted =
+      static_cast<std::size_t>(std::max(1.0, std::round(all.parameters().number("fraction") * all.n())));
   Random random(all.settings.hyper.seed, 0, static_cast<uint32_t>(round), Purpose::participation);
   while (chosen.size() < std::min(wanted, present.size()))
     if (const std::size_t i = random.below(all.x.size()); present.contains(i)) chosen.insert(i);
@@ -31,7 +32,8 @@ inline std::set<std::size_t> members(const World& all) {
 
 inline Matrix mean_of_members(const World& all) {
   const std::set<std::size_t> those = members(all);
-  return all.mean().each([&](auto, auto j, double) { return those.contains(j) ? 1 / static_cast<double>(those.size()) : 0; });
+  return all.mean().each(
+      [&](auto, auto j, double) { return those.contains(j) ? 1 / static_cast<double>(those.size()) : 0; });
 }
 
 /// The members take a local step along g. Returns whether it ends a round that has any.
@@ -59,12 +61,15 @@ inline void follow_unit_gradient(World& all) {
 
 inline void fedavg(World& all) {
   Matrix& z = server_model(all);
-  const bool is_nova = all.parameters().word("nova") == "on" && !all.settings.hyper.is_adam;  // with Adam all reach equally far
+  const bool is_nova =
+      all.parameters().word("nova") == "on" && !all.settings.hyper.is_adam;  // with Adam all reach equally far
   if (is_nova) follow_unit_gradient(all);
   if (!step_in_round(all, all.gradient(all.x) + all.parameters().number("mu") * (all.x - z))) return;
   if (is_nova) {
     const Matrix reach = std::exchange(all.keep("reach"), all.zeros()), mean = mean_of_members(all) * reach;
-    all.x = z + (all.x - z).each([&](auto i, auto k, double moved) { return reach[i][k] != 0 ? moved * mean[i][k] / reach[i][k] : moved; });
+    all.x = z + (all.x - z).each([&](auto i, auto k, double moved) {
+      return reach[i][k] != 0 ? moved * mean[i][k] / reach[i][k] : moved;
+    });
   }
   all.x = z = mean_of_members(all) * all.x;
   for (int k = 0; k < 2; ++k) all.count_dense();
@@ -103,7 +108,8 @@ inline void scaffold(World& all) {
   Matrix &c = all.keep("c"), &sum = all.keep("sum");
   double& rates = all.keep("rates")[0][0];
   const Matrix x = all.x, g = all.gradient(x), correction = all.mean() * c - c;
-  const bool is_after = all.parameters().word("corrects") == "step", ends = step_in_round(all, is_after ? g : g + correction);
+  const bool is_after = all.parameters().word("corrects") == "step",
+             ends = step_in_round(all, is_after ? g : g + correction);
   sum = sum + all.lr * (is_after ? all.over_lr(x - all.x) : g);
   rates += all.lr;
   const std::set<std::size_t> those = members(all);

@@ -14,11 +14,13 @@ inline void decentlam(World& all) {
 
 inline void dpa(World& all) {
   const auto p = [&](const char* name) { return all.parameters().number(name); };
-  const auto between = [&](double start, double end, double steps) {  // an epoch is one step, because a worker has one sample
+  const auto between = [&](double start, double end,
+                           double steps) {  // an epoch is one step, because a worker has one sample
     const double progress = std::min(1.0, static_cast<double>(all.step + 1) / steps);
     return std::pow(start, 1 - progress) * std::pow(end, progress);
   };
-  const double a = between(p("a_start"), p("a_end"), p("a_epochs")), b = between(p("b_start"), p("b_end"), p("b_epochs"));
+  const double a = between(p("a_start"), p("a_end"), p("a_epochs")),
+               b = between(p("b_start"), p("b_end"), p("b_epochs"));
   Matrix &y = all.keep("y"), &u = all.keep("u");
   if (all.step == 0) y = all.x0;
   if (all.lr == 0) return;

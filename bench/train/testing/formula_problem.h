@@ -45,12 +45,14 @@ class TwoTensors : public Task<double> {
       for (int r = 0; r < kDimension; ++r) {
         double residual = -a[kDimension * kDimension + r];
         for (int c = 0; c < kDimension; ++c) residual += a[r * kDimension + c] * x[position(c)];
-        for (int c = 0; c < kDimension; ++c) gradient[position(c)] += a[r * kDimension + c] * residual / static_cast<double>(batch.count);
+        for (int c = 0; c < kDimension; ++c)
+          gradient[position(c)] += a[r * kDimension + c] * residual / static_cast<double>(batch.count);
         loss += residual * residual / 2 / static_cast<double>(batch.count);
       }
     return loss;
   }
-  Evaluation evaluate(const double* x, const Batch& batch) override {  // a worker has one sample, so the batch repeats it
+  Evaluation evaluate(const double* x,
+                      const Batch& batch) override {  // a worker has one sample, so the batch repeats it
     std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
     const auto count = static_cast<double>(batch.count);
     return Evaluation::of_samples(batch.count, count * loss_and_gradient(x, batch, ignored.data()), 0, count);
@@ -96,12 +98,14 @@ struct Problem {
     Trainer<double> trainer = make_trainer(communicator);
     for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
     trainer.context().complete_models();
-    if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
+    if (payload_of_first)
+      *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
     Matrix rows(static_cast<std::size_t>(settings.workers), 0);
     trainer.context().for_each_worker([&](int i) {
       const double* x = Vectors<double>(trainer.context().state(), name)(i);
       Vector& row = rows[static_cast<std::size_t>(i)];
-      if (of_statistic) row.push_back(x[task->layout().statistics_begin()]);
+      if (of_statistic)
+        row.push_back(x[task->layout().statistics_begin()]);
       else
         for (int k = 0; k < kDimension; ++k) row.push_back(x[TwoTensors::position(k)]);
     });
@@ -112,8 +116,10 @@ struct Problem {
     for (world.step = 0; world.step < steps; ++world.step) {
       world.epoch = static_cast<double>(world.step) / kStepsPerEpoch;
       world.lr = settings.learning_rate.at(world.epoch);
-      if (settings.hyper.has_partial_rounds || !settings.hyper.absence.any()) rule(world);
-      else world.only([&](std::size_t i) { return !world.is_absent(i); }, [&] { rule(world); });
+      if (settings.hyper.has_partial_rounds || !settings.hyper.absence.any())
+        rule(world);
+      else
+        world.only([&](std::size_t i) { return !world.is_absent(i); }, [&] { rule(world); });
     }
     return world.x;
   }

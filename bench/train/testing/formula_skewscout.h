@@ -19,10 +19,12 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
   if (probes == std::floor(probes)) {
     double lost = 0;
     const std::size_t count = all.x.size();
-    for (std::size_t i = 0; i < count; ++i) lost += (all.loss(i, all.x[(i + count - 1) % count]) - all.loss(i, all.x[i])) / n;
+    for (std::size_t i = 0; i < count; ++i)
+      lost += (all.loss(i, all.x[(i + count - 1) % count]) - all.loss(i, all.x[i])) / n;
     const double share = (static_cast<double>(all.sent_bytes) - sent[0]) / (8 * 32 * n * period);
     sent[0] = static_cast<double>(all.sent_bytes);
-    const double now = seen[theta] = 1 + number("loss_weight") * std::max(0.0, lost - number("bound")) + number("bytes_weight") * share;
+    const double now = seen[theta] =
+        1 + number("loss_weight") * std::max(0.0, lost - number("bound")) + number("bytes_weight") * share;
     const auto gain = [&](int to) {  // expected improvement of J
       const std::size_t at = theta + static_cast<std::size_t>(to);
       if (at >= values.size()) return 0.0;  // also catches -1
@@ -36,7 +38,8 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
       if (gain(to) <= 0) to = 0;
     } else if (controller != "none") {
       to = random.uniform() < 0.5 ? 1 : -1;
-      const bool accepts_worse = controller == "anneal" && random.uniform() < std::exp(gain(to) * probes / number("bytes_weight"));
+      const bool accepts_worse =
+          controller == "anneal" && random.uniform() < std::exp(gain(to) * probes / number("bytes_weight"));
       if (gain(to) <= 0 && !accepts_worse) to = 0;
     }
     const std::size_t next = theta + static_cast<std::size_t>(to);

@@ -57,24 +57,27 @@ inline Matrix distances(const Matrix& adjacent) {
 /// Returns the named topology's adjacency matrix at step t: 1 where j sends to i.
 inline Matrix adjacency(const std::string& topology, int n, int64_t t) {
   const auto symmetric = [n](auto is_pair) {
-    return Matrix(static_cast<std::size_t>(n), static_cast<std::size_t>(n)).each([&](std::size_t a, std::size_t b, double) {
-      const int i = static_cast<int>(a), j = static_cast<int>(b);
-      return i != j && (is_pair(i, j) || is_pair(j, i)) ? 1.0 : 0.0;
-    });
+    return Matrix(static_cast<std::size_t>(n), static_cast<std::size_t>(n))
+        .each([&](std::size_t a, std::size_t b, double) {
+          const int i = static_cast<int>(a), j = static_cast<int>(b);
+          return i != j && (is_pair(i, j) || is_pair(j, i)) ? 1.0 : 0.0;
+        });
   };
   if (topology == "complete") return symmetric([](int, int) { return true; });
   if (topology == "ring") return symmetric([n](int i, int j) { return j == (i + 1) % n; });
   if (topology == "chain") return symmetric([](int i, int j) { return j == i + 1; });
   if (topology == "star") return symmetric([](int i, int) { return i == 0; });
   if (topology == "binary_tree") return symmetric([](int i, int j) { return j >= 1 && i == j / 2; });
-  if (topology == "mirrored_tree") return symmetric([n](int i, int j) { return n - 1 - j >= 1 && n - 1 - i == (n - 1 - j) / 2; });
+  if (topology == "mirrored_tree")
+    return symmetric([n](int i, int j) { return n - 1 - j >= 1 && n - 1 - i == (n - 1 - j) / 2; });
   REQUIRE(topology == "exponential_one_peer", "the topology {} has no reference formula", topology);
   int64_t hops = 0;
   while ((int64_t{1} << hops) < n) ++hops;
   const int64_t ahead = int64_t{1} << t % hops;
-  return Matrix(static_cast<std::size_t>(n), static_cast<std::size_t>(n)).each([&](std::size_t i, std::size_t j, double) {
-    return (static_cast<int64_t>(j) + ahead) % n == static_cast<int64_t>(i) ? 1.0 : 0.0;
-  });
+  return Matrix(static_cast<std::size_t>(n), static_cast<std::size_t>(n))
+      .each([&](std::size_t i, std::size_t j, double) {
+        return (static_cast<int64_t>(j) + ahead) % n == static_cast<int64_t>(i) ? 1.0 : 0.0;
+      });
 }
 
 /// w_ij = 1 / (1 + max(deg_i, deg_j)) on every edge. The diagonal makes each row sum to 1.
@@ -108,9 +111,10 @@ struct World {
   int64_t sent_bytes = 0;                           // bytes sent per receiver, summed over all senders
   int64_t rounds = 1;                               // message rounds per step
 
-  std::vector<int64_t> missed = std::vector<int64_t>(static_cast<std::size_t>(settings.workers));  // [worker]: steps without an update
-  std::map<std::pair<std::string, std::size_t>, double> numbers{};                                 // by name and worker, initially zero
-  double now = 0;  // virtual time, for asynchronous algorithms
+  std::vector<int64_t> missed =
+      std::vector<int64_t>(static_cast<std::size_t>(settings.workers));  // [worker]: steps without an update
+  std::map<std::pair<std::string, std::size_t>, double> numbers{};       // by name and worker, initially zero
+  double now = 0;                                                        // virtual time, for asynchronous algorithms
 
   int n() const { return settings.workers; }
   double momentum() const { return settings.hyper.momentum; }
@@ -130,7 +134,8 @@ struct World {
   }
   /// W + the Laplacian of the edges that touch an absent worker.
   Matrix without_absent(const Matrix& all) const {
-    const Matrix cut = all.each([&](auto i, auto j, double weight) { return i != j && (is_absent(i) || is_absent(j)) ? weight : 0; });
+    const Matrix cut =
+        all.each([&](auto i, auto j, double weight) { return i != j && (is_absent(i) || is_absent(j)) ? weight : 0; });
     const Matrix sums = cut * Matrix(cut.size(), 1, 1);
     return all - cut + cut.each([&](auto i, auto j, double) { return i == j ? sums[i][0] : 0; });
   }
@@ -140,23 +145,29 @@ struct World {
   void count_dense() { sent_bytes += 8 * 32; }  // the flat vector without the statistic
 
   /// The case's graph (or a named one) and its mixing weights at this step.
-  Matrix graph(const std::string& name = "") const { return adjacency(name.empty() ? settings.topology.name : name, n(), step); }
+  Matrix graph(const std::string& name = "") const {
+    return adjacency(name.empty() ? settings.topology.name : name, n(), step);
+  }
   Matrix w() const { return without_losses(metropolis_hastings(graph()), step); }
   /// For gossip with local steps: whether this step communicates, the earlier steps that did, and the mixing weights if it does.
   bool gossips() const { return (step + 1) % parameters().count("every") == 0; }
   int64_t round() const { return step / parameters().count("every"); }
-  Matrix w_of_round() const { return without_losses(metropolis_hastings(adjacency(settings.topology.name, n(), round())), round()); }
+  Matrix w_of_round() const {
+    return without_losses(metropolis_hastings(adjacency(settings.topology.name, n(), round())), round());
+  }
   Matrix mean() const { return Matrix(x0.size(), x0.size(), 1.0 / n()); }
 
   /// Returns whether --drop loses the message from j to i in a round. The two trees lose messages independently.
   bool is_lost(std::size_t j, std::size_t i, int64_t round, bool second_tree = false) const {
-    Random random(settings.hyper.seed, static_cast<uint32_t>(j * x0.size() + i), static_cast<uint32_t>(round), Purpose::fault);
+    Random random(settings.hyper.seed, static_cast<uint32_t>(j * x0.size() + i), static_cast<uint32_t>(round),
+                  Purpose::fault);
     return (second_tree ? (random.uniform(), random.uniform()) : random.uniform()) < settings.drop;
   }
   /// Leaves out absent workers, zeroes the weights of lost messages, and rescales each row to its original sum.
   Matrix without_losses(const Matrix& weights, int64_t round) const {
     const Matrix all = without_absent(weights);
-    const Matrix arrived = all.each([&](auto i, auto j, double weight) { return i != j && is_lost(j, i, round) ? 0 : weight; });
+    const Matrix arrived =
+        all.each([&](auto i, auto j, double weight) { return i != j && is_lost(j, i, round) ? 0 : weight; });
     const Matrix ones(x0.size(), 1, 1), before = all * ones, after = arrived * ones;
     return arrived.each([&](auto i, auto, double weight) { return weight * before[i][0] / after[i][0]; });
   }
@@ -174,7 +185,9 @@ struct World {
   Matrix clipped(const Matrix& g) const {
     if (!settings.hyper.clip_norm) return g;
     const Matrix square = squares(g) * Matrix(g[0].size(), 1, 1);
-    return g.each([&](auto i, auto, double v) { return v * std::min(1.0, *settings.hyper.clip_norm / (std::sqrt(square[i][0]) + 1e-6)); });
+    return g.each([&](auto i, auto, double v) {
+      return v * std::min(1.0, *settings.hyper.clip_norm / (std::sqrt(square[i][0]) + 1e-6));
+    });
   }
   Matrix unclipped_gradient(const Matrix& at) const {
     const std::size_t d = at[0].size();
@@ -211,7 +224,9 @@ struct World {
   /// Returns the optimiser's update of x: -lr times a direction.
   Matrix update(const Matrix& g, Matrix& m) { return -1 * times_lr(direction(g, m) + decoupled_decay()); }
   Matrix update(const Matrix& g) { return update(g, keep("m")); }
-  Matrix direction(const Matrix& g, Matrix& m) { return settings.hyper.is_adam ? adam(g, m, keep("v"), 1 - momentum()) : sgd(g, m); }
+  Matrix direction(const Matrix& g, Matrix& m) {
+    return settings.hyper.is_adam ? adam(g, m, keep("v"), 1 - momentum()) : sgd(g, m);
+  }
   /// g + beta m with m <- beta m + g, m with heavy ball, g without momentum.
   Matrix sgd(const Matrix& g, Matrix& m) const {
     m = momentum() * m + g;
@@ -219,11 +234,14 @@ struct World {
   }
   /// Kingma and Ba, algorithm 1, where `share` is 1 - beta_1.
   Matrix adam(const Matrix& g, Matrix& m, Matrix& v, double share) const {
-    const auto missing = [&](double beta, std::size_t i) { return 1 - std::pow(beta, static_cast<double>(step + 1 - missed[i])); };
+    const auto missing = [&](double beta, std::size_t i) {
+      return 1 - std::pow(beta, static_cast<double>(step + 1 - missed[i]));
+    };
     m = momentum() * m + share * g;
     v = 0.999 * v + 0.001 * squares(g);
-    return m.each(
-        [&](auto i, auto k, double first) { return first / missing(momentum(), i) / (std::sqrt(v[i][k] / missing(0.999, i)) + 1e-8); });
+    return m.each([&](auto i, auto k, double first) {
+      return first / missing(momentum(), i) / (std::sqrt(v[i][k] / missing(0.999, i)) + 1e-8);
+    });
   }
   static Matrix squares(const Matrix& m) {
     return m.each([](auto, auto, double v) { return v * v; });

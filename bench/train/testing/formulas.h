@@ -15,7 +15,8 @@ namespace skewbench::train::formulas {
 /// precede the first step. If `missing` is empty, they are left out of the mean. Two trees carry alternate elements.
 inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix& missing) {
   const bool has_two = all.settings.topology.lanes == 2;
-  const Matrix hops = distances(all.graph(has_two ? "binary_tree" : "")), mirrored = distances(all.graph(has_two ? "mirrored_tree" : ""));
+  const Matrix hops = distances(all.graph(has_two ? "binary_tree" : "")),
+               mirrored = distances(all.graph(has_two ? "mirrored_tree" : ""));
   return all.zeros().each([&](std::size_t i, std::size_t k, double sum) {
     const bool second_tree = has_two && all.position[k] % 2 == 1;
     const Matrix& distance = second_tree ? mirrored : hops;
@@ -33,8 +34,10 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
     for (std::size_t j = 0; j < hops.size(); ++j) {
       const auto delay = static_cast<std::size_t>(std::max(1.0, distance[i][j]));
       const bool is_there = past.size() >= delay && arrives(j);
-      if (is_there) sum += past[past.size() - delay][j][k];
-      else if (!missing.empty()) sum += missing[i][k];
+      if (is_there)
+        sum += past[past.size() - delay][j][k];
+      else if (!missing.empty())
+        sum += missing[i][k];
       count += is_there || !missing.empty();
     }
     return sum / count;
@@ -45,17 +48,19 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
 /// tensor (a bias) is sent whole.
 inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official) {
   Matrix sent = all.zeros();
-  const std::size_t second =
-      static_cast<std::size_t>(std::ranges::find_if(all.position, [](int64_t at) { return at >= 16; }) - all.position.begin());
+  const std::size_t second = static_cast<std::size_t>(
+      std::ranges::find_if(all.position, [](int64_t at) { return at >= 16; }) - all.position.begin());
   for (const auto& [begin, end] : {std::pair{std::size_t{0}, second}, {second, all.position.size()}}) {
     const double wanted = share * static_cast<double>(end - begin);
-    const auto k =
-        begin > 0 && is_official ? end - begin : static_cast<std::size_t>(is_official ? std::ceil(wanted) : std::max(1.0, wanted));
+    const auto k = begin > 0 && is_official
+                       ? end - begin
+                       : static_cast<std::size_t>(is_official ? std::ceil(wanted) : std::max(1.0, wanted));
     for (std::size_t i = 0; i < v.size(); ++i)
       for (std::size_t e = begin; e < end; ++e) {
         std::size_t before = 0;
         const auto magnitude = [&](std::size_t of) { return std::fabs(static_cast<float>(v[i][of])); };
-        for (std::size_t o = begin; o < end; ++o) before += magnitude(o) > magnitude(e) || (magnitude(o) == magnitude(e) && o < e);
+        for (std::size_t o = begin; o < end; ++o)
+          before += magnitude(o) > magnitude(e) || (magnitude(o) == magnitude(e) && o < e);
         if (before < k) sent[i][e] = 1;
       }
   }
@@ -63,7 +68,8 @@ inline Matrix largest(const World& all, const Matrix& v, double share, bool is_o
 }
 
 inline void dgc(World& all) {
-  const bool is_official = all.parameters().word("form") == "official", is_mean = all.parameters().word("updates") == "mean";
+  const bool is_official = all.parameters().word("form") == "official",
+             is_mean = all.parameters().word("updates") == "mean";
   const double last = all.parameters().number("share"), length = all.parameters().number("stage"),
                stage = length > 0 ? std::floor(all.epoch / length) : 9;
   const double of_stage[] = {0.25, 1 / 16.0, 1 / 64.0, 0.004};
@@ -72,7 +78,9 @@ inline void dgc(World& all) {
                                    : last;
   Matrix &v = all.keep("unsent"), &m = all.keep("m");
   if (is_official) {
-    v = v + all.direction(all.loss_gradient(all.x), m).each([&](auto, auto k, double d) { return d * all.lr_multiplier[k]; });
+    v = v + all.direction(all.loss_gradient(all.x), m).each([&](auto, auto k, double d) {
+      return d * all.lr_multiplier[k];
+    });
     all.x = all.x - all.times_lr(all.sgd(all.decay(all.x), all.keep("m of decay")) + all.decoupled_decay());
   } else {
     v = v + (is_mean ? 1.0 / all.n() : 1.0) * all.update(all.gradient(all.x), m);
@@ -82,25 +90,33 @@ inline void dgc(World& all) {
   for (const Vector& row : chosen) all.count_sparse(std::ranges::count(row, 1.0));
   v = v - sent;
   if (all.parameters().word("masking") == "on")
-    m = m.each([&](auto i, auto k, double value) { return chosen[i][k] != 0 && !(is_official && all.position[k] >= 16) ? 0 : value; });
+    m = m.each([&](auto i, auto k, double value) {
+      return chosen[i][k] != 0 && !(is_official && all.position[k] >= 16) ? 0 : value;
+    });
   all.x = all.x + (is_official ? -all.lr : all.n()) * (all.mean() * sent);
 }
 
 inline void gaia(World& all) {
   Matrix& v = all.keep("unsent");
-  const Matrix moved = (all.parameters().word("updates") == "mean" ? 1.0 / all.n() : 1.0) * all.update(all.gradient(all.x));
+  const Matrix moved =
+      (all.parameters().word("updates") == "mean" ? 1.0 / all.n() : 1.0) * all.update(all.gradient(all.x));
   all.x = all.x + moved;
   v = v + moved;
   const std::string& decay = all.parameters().word("decay");
-  const double threshold = all.parameters().number("threshold") * (decay == "rate"   ? all.lr / all.settings.options.number("lr")
-                                                                   : decay == "sqrt" ? 1 / std::sqrt(all.step + 1.0)
-                                                                                     : 1);
-  const auto is_significant = [&](std::size_t i, std::size_t k) { return v[i][k] != 0 && std::fabs(v[i][k] / all.x[i][k]) > threshold; };
+  const double threshold =
+      all.parameters().number("threshold") * (decay == "rate"   ? all.lr / all.settings.options.number("lr")
+                                              : decay == "sqrt" ? 1 / std::sqrt(all.step + 1.0)
+                                                                : 1);
+  const auto is_significant = [&](std::size_t i, std::size_t k) {
+    return v[i][k] != 0 && std::fabs(v[i][k] / all.x[i][k]) > threshold;
+  };
   Matrix sent = v.each([&](auto i, auto k, double value) { return is_significant(i, k) ? value : 0; });
   for (std::size_t i = 0; i < v.size(); ++i) {
     const int64_t found = std::ssize(v[i]) - std::ranges::count(sent[i], 0.0);
-    if (2 * found >= std::ssize(v[i])) sent[i] = v[i], all.count_dense();
-    else all.count_sparse(found);
+    if (2 * found >= std::ssize(v[i]))
+      sent[i] = v[i], all.count_dense();
+    else
+      all.count_sparse(found);
   }
   v = v - sent;
   all.x = all.x + all.n() * (all.mean() * sent) - sent;
@@ -117,7 +133,8 @@ inline void scadles(World& all) {
     if (all.settings.stream) {
       const double rate = (*all.settings.stream)(static_cast<int>(i));
       double& gone = all.keep("gone")[i][0];
-      b = std::clamp(p.word("batch") == "arrived" ? std::floor(rate * now + 1e-6) - gone : std::round(rate), 8.0, 1024.0);
+      b = std::clamp(p.word("batch") == "arrived" ? std::floor(rate * now + 1e-6) - gone : std::round(rate), 8.0,
+                     1024.0);
       gone += b;
       const double drawn = std::max(now, gone / rate);
       if (p.word("buffer") == "truncated") gone = std::floor(rate * drawn + 1e-6);
@@ -127,24 +144,30 @@ inline void scadles(World& all) {
   }
   now = next;
   const Matrix own = samples;
-  const auto order = permutation(all.n(), Random(all.settings.hyper.seed, 0, static_cast<uint32_t>(all.step), Purpose::injection));
+  const auto order =
+      permutation(all.n(), Random(all.settings.hyper.seed, 0, static_cast<uint32_t>(all.step), Purpose::injection));
   for (std::size_t k = 0; static_cast<double>(k) < p.number("sharers") * all.n(); ++k)
     for (std::size_t i = 0, j = static_cast<std::size_t>(order[k]); i < n; ++i)
       if (i != j) samples[i][j] = std::ceil(p.number("shared") * own[j][j]);
-  const Matrix count = samples * Matrix(n, 1, 1), mean = samples.each([&](auto i, auto, double value) { return value / count[i][0]; });
-  Matrix g = (1 / total) * (own * all.clipped(mean * all.unclipped_gradient(all.x)));  // all models are equal, so row j is valid for all
+  const Matrix count = samples * Matrix(n, 1, 1),
+               mean = samples.each([&](auto i, auto, double value) { return value / count[i][0]; });
+  Matrix g =
+      (1 / total) *
+      (own * all.clipped(mean * all.unclipped_gradient(all.x)));  // all models are equal, so row j is valid for all
 
   if (p.number("delta") > 0) {
     const bool is_code = p.word("form") == "code";
-    const auto length = [](const Vector& v) { return std::sqrt(std::inner_product(v.begin(), v.end(), v.begin(), 0.0)); };
+    const auto length = [](const Vector& v) {
+      return std::sqrt(std::inner_product(v.begin(), v.end(), v.begin(), 0.0));
+    };
     Matrix &rest = all.keep("rest"), &loss = all.keep("loss");
     const Matrix v = is_code ? g + rest : g, chosen = largest(all, v, p.number("share"), false);
     const Matrix cut = v.each([&](auto i, auto k, double value) { return chosen[i][k] * value; });
     rest = v - cut;
     int votes = 0;
     for (std::size_t i = 0; i < n; ++i) {
-      const double of_step =
-          is_code ? std::fabs(length(g[i]) - length(cut[i])) / length(g[i]) : 1 - std::pow(length(cut[i]) / length(v[i]), 2);
+      const double of_step = is_code ? std::fabs(length(g[i]) - length(cut[i])) / length(g[i])
+                                     : 1 - std::pow(length(cut[i]) / length(v[i]), 2);
       loss[i][0] = all.step == 0 ? of_step : 0.9 * loss[i][0] + 0.1 * of_step;
       votes += loss[i][0] <= p.number("delta");
     }
@@ -234,11 +257,13 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
        [](World& all) {
          const double mu = all.parameters().number("mu");
          const bool is_adam = all.settings.hyper.is_adam, is_published = all.parameters().word("adam") == "published";
-         Matrix &m = all.keep("m"), &v = all.keep("v"), used = m, used_v = v;  // the local step's own moments are thrown away
+         Matrix &m = all.keep("m"), &v = all.keep("v"), used = m,
+                used_v = v;  // the local step's own moments are thrown away
          const Matrix g = all.gradient(all.x);
          const Matrix next =
              all.w() *
-             (all.x - all.times_lr(is_adam ? all.adam(g, used, used_v, is_published ? 1 : 1 - all.momentum()) + all.decoupled_decay()
+             (all.x - all.times_lr(is_adam ? all.adam(g, used, used_v, is_published ? 1 : 1 - all.momentum()) +
+                                                 all.decoupled_decay()
                                            : all.sgd(g, used)));
          const Matrix difference = all.x - next, unit = difference.each([&](auto i, auto, double value) {
            double square = 0;
@@ -253,7 +278,8 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
       {"relaysgd",
        [](World& all) {
          const Matrix half = all.x + all.update(all.gradient(all.x));
-         const std::map<std::string, Matrix> missing = {{"initial", all.x0}, {"own", half}, {"previous", all.x}, {"counts", {}}};
+         const std::map<std::string, Matrix> missing = {
+             {"initial", all.x0}, {"own", half}, {"previous", all.x}, {"counts", {}}};
          all.past.push_back(half);
          all.x = relayed(all, all.past, missing.at(all.parameters().word("missing")));
        }},
@@ -271,15 +297,20 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
       {"sgp",
        [](World& all) {
          Matrix& surplus = all.keep("w - 1");  // the same in every element of a worker
-         const auto times = [](const Matrix& a, const Matrix& b) { return a.each([&](auto i, auto k, double v) { return v * b[i][k]; }); };
+         const auto times = [](const Matrix& a, const Matrix& b) {
+           return a.each([&](auto i, auto k, double v) { return v * b[i][k]; });
+         };
          const Matrix ones(all.x.size(), all.x[0].size(), 1);
          Matrix w = surplus + ones, y = times(w, all.x) + all.update(all.gradient(all.x));
          const int64_t e = all.parameters().count("exchanges");
          for (int64_t k = 0; k < e && all.gossips(); ++k) {
-           const int64_t phase = all.parameters().word("offsets") == "published" ? all.round() * (e + k) : all.round() * e + k;
-           const Matrix sends = adjacency(all.settings.topology.name, all.n(), phase), receivers = Matrix(1, sends.size(), 1) * sends;
+           const int64_t phase =
+               all.parameters().word("offsets") == "published" ? all.round() * (e + k) : all.round() * e + k;
+           const Matrix sends = adjacency(all.settings.topology.name, all.n(), phase),
+                        receivers = Matrix(1, sends.size(), 1) * sends;
            const Matrix p = all.without_losses(
-               sends.each([&](auto i, auto j, double edge) { return (i == j ? 1 : edge) / (1 + receivers[0][j]); }), all.round() * e + k);
+               sends.each([&](auto i, auto j, double edge) { return (i == j ? 1 : edge) / (1 + receivers[0][j]); }),
+               all.round() * e + k);
            y = p * y;
            w = p * w;
          }

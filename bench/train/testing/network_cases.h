@@ -23,7 +23,8 @@ struct Case {
 };
 
 inline std::string describe(const Case& c) {
-  return fmt::format("{} norm {} {}x{}x{}{}", c.model, c.norm, c.input.h, c.input.w, c.input.c, c.frozen ? " frozen" : "");
+  return fmt::format("{} norm {} {}x{}x{}{}", c.model, c.norm, c.input.h, c.input.w, c.input.c,
+                     c.frozen ? " frozen" : "");
 }
 
 inline Architecture architecture_of(const Case& c) {
@@ -70,7 +71,8 @@ AlignedVector<T> random_parameters(const Layout& layout, uint32_t stream) {
 template <class A, class B>
 double distance(const A& a, const B& b) {  // L2; NaN if either has one
   double sum = 0;
-  for (std::size_t i = 0; i < a.size(); ++i) sum += (static_cast<double>(a[i]) - b[i]) * (static_cast<double>(a[i]) - b[i]);
+  for (std::size_t i = 0; i < a.size(); ++i)
+    sum += (static_cast<double>(a[i]) - b[i]) * (static_cast<double>(a[i]) - b[i]);
   return std::sqrt(sum);
 }
 
@@ -86,13 +88,15 @@ struct HostResult {
 };
 
 template <class T>
-HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, bool weighted = true) {
+HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples,
+                  bool weighted = true) {
   HostResult<T> result;
   result.gradient.assign(parameters.size(), std::numeric_limits<T>::quiet_NaN());
   result.losses.assign(static_cast<std::size_t>(samples.n), std::numeric_limits<T>::quiet_NaN());
   const std::vector<T> weights(samples.weights.begin(), samples.weights.end());
-  result.loss = network.loss_and_gradient(parameters.data(), samples.n, samples.images.data(), samples.labels.data(),
-                                          weighted ? weights.data() : nullptr, result.gradient.data(), result.losses.data());
+  result.loss =
+      network.loss_and_gradient(parameters.data(), samples.n, samples.images.data(), samples.labels.data(),
+                                weighted ? weights.data() : nullptr, result.gradient.data(), result.losses.data());
   return result;
 }
 
@@ -100,17 +104,21 @@ HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, 
 /// kernels round up to 800 partial sums (5x5x32), which as a random walk gives sqrt(800) < 32 times the error. Errors grow alike from
 /// layer to layer in both.
 template <class Got>
-testing::AssertionResult within_rounding(const Got& got, const HostResult<float>& close, const HostResult<double>& want) {
+testing::AssertionResult within_rounding(const Got& got, const HostResult<float>& close,
+                                         const HostResult<double>& want) {
   const double size = length(want.gradient), floor = 0x1p-22;
-  const double error = distance(got.gradient, want.gradient), allowed = 32 * distance(close.gradient, want.gradient) + floor * size;
+  const double error = distance(got.gradient, want.gradient),
+               allowed = 32 * distance(close.gradient, want.gradient) + floor * size;
   const auto compare = [&](const char* what, double off, double most) {
     return off <= most ? testing::AssertionSuccess()
                        : testing::AssertionFailure() << fmt::format("{} off by {:.3g}, not {:.3g}", what, off, most);
   };
   for (const auto& result :
        {compare("gradient", error, std::min(allowed, 1e-3 * size)),  // a cap, however inexact the float reference is
-        compare("loss", std::fabs(got.loss - want.loss), 32 * std::fabs(close.loss - want.loss) + 16 * floor * std::fabs(want.loss)),
-        compare("losses", distance(got.losses, want.losses), 32 * distance(close.losses, want.losses) + 16 * floor * length(want.losses))})
+        compare("loss", std::fabs(got.loss - want.loss),
+                32 * std::fabs(close.loss - want.loss) + 16 * floor * std::fabs(want.loss)),
+        compare("losses", distance(got.losses, want.losses),
+                32 * distance(close.losses, want.losses) + 16 * floor * length(want.losses))})
     if (!result) return result;
   return testing::AssertionSuccess() << fmt::format("{:.2g} of {:.2g}", error / size, allowed / size);
 }
@@ -126,13 +134,15 @@ testing::AssertionResult passes_on_some_batch(Check check) {
 
 /// Compares the host kernels with the references on n samples.
 inline void expect_host_matches_reference(const Case& c, int64_t n) {
-  Network production(architecture_of(c), transform_of(c), Kernels::host), plain(architecture_of(c), transform_of(c), Kernels::ref);
+  Network production(architecture_of(c), transform_of(c), Kernels::host),
+      plain(architecture_of(c), transform_of(c), Kernels::ref);
   BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
   const AlignedVector<float> parameters = random_parameters<float>(production.layout(), 2);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const testing::AssertionResult result = passes_on_some_batch([&](uint32_t stream) {
     const Samples samples(c, n, stream);
-    return within_rounding(run(production, parameters, samples), run(plain, parameters, samples), run(exact, x, samples));
+    return within_rounding(run(production, parameters, samples), run(plain, parameters, samples),
+                           run(exact, x, samples));
   });
   EXPECT_TRUE(result) << describe(c);
   testing::Test::RecordProperty(describe(c), result.message());

@@ -116,11 +116,13 @@ class Hdf5Reader {
     array.dims.resize(static_cast<std::size_t>(H5Sget_simple_extent_ndims(space)));
     H5Sget_simple_extent_dims(space, array.dims.data(), nullptr);
     array.values.resize(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
-    hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, array.values.data()), "{} cannot be read", name);
+    hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, array.values.data()),
+                "{} cannot be read", name);
     return array;
   }
   std::string text(const std::string& object, const std::string& name) const {
-    const Handle holder = hdf5::take(H5Oopen(file_, object.c_str(), H5P_DEFAULT), H5Oclose, "{} cannot be opened", object);
+    const Handle holder =
+        hdf5::take(H5Oopen(file_, object.c_str(), H5P_DEFAULT), H5Oclose, "{} cannot be opened", object);
     return hdf5::read_text(holder, name).value();
   }
   bool has(const std::string& name) const { return H5Lexists(file_, name.c_str(), H5P_DEFAULT) > 0; }
@@ -144,7 +146,8 @@ inline int check_hdf5_rows(const fs::path& path) {
   const auto rows = static_cast<int>(file.read("step").dims[0]);
   std::map<std::string, std::vector<double>> expected;
   for (int r = 0; r < rows; ++r)
-    for (const auto& [name, values] : expected_row(r)) expected[name].insert(expected[name].end(), values.begin(), values.end());
+    for (const auto& [name, values] : expected_row(r))
+      expected[name].insert(expected[name].end(), values.begin(), values.end());
   for (const auto& [name, values] : expected) EXPECT_EQ(file.read(name).values, values) << name;
   return rows;
 }

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "bench/train/run/evaluation.h"
+#include "bench/train/run/trainer.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/run/trainer.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {
@@ -37,7 +37,8 @@ struct Length {
 };
 
 /// Collective. Trains like the driver.
-inline Outcome train(const Settings& settings, const CaseData& data, const exchange::Communicator& communicator, Length length = {}) {
+inline Outcome train(const Settings& settings, const CaseData& data, const exchange::Communicator& communicator,
+                     Length length = {}) {
   Trainer<float> trainer(settings, data.dataset, data.partition, communicator);
   Context<float>& ctx = trainer.context();
   Evaluator<float> evaluator(ctx, data.dataset, settings.eval_samples, settings.eval_workers, settings.evaluated);

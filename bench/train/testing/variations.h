@@ -18,14 +18,17 @@ inline std::vector<std::string> algorithm_names() {
 }
 
 /// Returns the algorithm with its defaults, or with other values if its models would not move in three steps.
-inline std::string for_three_steps(const std::string& name) { return name == "fedbuff" ? "fedbuff:every=2,buffer=2" : name; }
+inline std::string for_three_steps(const std::string& name) {
+  return name == "fedbuff" ? "fedbuff:every=2,buffer=2" : name;
+}
 
 /// Lists an algorithm or codec with its defaults, with every other keyword, and with a second value of each number. Counts are made small,
 /// so that periodic events occur in a short test. A count that is off by default is tested separately.
 template <class Entry>
 std::vector<std::string> variations(const Entry& entry) {
   const auto small = [&](const Parameter& count) -> std::string {
-    if (entry.name == "streaming_diloco" && count.name == "every") return "8";  // each fragment needs more steps than the delay
+    if (entry.name == "streaming_diloco" && count.name == "every")
+      return "8";  // each fragment needs more steps than the delay
     return count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2";
   };
   std::vector<std::string> all = {for_three_steps(entry.name)};
@@ -40,9 +43,12 @@ std::vector<std::string> variations(const Entry& entry) {
     const std::vector<std::string> words = choices_of(parameter);
     for (const std::string& word : words) add(parameter, word, counts);
     if (!words.empty()) continue;
-    if (!parameter.range.ends_with("..")) add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
-    else if (all.front() == entry.name) add(parameter, small(parameter));
-    else if (counts.find(parameter.name) == counts.npos) add(parameter, small(parameter), counts);
+    if (!parameter.range.ends_with(".."))
+      add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
+    else if (all.front() == entry.name)
+      add(parameter, small(parameter));
+    else if (counts.find(parameter.name) == counts.npos)
+      add(parameter, small(parameter), counts);
   }
   return all;
 }
@@ -52,7 +58,8 @@ inline bool rejects(const std::string& algorithm, const std::string& options) {
   std::stringstream parts(options);
   for (std::string part; std::getline(parts, part, '/');) {
     const std::size_t equals = part.find('=');
-    if (!reason_to_reject(find_algorithm(algorithm), part.substr(0, equals), part.substr(equals + 1)).empty()) return true;
+    if (!reason_to_reject(find_algorithm(algorithm), part.substr(0, equals), part.substr(equals + 1)).empty())
+      return true;
   }
   return false;
 }
@@ -68,7 +75,9 @@ inline std::vector<Tried> cases_to_try(const AlgorithmEntry& entry, bool with_ev
     for (const std::string& text : with_every_parameter_of_codecs ? variations(codec) : std::vector{codec.name}) {
       if (entry.codecs == Codecs::none || text == "none") continue;
       if (entry.codecs == Codecs::differences && text.find("feedback=on") != std::string::npos) continue;
-      all.push_back({entry.name, (check_codec_of(entry, codec::Choice(text)).empty() ? "/codec=" : "/as-published=true/codec=") + text});
+      all.push_back(
+          {entry.name,
+           (check_codec_of(entry, codec::Choice(text)).empty() ? "/codec=" : "/as-published=true/codec=") + text});
     }
   return all;
 }

@@ -12,10 +12,11 @@ inline double word(int from, int to, int64_t step, int64_t e) {
 
 /// Runs five rounds with every kind of channel on every lane, and checks all received messages.
 inline void expect_delivery_on_every_edge(TestWorld& world) {
-  const Channel kinds[] = {{.name = "worker", .bound = 5, .is_read_in_place = true},
-                           {.name = "edge", .addressing = Addressing::per_edge, .bound = 5},
-                           {.name = "variable", .addressing = Addressing::per_edge, .bound = 12, .fixed_length = false},
-                           {.name = "host", .addressing = Addressing::per_edge, .bound = 1, .location = Location::host}};
+  const Channel kinds[] = {
+      {.name = "worker", .bound = 5, .is_read_in_place = true},
+      {.name = "edge", .addressing = Addressing::per_edge, .bound = 5},
+      {.name = "variable", .addressing = Addressing::per_edge, .bound = 12, .fixed_length = false},
+      {.name = "host", .addressing = Addressing::per_edge, .bound = 1, .location = Location::host}};
   std::vector<Channel> channels;
   std::vector<int> handles;
   for (int lane = 0; lane < world.topology.lanes; ++lane)
@@ -24,11 +25,14 @@ inline void expect_delivery_on_every_edge(TestWorld& world) {
       channels.push_back(channel);
       handles.push_back(world.exchange.open(channel));
     }
-  const auto memory_of = [&](int c) { return channels[c].location == Location::host ? Memory() : world.exchange.memory(); };
+  const auto memory_of = [&](int c) {
+    return channels[c].location == Location::host ? Memory() : world.exchange.memory();
+  };
   for (int64_t step = 0; step < 5; ++step) {
     const auto content = [&](int c, int from, int to) {
       if (channels[c].addressing == Addressing::per_worker) to = 99;
-      std::vector<double> values(channels[c].fixed_length ? channels[c].bound : (7 * from + 3 * to + 5 * step) % 13);  // some are empty
+      std::vector<double> values(channels[c].fixed_length ? channels[c].bound
+                                                          : (7 * from + 3 * to + 5 * step) % 13);  // some are empty
       for (int64_t e = 0; e < std::ssize(values); ++e) values[e] = word(from, to, step, 100 * c + e);
       return values;
     };
@@ -48,7 +52,8 @@ inline void expect_delivery_on_every_edge(TestWorld& world) {
         const Slice slice = world.exchange.received(c, from, to);
         std::vector<double> got(slice.count);
         if (!got.empty()) memory_of(c).download(got.data(), slice.data, 8 * slice.count);
-        EXPECT_EQ(got, content(c, from, to)) << world.topology.name << ", " << channels[c].name << ", " << from << "->" << to;
+        EXPECT_EQ(got, content(c, from, to))
+            << world.topology.name << ", " << channels[c].name << ", " << from << "->" << to;
       }
     world.exchange.release();
   }

@@ -14,8 +14,10 @@ struct TestTopology {
 
 struct TestWorld {
   explicit TestWorld(topology::Topology graphs, const std::string& transport = "mpi", Memory memory = Memory())
-      : topology(std::move(graphs)), placement(topology.workers, test_communicator()->size(), test_communicator()->rank()),
-        arena(make_arena(*test_communicator(), transport)), state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
+      : topology(std::move(graphs)),
+        placement(topology.workers, test_communicator()->size(), test_communicator()->rank()),
+        arena(make_arena(*test_communicator(), transport)),
+        state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
         exchange(make_transport(*test_communicator(), state.memory(), transport), placement, topology, meter, state) {}
 
   topology::Topology topology;

@@ -52,7 +52,8 @@ inline void expect_messages_arrive(Transport& transport) {
     for (const Message& message : receives) {
       std::vector<uint8_t> got(static_cast<std::size_t>(message.bytes));
       memory.download(got.data(), message.data, message.bytes);
-      ASSERT_EQ(got, content(message.rank, me, round, static_cast<int>(message.bytes), message.bytes)) << "from rank " << message.rank;
+      ASSERT_EQ(got, content(message.rank, me, round, static_cast<int>(message.bytes), message.bytes))
+          << "from rank " << message.rank;
     }
     transport.await_release();
   }
@@ -81,7 +82,8 @@ inline void expect_vectors_may_change_after_the_release(Transport& transport) {
     std::vector<int32_t> got(static_cast<std::size_t>(kCount * ranks));
     memory.download(got.data(), theirs.data(), 4 * kCount * ranks);
     for (int other = 0; other < ranks; ++other)
-      for (int i = 0; i < kCount && other != me; ++i) ASSERT_EQ(got[static_cast<std::size_t>(kCount * other + i)], 100 * round + other);
+      for (int i = 0; i < kCount && other != me; ++i)
+        ASSERT_EQ(got[static_cast<std::size_t>(kCount * other + i)], 100 * round + other);
   }
 }
 

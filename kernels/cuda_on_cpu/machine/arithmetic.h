@@ -47,7 +47,9 @@ using Natural = typename Integers<sizeof(T)>::natural;
 
 // --- integers --------------------------------------------------------------------------------------------------------
 
-inline int32_t clamped(int64_t value) { return value < INT32_MIN ? INT32_MIN : value > INT32_MAX ? INT32_MAX : int32_t(value); }
+inline int32_t clamped(int64_t value) {
+  return value < INT32_MIN ? INT32_MIN : value > INT32_MAX ? INT32_MAX : int32_t(value);
+}
 
 /// Returns the low half of an unsigned product, with wraparound. Plain 16-bit operands would be promoted to int and overflow.
 template <class T>
@@ -107,7 +109,8 @@ inline T add_with_carry(T a, T b, uint32_t in, uint32_t& out) {
 template <class T>
 inline T subtract_with_borrow(T a, T b, uint32_t in, uint32_t& out) {
   T difference;
-  const bool first = __builtin_sub_overflow(a, b, &difference), second = __builtin_sub_overflow(difference, T(in), &difference);
+  const bool first = __builtin_sub_overflow(a, b, &difference),
+             second = __builtin_sub_overflow(difference, T(in), &difference);
   out = first || second;
   return difference;
 }
@@ -213,7 +216,8 @@ inline uint32_t chosen_bytes(uint64_t bytes, uint32_t selector) {
 inline uint32_t logic_of_three(uint32_t a, uint32_t b, uint32_t c, uint32_t table) {
   uint32_t result = 0;
   for (uint32_t row = 0; row < 8; ++row)
-    if ((table >> row & 1) != 0) result |= ((row & 4) != 0 ? a : ~a) & ((row & 2) != 0 ? b : ~b) & ((row & 1) != 0 ? c : ~c);
+    if ((table >> row & 1) != 0)
+      result |= ((row & 4) != 0 ? a : ~a) & ((row & 2) != 0 ? b : ~b) & ((row & 1) != 0 ? c : ~c);
   return result;
 }
 

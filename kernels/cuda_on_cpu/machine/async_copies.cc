@@ -15,7 +15,8 @@ namespace {
 void inspect_source(Inspected what, uint32_t bytes) {
   what.bytes = bytes / 4 * 4;
   if (what.bytes > 0) inspect_global(what);
-  for (uint32_t i = what.bytes; i < bytes; ++i) inspect_global({what.block, what.me, what.address + i, 1, what.access, what.place});
+  for (uint32_t i = what.bytes; i < bytes; ++i)
+    inspect_global({what.block, what.me, what.address + i, 1, what.access, what.place});
 }
 
 /// Checks the read and the write of a copy. Called at both issue and completion, since a GPU may copy at any time in between.
@@ -60,9 +61,10 @@ void complete(MachineThread& me, std::size_t pending) {
 
 void check_alignment(Block& block, MachineThread& me, const AsyncCopy& copy) {
   if (copy.shared_address % copy.bytes == 0 && copy.global_address % copy.bytes == 0) return;
-  block.fail_launch(me, cudaErrorMisalignedAddress, copy.place,
-                    fmt::format("cp.async of {} bytes from 0x{:x} to shared memory at offset {}: both must be multiples of {}", copy.bytes,
-                                copy.global_address, copy.shared_address, copy.bytes));
+  block.fail_launch(
+      me, cudaErrorMisalignedAddress, copy.place,
+      fmt::format("cp.async of {} bytes from 0x{:x} to shared memory at offset {}: both must be multiples of {}",
+                  copy.bytes, copy.global_address, copy.shared_address, copy.bytes));
 }
 
 }  // namespace
@@ -71,9 +73,9 @@ void check_awaited(const Inspected& what) {
   const std::vector<uint16_t>& owners = what.block.checks.awaited.thread_plus_1;
   for (uint64_t word = what.address / 4; word <= (what.address + what.bytes - 1) / 4; ++word)
     if (owners[word] != AwaitedWords::kNobody)
-      fail_access(
-          what, cudaErrorLaunchFailure,
-          fmt::format("{}, where a cp.async of {} is still pending", describe_shared(what), thread_name(what.block, owners[word] - 1u)));
+      fail_access(what, cudaErrorLaunchFailure,
+                  fmt::format("{}, where a cp.async of {} is still pending", describe_shared(what),
+                              thread_name(what.block, owners[word] - 1u)));
 }
 
 void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address, uint32_t bytes, uint32_t source_bytes,

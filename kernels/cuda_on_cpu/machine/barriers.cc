@@ -54,18 +54,21 @@ void check_warp(Block& block, Barrier& barrier, const MachineThread& me, uint32_
   if (warp.place == place || !is_aligned(place)) return;
   block.fail_launch(
       me, cudaErrorLaunchFailure, place,
-      fmt::format("divergent barrier: threads of one warp are at barrier {} in different places, another one at {}", id, at(warp.place)));
+      fmt::format("divergent barrier: threads of one warp are at barrier {} in different places, another one at {}", id,
+                  at(warp.place)));
 }
 
 Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, const SourceLine* place, bool holds) {
   if (id >= kBarriers)
-    block.fail_launch(me, cudaErrorIllegalInstruction, place, fmt::format("barrier {} does not exist: a block has 0 to 15", id));
+    block.fail_launch(me, cudaErrorIllegalInstruction, place,
+                      fmt::format("barrier {} does not exist: a block has 0 to 15", id));
   if (count % kLanes != 0)
     block.fail_launch(me, cudaErrorIllegalInstruction, place,
                       fmt::format("a barrier for {} threads: the count must be a multiple of 32", count));
   if (count > block.warps.size() * kLanes)
-    block.fail_launch(me, cudaErrorLaunchFailure, place,
-                      fmt::format("a barrier for {} threads in a block of {}: it can never complete", count, block.threads.size()));
+    block.fail_launch(
+        me, cudaErrorLaunchFailure, place,
+        fmt::format("a barrier for {} threads in a block of {}: it can never complete", count, block.threads.size()));
   Barrier& barrier = block.barriers[id];
   if (!barrier.is_open) {
     barrier.is_open = true;
@@ -74,8 +77,9 @@ Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, co
     barrier.has_arrivals = false;
     for (auto& warp : barrier.of_warp) warp.lanes = 0;
   } else if (barrier.count != count) {
-    block.fail_launch(me, cudaErrorLaunchFailure, place,
-                      fmt::format("barrier {} is used with a count of {}, but other threads used {}", id, count, barrier.count));
+    block.fail_launch(
+        me, cudaErrorLaunchFailure, place,
+        fmt::format("barrier {} is used with a count of {}, but other threads used {}", id, count, barrier.count));
   }
   check_warp(block, barrier, me, id, place);
   ++barrier.arrived;
@@ -109,7 +113,9 @@ void Block::release_full_barriers() {
     if (barrier.is_open && barrier.count == 0 && barrier.arrived == live) release(*this, barrier, nullptr);
 }
 
-void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) { pass(thread, id, count, place, false); }
+void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) {
+  pass(thread, id, count, place, false);
+}
 
 void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) {
   // A warp arrives as a unit. A lane that does not wait must not reach its next arrival before the others reach this one.
@@ -122,13 +128,17 @@ void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLin
   if (is_complete(block, barrier)) release(block, barrier, nullptr);
 }
 
-uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction kind, bool value, const SourceLine* place) {
+uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction kind, bool value,
+                        const SourceLine* place) {
   pass(thread, id, count, place, value);
   const MachineThread& me = thread.block->self(thread);
   switch (kind) {
-    case Reduction::and_: return me.barrier_holds == me.barrier_arrived;
-    case Reduction::or_: return me.barrier_holds > 0;
-    case Reduction::popc: return me.barrier_holds;
+    case Reduction::and_:
+      return me.barrier_holds == me.barrier_arrived;
+    case Reduction::or_:
+      return me.barrier_holds > 0;
+    case Reduction::popc:
+      return me.barrier_holds;
   }
   return 0;
 }

@@ -86,7 +86,8 @@ void Block::prepare(Launch& given) {
     warps[w].lanes = lanes == kLanes ? ~0u : (1u << lanes) - 1;
   }
   order_.resize(count);
-  for (uint32_t t = 0; t < count; ++t) order_[t] = static_cast<uint16_t>(order_kind_ == Order::reversed ? count - 1 - t : t);
+  for (uint32_t t = 0; t < count; ++t)
+    order_[t] = static_cast<uint16_t>(order_kind_ == Order::reversed ? count - 1 - t : t);
 }
 
 void Block::start_order() {
@@ -206,12 +207,15 @@ void Block::abandon() {
 void Block::stop_on_timeout(const MachineThread& me, const SourceLine* place) {
   fail_launch(
       me, cudaErrorLaunchTimeout, place,
-      fmt::format("the block has run for {} seconds of CPU time without finishing: it may be in an infinite loop", settings().watchdog_s));
+      fmt::format("the block has run for {} seconds of CPU time without finishing: it may be in an infinite loop",
+                  settings().watchdog_s));
 }
 
-void Block::fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what) {
+void Block::fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place,
+                        const std::string& what) {
   // Report only once per launch, since blocks on other cores may have findings too.
-  if (!launch->has_finding.exchange(true)) record({error, demangled(launch->kernel->name), report(*launch, index, thread, place, what)});
+  if (!launch->has_finding.exchange(true))
+    record({error, demangled(launch->kernel->name), report(*launch, index, thread, place, what)});
   abandon();
 }
 
@@ -223,18 +227,21 @@ void Block::deadlock() {
   std::map<std::string, Group> groups;  // keyed by wait reason
   const MachineThread* named = nullptr;
   for (const MachineThread& thread : threads) {
-    if (thread.state != MachineThread::State::at_barrier && thread.state != MachineThread::State::at_collective) continue;
+    if (thread.state != MachineThread::State::at_barrier && thread.state != MachineThread::State::at_collective)
+      continue;
     const bool is_barrier = thread.state == MachineThread::State::at_barrier;
-    const std::string what = is_barrier ? fmt::format("at barrier {}", thread.barrier)
-                                        : fmt::format("in a warp operation of warp {} with mask 0x{:08x}", thread.warp, thread.mask);
+    const std::string what =
+        is_barrier ? fmt::format("at barrier {}", thread.barrier)
+                   : fmt::format("in a warp operation of warp {} with mask 0x{:08x}", thread.warp, thread.mask);
     Group& group = groups[what + ", " + at(thread.place)];
     if (group.threads++ == 0) group.first = thread.number;
     if (named == nullptr) named = &thread;
   }
   std::string text = fmt::format("deadlock: each of the {} remaining threads is waiting", live);
   for (const auto& [what, group] : groups)
-    text += fmt::format("\n    {} ({}{}) {}", group.threads == 1 ? "1 thread" : fmt::format("{} threads", group.threads),
-                        group.threads == 1 ? "" : "first ", thread_name(*this, group.first), what);
+    text +=
+        fmt::format("\n    {} ({}{}) {}", group.threads == 1 ? "1 thread" : fmt::format("{} threads", group.threads),
+                    group.threads == 1 ? "" : "first ", thread_name(*this, group.first), what);
   fail_launch(*named, cudaErrorLaunchTimeout, named->place, text);
 }
 

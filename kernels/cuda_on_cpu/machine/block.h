@@ -138,7 +138,8 @@ struct Block {
   /// Makes these threads ready. `group` must be in ascending order and may be reordered.
   void wake(std::vector<uint16_t>& group);
   /// Reports a finding and aborts all threads of the block.
-  [[noreturn]] void fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what);
+  [[noreturn]] void fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place,
+                                const std::string& what);
   [[noreturn]] void abandon();
 
   void thread_returned(MachineThread& me);

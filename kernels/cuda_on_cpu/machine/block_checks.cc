@@ -12,12 +12,14 @@ namespace {
 /// Reserves zeroed memory that is committed on first access.
 void* reserve(std::size_t bytes) {
   void* const memory = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-  REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for the race check; SKEWBENCH_CUDA_CHECKS=0 disables it", bytes);
+  REQUIRE(memory != MAP_FAILED,
+          "cannot reserve {} bytes of address space for the race check; SKEWBENCH_CUDA_CHECKS=0 disables it", bytes);
   return memory;
 }
 
 Cells reserve_cells(uint64_t bytes) {
-  return {static_cast<Cell*>(reserve((bytes / 4 + 1) * sizeof(Cell))), static_cast<Cell*>(reserve((bytes + 4) * sizeof(Cell)))};
+  return {static_cast<Cell*>(reserve((bytes / 4 + 1) * sizeof(Cell))),
+          static_cast<Cell*>(reserve((bytes + 4) * sizeof(Cell)))};
 }
 
 Cells& reserved_global_cells() {

@@ -21,7 +21,9 @@ class WrittenBytes {
   void set(uint32_t offset, uint32_t bytes) {  // bytes <= 16, within an aligned 64
     words_[offset / 64] |= mask(bytes) << offset % 64;
   }
-  bool is_set(uint32_t offset, uint32_t bytes) const { return (~words_[offset / 64] >> offset % 64 & mask(bytes)) == 0; }
+  bool is_set(uint32_t offset, uint32_t bytes) const {
+    return (~words_[offset / 64] >> offset % 64 & mask(bytes)) == 0;
+  }
 
  private:
   static uint64_t mask(uint32_t bytes) { return (uint64_t{1} << bytes) - 1; }
@@ -51,7 +53,9 @@ class KnownAllocations {
 
  private:
   static constexpr std::size_t kPlaces = 64;
-  static std::size_t slot(const SourceLine* place) { return reinterpret_cast<uintptr_t>(place) / sizeof(SourceLine) % kPlaces; }
+  static std::size_t slot(const SourceLine* place) {
+    return reinterpret_cast<uintptr_t>(place) / sizeof(SourceLine) % kPlaces;
+  }
   uint64_t begin_[kPlaces] = {}, end_[kPlaces] = {};
 };
 

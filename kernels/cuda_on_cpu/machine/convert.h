@@ -41,7 +41,9 @@ inline To to_integer(From x) {
 inline double odd_double(uint64_t value) {
   return value >> 53 == 0 ? double(value) : double((value >> 11) | ((value & 0x7ff) != 0)) * 0x1p11;
 }
-inline double odd_double(int64_t value) { return value < 0 ? -odd_double(uint64_t{0} - uint64_t(value)) : odd_double(uint64_t(value)); }
+inline double odd_double(int64_t value) {
+  return value < 0 ? -odd_double(uint64_t{0} - uint64_t(value)) : odd_double(uint64_t(value));
+}
 inline double odd_double(uint32_t value) { return value; }
 inline double odd_double(int32_t value) { return value; }
 

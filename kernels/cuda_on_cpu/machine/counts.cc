@@ -25,7 +25,8 @@ constexpr uint32_t kLaunchBits = (1u << 28) - 1;
 class TouchedBytes {
  public:
   TouchedBytes() {
-    void* const memory = mmap(nullptr, device_reach(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    void* const memory =
+        mmap(nullptr, device_reach(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for counting", device_reach());
     words_ = static_cast<std::atomic<uint32_t>*>(memory);
   }
@@ -39,7 +40,8 @@ class TouchedBytes {
       uint32_t before = words_[word].load(std::memory_order_relaxed), after;
       do after = (before >> 4 == launch ? before : launch << 4) | mask;
       while (!words_[word].compare_exchange_weak(before, after, std::memory_order_relaxed));
-      found += static_cast<uint32_t>(std::popcount(after) - std::popcount(before >> 4 == launch ? before : launch << 4));
+      found +=
+          static_cast<uint32_t>(std::popcount(after) - std::popcount(before >> 4 == launch ? before : launch << 4));
     }
     return found;
   }
@@ -103,7 +105,8 @@ void count_access(Counts& counts, uint32_t launch, Space space, uint64_t address
       counts.global_bytes_written += writes;
       if (address - device_base >= device_reach()) return;  // a fault, unless checks find it first
       if (reads > 0) counts.distinct_bytes_read += read.touch(address - device_base, bytes, launch & kLaunchBits);
-      if (writes > 0) counts.distinct_bytes_written += written.touch(address - device_base, bytes, launch & kLaunchBits);
+      if (writes > 0)
+        counts.distinct_bytes_written += written.touch(address - device_base, bytes, launch & kLaunchBits);
       return;
     case Space::shared:
       counts.shared_bytes_read += reads;

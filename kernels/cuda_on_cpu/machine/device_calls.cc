@@ -47,10 +47,14 @@ void convert(const Thread& thread, std::string& text, std::string conversion, Ar
   for (size_t star; (star = conversion.find('*')) != std::string::npos;)
     conversion.replace(star, 1, std::to_string(arguments.take<int32_t>()));
   const char kind = conversion.back();
-  if (std::strchr("fFeEgGaA", kind) != nullptr) append(text, conversion, arguments.take<double>());
-  else if (kind == 's') text += reinterpret_cast<const char*>(locate(thread, Space::generic, arguments.take<uint64_t>()));
-  else if (kind == 'p' || conversion.find_first_of("lzjt") != std::string::npos) append(text, conversion, arguments.take<uint64_t>());
-  else append(text, conversion, arguments.take<uint32_t>());
+  if (std::strchr("fFeEgGaA", kind) != nullptr)
+    append(text, conversion, arguments.take<double>());
+  else if (kind == 's')
+    text += reinterpret_cast<const char*>(locate(thread, Space::generic, arguments.take<uint64_t>()));
+  else if (kind == 'p' || conversion.find_first_of("lzjt") != std::string::npos)
+    append(text, conversion, arguments.take<uint64_t>());
+  else
+    append(text, conversion, arguments.take<uint32_t>());
 }
 
 }  // namespace
@@ -76,11 +80,11 @@ void device_printf(Thread& thread, std::byte* result, const std::byte* format, c
   write_parameter<int32_t>(result, count);
 }
 
-void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line, const std::byte* function,
-                          const std::byte*, const SourceLine* place) {
+void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line,
+                          const std::byte* function, const std::byte*, const SourceLine* place) {
   thread_local std::string sentence;  // outlives the stack that stop() abandons
-  sentence = fmt::format("assertion '{}' failed in {}, {}:{}", text_at(thread, message), text_at(thread, function), text_at(thread, file),
-                         read_parameter<uint32_t>(line));
+  sentence = fmt::format("assertion '{}' failed in {}, {}:{}", text_at(thread, message), text_at(thread, function),
+                         text_at(thread, file), read_parameter<uint32_t>(line));
   stop(thread, place, sentence.c_str());
 }
 

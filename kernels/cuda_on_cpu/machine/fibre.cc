@@ -11,12 +11,13 @@ namespace {
 
 constexpr std::size_t kGuard = 4096;
 constexpr std::size_t kStack = std::size_t{512} << 10;  // a GPU gives a thread at most 512 KiB of local memory
-constexpr uint32_t kColours = 61;                       // offsets in steps of 17 cache lines: distinct sets within 68 KiB
+constexpr uint32_t kColours = 61;  // offsets in steps of 17 cache lines: distinct sets within 68 KiB
 
 }  // namespace
 
 Fibre::Fibre(uint32_t number) {
-  void* const memory = mmap(nullptr, kGuard + kStack, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+  void* const memory =
+      mmap(nullptr, kGuard + kStack, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   REQUIRE(memory != MAP_FAILED, "cannot allocate the stack of a CUDA thread ({} bytes)", kGuard + kStack);
   memory_ = static_cast<std::byte*>(memory);
   mprotect(memory_, kGuard, PROT_NONE);
@@ -55,7 +56,9 @@ skewbench_switch_stacks:
 )");
 extern "C" void skewbench_switch_stacks(void** from, void* to);
 
-void switch_context(Context& from, const Context& to) { skewbench_switch_stacks(&from.stack_pointer, to.stack_pointer); }
+void switch_context(Context& from, const Context& to) {
+  skewbench_switch_stacks(&from.stack_pointer, to.stack_pointer);
+}
 
 void Fibre::restart(void (*entry)()) {
   // At entry() the stack pointer is 8 below a multiple of 16, as after a call; the word there is its return address.

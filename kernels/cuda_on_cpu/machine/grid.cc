@@ -24,7 +24,9 @@ class BlockOrder {
     step_ = 1 + (mixed >> 7) % (count - 1);
     while (std::gcd(step_, count) != 1) step_ = step_ % (count - 1) + 1;
   }
-  uint64_t at(uint64_t i) const { return static_cast<uint64_t>((first_ + static_cast<unsigned __int128>(i) * step_) % count_); }
+  uint64_t at(uint64_t i) const {
+    return static_cast<uint64_t>((first_ + static_cast<unsigned __int128>(i) * step_) % count_);
+  }
 
  private:
   uint64_t count_, first_ = 0, step_ = 1;
@@ -56,7 +58,8 @@ void run_grid(Launch& launch) {
       if (i >= launch.blocks() || !block.run(order.at(i))) return;
     }
   };
-  const auto helpers = static_cast<std::size_t>(std::min<uint64_t>(static_cast<uint64_t>(s.threads), launch.blocks()) - 1);
+  const auto helpers =
+      static_cast<std::size_t>(std::min<uint64_t>(static_cast<uint64_t>(s.threads), launch.blocks()) - 1);
   launch.is_shared = helpers > 0;
   std::vector<std::thread> threads;
   block_of_thread(helpers);
@@ -65,7 +68,11 @@ void run_grid(Launch& launch) {
   for (std::thread& thread : threads) thread.join();
   if (launch.is_abandoned) return;
   const uint32_t(&grid)[3] = launch.grid, (&block)[3] = launch.block;
-  LaunchReport report{launch.kernel->name, {grid[0], grid[1], grid[2]}, {block[0], block[1], block[2]}, launch.dynamic_shared_bytes, {}};
+  LaunchReport report{launch.kernel->name,
+                      {grid[0], grid[1], grid[2]},
+                      {block[0], block[1], block[2]},
+                      launch.dynamic_shared_bytes,
+                      {}};
   for (std::size_t i = 0; i <= helpers; ++i) report.counts.add(block_of_thread(i).counts);
   report.counts.launches = 1;
   report_launch(report);

@@ -31,9 +31,13 @@ inline uint16_t to_f16(double x) {
   const uint16_t nearest = F16::nearest(x);
   const double back = F16::value(nearest);
   const bool away = __builtin_fabs(back) > __builtin_fabs(x);
-  const bool wrong = rounding == Rounding::rz ? away : rounding == Rounding::rm ? back > x : rounding == Rounding::rp ? back < x : false;
+  const bool wrong = rounding == Rounding::rz   ? away
+                     : rounding == Rounding::rm ? back > x
+                     : rounding == Rounding::rp ? back < x
+                                                : false;
   if (!wrong) return nearest;
-  if ((nearest & 0x7fff) == 0) return rounding == Rounding::rm ? 0x8001 : 0x0001;  // from zero to the smallest subnormal
+  if ((nearest & 0x7fff) == 0)
+    return rounding == Rounding::rm ? 0x8001 : 0x0001;  // from zero to the smallest subnormal
   return uint16_t(away ? nearest - 1 : nearest + 1);
 }
 
@@ -92,10 +96,11 @@ inline uint16_t half_tanh(uint16_t x) {
 }
 
 // The same operations on pairs.
-#define ON_PAIRS(operation)                                                                                                             \
-  template <class F, class... Pairs>                                                                                                    \
-  inline uint32_t operation(uint32_t first, Pairs... others) {                                                                          \
-    return pair_of(operation<F>(uint16_t(first >> 16), uint16_t(others >> 16)...), operation<F>(uint16_t(first), uint16_t(others)...)); \
+#define ON_PAIRS(operation)                                                        \
+  template <class F, class... Pairs>                                               \
+  inline uint32_t operation(uint32_t first, Pairs... others) {                     \
+    return pair_of(operation<F>(uint16_t(first >> 16), uint16_t(others >> 16)...), \
+                   operation<F>(uint16_t(first), uint16_t(others)...));            \
   }
 // clang-format off
 ON_PAIRS(half_saturated) ON_PAIRS(half_exp2) ON_PAIRS(half_tanh)

@@ -95,7 +95,8 @@ void BetweenBlocks::fence(uint32_t block, uint32_t thread, HappensBefore& order)
   own->last = order.known(thread);
 }
 
-void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore& order, uint64_t place, bool reads, bool writes) {
+void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore& order, uint64_t place, bool reads,
+                           bool writes) {
   const std::lock_guard lock(mutex_);
   BlockState& mine = blocks_[block];
   bool releases = false;
@@ -106,7 +107,8 @@ void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore&
   }
   if (releases) released_.emplace(place, block);
   // The block's own release counts too. With several OS threads, the first block to get here may be the last to update the value.
-  if (const auto released = released_.lower_bound({place, 0}); reads && released != released_.end() && released->first == place) {
+  if (const auto released = released_.lower_bound({place, 0});
+      reads && released != released_.end() && released->first == place) {
     mine.last_acquired = {place, thread};
     mine.acquired.try_emplace(mine.last_acquired, order.now());
   }

@@ -25,30 +25,39 @@ const SourceLine* unpack(int32_t packed) {
 
 const char* name_of(Access access) {
   switch (access) {
-    case Access::read: return "a read";
-    case Access::write: return "a write";
-    case Access::atomic: return "an atomic operation";
-    case Access::atomic_read: return "an atomic read";
-    case Access::atomic_write: return "an atomic write";
+    case Access::read:
+      return "a read";
+    case Access::write:
+      return "a write";
+    case Access::atomic:
+      return "an atomic operation";
+    case Access::atomic_read:
+      return "an atomic read";
+    case Access::atomic_write:
+      return "an atomic write";
   }
   return "?";
 }
 
 std::string describe(const Inspected& what, const char* space) {
-  return fmt::format("{} of {} byte{} of {} memory", name_of(what.access), what.bytes, what.bytes == 1 ? "" : "s", space);
+  return fmt::format("{} of {} byte{} of {} memory", name_of(what.access), what.bytes, what.bytes == 1 ? "" : "s",
+                     space);
 }
 
 /// "a write by thread (3,0,0) at file:line: ..."
 std::string describe_other(const Inspected& what, const Conflict& conflict) {
   std::string who = "another block";
-  if (!conflict.is_other_block) who = thread_name(what.block, conflict.thread);
-  else if (conflict.is_known) who = "block " + in_brackets(position(what.block.launch->grid, conflict.block));
+  if (!conflict.is_other_block)
+    who = thread_name(what.block, conflict.thread);
+  else if (conflict.is_known)
+    who = "block " + in_brackets(position(what.block.launch->grid, conflict.block));
   const SourceLine* const place = unpack(conflict.place);
   return fmt::format("{} by {}{}", name_of(conflict.access), who, place == nullptr ? "" : " at " + at(place));
 }
 
 Accessor accessor(const Inspected& what, const BetweenBlocks* others, uint32_t epoch, uint32_t block) {
-  return {what.block.checks.order, others, epoch, block, what.me.number, what.me.warp, 1u << what.me.lane, what.access, pack(what.place)};
+  return {what.block.checks.order, others,      epoch,           block, what.me.number, what.me.warp,
+          1u << what.me.lane,      what.access, pack(what.place)};
 }
 
 /// Lanes of a warp may store the same value to one address in the same instruction.
@@ -70,9 +79,11 @@ void inspect_local(const Inspected& what) {
   if (what.address < 4096)
     fail_access(what, cudaErrorIllegalAddress,
                 fmt::format("{} through a null pointer, at 0x{:x}", describe(what, "generic"), what.address));
-  fail_access(what, cudaErrorIllegalAddress,
-              fmt::format("{} at 0x{:x}, which is outside this thread's arrays{}", describe(what, "local"), what.address,
-                          what.me.locals.empty() ? "" : fmt::format(" (its first one has {} bytes)", what.me.locals.front().bytes)));
+  fail_access(
+      what, cudaErrorIllegalAddress,
+      fmt::format(
+          "{} at 0x{:x}, which is outside this thread's arrays{}", describe(what, "local"), what.address,
+          what.me.locals.empty() ? "" : fmt::format(" (its first one has {} bytes)", what.me.locals.front().bytes)));
 }
 
 }  // namespace
@@ -99,7 +110,8 @@ void inspect_global(const Inspected& what) {
   Launch& launch = *what.block.launch;
   const auto block = static_cast<uint32_t>(what.block.number);
   if (is_atomic(what.access) && launch.between_blocks.is_used())
-    launch.between_blocks.atomic(block, what.me.number, checks.order, what.address, reads(what.access), writes(what.access));
+    launch.between_blocks.atomic(block, what.me.number, checks.order, what.address, reads(what.access),
+                                 writes(what.access));
   Conflict conflict;
   {
     const CellLock lock(what.address, launch.is_shared);
@@ -111,14 +123,16 @@ void inspect_global(const Inspected& what) {
     if (conflict.exists && !uses_read_only_cache(what)) conflict = add_with(&launch.between_blocks);
   }
   if (conflict.exists)
-    fail_access(what, cudaErrorLaunchFailure,
-                fmt::format("race: {} is not synchronised with {}{}", describe_global(what), describe_other(what, conflict),
-                            uses_read_only_cache(what) ? "; fences do not order a load through the read-only cache" : ""));
+    fail_access(
+        what, cudaErrorLaunchFailure,
+        fmt::format("race: {} is not synchronised with {}{}", describe_global(what), describe_other(what, conflict),
+                    uses_read_only_cache(what) ? "; fences do not order a load through the read-only cache" : ""));
 }
 
 void check_shared_bounds(const Inspected& what) {
   if (what.address + what.bytes > what.me.shared_bytes)
-    fail_access(what, cudaErrorIllegalAddress, fmt::format("{}, but the block has {} bytes", describe_shared(what), what.me.shared_bytes));
+    fail_access(what, cudaErrorIllegalAddress,
+                fmt::format("{}, but the block has {} bytes", describe_shared(what), what.me.shared_bytes));
 }
 
 void inspect_shared(const Inspected& what) {
@@ -127,42 +141,55 @@ void inspect_shared(const Inspected& what) {
   const auto offset = static_cast<uint32_t>(what.address);
   if (checks.awaited.count > 0) check_awaited(what);
   if (reads(what.access) && !checks.written.is_set(offset, what.bytes))
-    fail_access(what, cudaErrorLaunchFailure, fmt::format("{}, which no thread of the block has written", describe_shared(what)));
-  const Conflict conflict = add(checks.shared_cells, offset, what, accessor(what, nullptr, checks.run, 0), what.me.shared + offset);
-  if (conflict.exists)
     fail_access(what, cudaErrorLaunchFailure,
-                fmt::format("race: {} is not synchronised with {}", describe_shared(what), describe_other(what, conflict)));
+                fmt::format("{}, which no thread of the block has written", describe_shared(what)));
+  const Conflict conflict =
+      add(checks.shared_cells, offset, what, accessor(what, nullptr, checks.run, 0), what.me.shared + offset);
+  if (conflict.exists)
+    fail_access(
+        what, cudaErrorLaunchFailure,
+        fmt::format("race: {} is not synchronised with {}", describe_shared(what), describe_other(what, conflict)));
   if (writes(what.access)) checks.written.set(offset, what.bytes);
 }
 
-void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* place, const void* stored) {
+void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* place,
+             const void* stored) {
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
   Inspected what{block, me, address, bytes, access, place, stored};
   if (space == Space::shared) what.address = static_cast<uint32_t>(address);
   if (space == Space::generic) {
     const uint64_t offset = address - reinterpret_cast<uint64_t>(thread.shared);
-    if (is_device_address(address)) space = Space::global;
-    else if (offset < kSharedWindow) space = Space::shared, what.address = offset;
-    else space = Space::local;
+    if (is_device_address(address))
+      space = Space::global;
+    else if (offset < kSharedWindow)
+      space = Space::shared, what.address = offset;
+    else
+      space = Space::local;
   }
   if ((modes & kCounts) != 0) count_access(block.counts, block.launch->number, space, what.address, bytes, access);
   if (!block.has_checks) return;
   if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, place);
   if (address % bytes != 0)
-    fail_access(what, cudaErrorMisalignedAddress,
-                fmt::format("{} at 0x{:x}, which is not a multiple of {}", describe(what, "misaligned"), address, bytes));
+    fail_access(
+        what, cudaErrorMisalignedAddress,
+        fmt::format("{} at 0x{:x}, which is not a multiple of {}", describe(what, "misaligned"), address, bytes));
   switch (space) {
-    case Space::global: return inspect_global(what);
-    case Space::shared: return inspect_shared(what);
-    case Space::local: return inspect_local(what);
-    case Space::generic: break;
+    case Space::global:
+      return inspect_global(what);
+    case Space::shared:
+      return inspect_shared(what);
+    case Space::local:
+      return inspect_local(what);
+    case Space::generic:
+      break;
   }
 }
 
 void fence(Thread& thread) {
   Block& block = *thread.block;
-  block.launch->between_blocks.fence(static_cast<uint32_t>(block.number), block.self(thread).number, block.checks.order);
+  block.launch->between_blocks.fence(static_cast<uint32_t>(block.number), block.self(thread).number,
+                                     block.checks.order);
 }
 
 void count_instructions(Thread& thread, uint32_t instructions) { thread.block->counts.instructions += instructions; }

@@ -10,8 +10,9 @@ namespace skewbench::cuda_on_cpu {
 void device_printf(Thread& thread, std::byte* result, const std::byte* format, const std::byte* arguments);
 
 /// __assertfail(message, file, line, function, character size): reports a finding with the assertion's text.
-[[noreturn]] void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line,
-                                       const std::byte* function, const std::byte* character, const SourceLine* place);
+[[noreturn]] void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file,
+                                       const std::byte* line, const std::byte* function, const std::byte* character,
+                                       const SourceLine* place);
 
 /// Returns monotonic nanoseconds, for %clock and %globaltimer.
 uint64_t clock_ticks();
@@ -19,7 +20,8 @@ uint64_t clock_ticks();
 inline uint32_t warps_of(const Thread& thread) { return (thread.ntid[0] * thread.ntid[1] * thread.ntid[2] + 31) / 32; }
 
 /// match.any: the members that have this lane's value.
-inline uint32_t lanes_with_value(Thread& thread, uint64_t value, uint32_t mask, uint32_t& members, const SourceLine* place) {
+inline uint32_t lanes_with_value(Thread& thread, uint64_t value, uint32_t mask, uint32_t& members,
+                                 const SourceLine* place) {
   const Gathered all = exchange(thread, mask, value, place);
   members = all.members;
   uint32_t same = 0;

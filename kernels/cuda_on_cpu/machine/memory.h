@@ -9,7 +9,8 @@
 namespace skewbench::cuda_on_cpu {
 
 struct Memory {
-  explicit Memory(Thread& of) : thread(of), mode_bits(modes), base(device_base), offset(device_offset), shared(of.shared) {}
+  explicit Memory(Thread& of)
+      : thread(of), mode_bits(modes), base(device_base), offset(device_offset), shared(of.shared) {}
 
   Thread& thread;
   const uint32_t mode_bits;
@@ -20,7 +21,8 @@ struct Memory {
   std::byte* at(uint64_t address) const {
     if constexpr (space == Space::global) return reinterpret_cast<std::byte*>(address + offset);
     if constexpr (space == Space::shared) return shared + static_cast<uint32_t>(address);
-    if constexpr (space == Space::generic) return reinterpret_cast<std::byte*>(address - base < kDeviceWindow ? address + offset : address);
+    if constexpr (space == Space::generic)
+      return reinterpret_cast<std::byte*>(address - base < kDeviceWindow ? address + offset : address);
     return reinterpret_cast<std::byte*>(address);  // local memory is on the fibre's stack
   }
 

@@ -20,7 +20,8 @@ constexpr int kAllOrdered = -1;
 /// unordered at its own stamp, which is no earlier.
 int unordered_member(const Set& set, const Accessor& by) {
   if (set.warp == Cell::kNone || by.order.is_before_full(set.first)) return kAllOrdered;
-  if (set.warp == by.warp && ((set.mask & ~by.lane_bit) == 0 || by.order.is_before_warp(set.first, by.warp))) return kAllOrdered;
+  if (set.warp == by.warp && ((set.mask & ~by.lane_bit) == 0 || by.order.is_before_warp(set.first, by.warp)))
+    return kAllOrdered;
   for (uint32_t rest = set.mask; rest != 0; rest &= rest - 1) {
     const auto bit = static_cast<uint32_t>(std::countr_zero(rest));
     const uint32_t u = 32u * set.warp + bit;
@@ -67,8 +68,11 @@ void put(Cell& cell, const Accessor& by) {
       cell.read_warp = cell.atomic_warp = Cell::kNone;  // all of them are ordered before this write
       break;
     case Access::atomic:
-    case Access::atomic_write: insert(atomics(cell), by); break;
-    case Access::atomic_read: break;  // a race with a later plain write is not detected
+    case Access::atomic_write:
+      insert(atomics(cell), by);
+      break;
+    case Access::atomic_read:
+      break;  // a race with a later plain write is not detected
   }
 }
 
@@ -82,13 +86,17 @@ uint32_t one_of(uint8_t warp, uint32_t mask) {
 bool has_acquired(const Cell& cell, const Accessor& by) {
   if (by.others == nullptr || !by.others->is_used()) return false;
   const BetweenBlocks::Acquirer me{by.block, by.thread, by.order};
-  if ((cell.writer & Cell::kSeveralBlocks) != 0) return by.others->has_acquired(cell.block != by.block ? cell.block : cell.write_stamp, me);
-  const auto knows = [&](uint32_t thread, uint32_t stamp) { return by.others->has_acquired(cell.block, thread, stamp, me); };
+  if ((cell.writer & Cell::kSeveralBlocks) != 0)
+    return by.others->has_acquired(cell.block != by.block ? cell.block : cell.write_stamp, me);
+  const auto knows = [&](uint32_t thread, uint32_t stamp) {
+    return by.others->has_acquired(cell.block, thread, stamp, me);
+  };
   const auto knows_set = [&](uint8_t warp, uint32_t mask, uint32_t first) {
     return warp == Cell::kNone || knows(one_of(warp, mask), first);
   };
   return (cell.writer == Cell::kNobody || knows(cell.writer, cell.write_stamp)) &&
-         knows_set(cell.read_warp, cell.read_mask, cell.read_first) && knows_set(cell.atomic_warp, cell.atomic_mask, cell.atomic_first);
+         knows_set(cell.read_warp, cell.read_mask, cell.read_first) &&
+         knows_set(cell.atomic_warp, cell.atomic_mask, cell.atomic_first);
 }
 
 void begin(Cell& cell, const Accessor& by) {
@@ -122,7 +130,9 @@ Conflict add_of_another_block(Cell& cell, const Accessor& by) {
   return {true, Access::atomic, true, true, 0, other, 0};
 }
 
-Conflict in_block(Access access, uint32_t thread, int32_t place) { return {true, access, false, true, thread, 0, place}; }
+Conflict in_block(Access access, uint32_t thread, int32_t place) {
+  return {true, access, false, true, thread, 0, place};
+}
 
 }  // namespace
 
@@ -139,7 +149,8 @@ Conflict add_access(Cell& cell, const Accessor& by) {
     if (const int u = unordered_member(reads(cell), by); u != kAllOrdered)
       return in_block(Access::read, static_cast<uint32_t>(u), cell.read_place);
   if (!is_atomic(by.access))
-    if (const int u = unordered_member(atomics(cell), by); u != kAllOrdered) return in_block(Access::atomic, static_cast<uint32_t>(u), 0);
+    if (const int u = unordered_member(atomics(cell), by); u != kAllOrdered)
+      return in_block(Access::atomic, static_cast<uint32_t>(u), 0);
   put(cell, by);
   return {};
 }

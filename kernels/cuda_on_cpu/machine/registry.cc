@@ -32,8 +32,10 @@ RegisteredVariable::RegisteredVariable(const char* name, uint64_t bytes, const v
                  static_cast<unsigned long long>(bytes), name);
     std::_Exit(2);
   }
-  if (initial != nullptr) std::memcpy(host_view(*address), initial, bytes);
-  else std::memset(host_view(*address), 0, bytes);
+  if (initial != nullptr)
+    std::memcpy(host_view(*address), initial, bytes);
+  else
+    std::memset(host_view(*address), 0, bytes);
   Variable& variable = variables()[name];
   variable = {*address, bytes, variable.definitions + 1};
 }

@@ -21,7 +21,7 @@ std::string thread_name(const Block& block, uint32_t thread);
 std::string at(const SourceLine* place);
 
 /// Returns the full report of a finding in one thread.
-std::string report(const Launch& launch, std::span<const uint32_t> block, const MachineThread& thread, const SourceLine* place,
-                   const std::string& what);
+std::string report(const Launch& launch, std::span<const uint32_t> block, const MachineThread& thread,
+                   const SourceLine* place, const std::string& what);
 
 }  // namespace skewbench::cuda_on_cpu

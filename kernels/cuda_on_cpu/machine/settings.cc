@@ -18,10 +18,14 @@ bool parse(const std::string& text, Number& number) {
 
 bool parse_order(const std::string& text, Settings& s) {
   constexpr const char kRandom[] = "random:";
-  if (text == "forward") s.order = Order::forward;
-  else if (text == "reversed") s.order = Order::reversed;
-  else if (text.starts_with(kRandom) && parse(text.substr(sizeof kRandom - 1), s.seed)) s.order = Order::random;
-  else return false;
+  if (text == "forward")
+    s.order = Order::forward;
+  else if (text == "reversed")
+    s.order = Order::reversed;
+  else if (text.starts_with(kRandom) && parse(text.substr(sizeof kRandom - 1), s.seed))
+    s.order = Order::random;
+  else
+    return false;
   return true;
 }
 
@@ -34,7 +38,8 @@ bool parse_switch(const std::string& text, bool& on) {
 bool parse_version(const std::string& text, int& version) {
   const std::size_t dot = text.find('.');
   int major = 0, minor = 0;
-  if (dot == std::string::npos || !parse(text.substr(0, dot), major) || !parse(text.substr(dot + 1), minor)) return false;
+  if (dot == std::string::npos || !parse(text.substr(0, dot), major) || !parse(text.substr(dot + 1), minor))
+    return false;
   version = 1000 * major + 10 * minor;
   return major >= 1 && major < 1000 && minor >= 0 && minor < 100;
 }
@@ -58,11 +63,14 @@ constexpr Variable kVariables[] = {
      [](const std::string& t, Settings& s) { return s.eager_streams = t == "eager", t == "eager" || t == "deferred"; }},
     {"SKEWBENCH_CUDA_DEVICES", "0 or 1",
      [](const std::string& t, Settings& s) { return parse(t, s.devices) && (s.devices == 0 || s.devices == 1); }},
-    {"SKEWBENCH_CUDA_SHARED_DEVICE", "0 or 1", [](const std::string& t, Settings& s) { return parse_switch(t, s.shared_device); }},
-    {"SKEWBENCH_CUDA_DRIVER", "a CUDA version such as 12.4", [](const std::string& t, Settings& s) { return parse_version(t, s.driver); }},
+    {"SKEWBENCH_CUDA_SHARED_DEVICE", "0 or 1",
+     [](const std::string& t, Settings& s) { return parse_switch(t, s.shared_device); }},
+    {"SKEWBENCH_CUDA_DRIVER", "a CUDA version such as 12.4",
+     [](const std::string& t, Settings& s) { return parse_version(t, s.driver); }},
     {"SKEWBENCH_CUDA_WATCHDOG", "a number of seconds above 0",
      [](const std::string& t, Settings& s) { return parse(t, s.watchdog_s) && s.watchdog_s > 0; }},
-    {"SKEWBENCH_CUDA_COUNTS", "a file", [](const std::string& t, Settings& s) { return s.counts_file = t, !t.empty(); }},
+    {"SKEWBENCH_CUDA_COUNTS", "a file",
+     [](const std::string& t, Settings& s) { return s.counts_file = t, !t.empty(); }},
 };
 
 Settings from_environment() {

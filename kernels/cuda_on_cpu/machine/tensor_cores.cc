@@ -66,7 +66,9 @@ void multiply(Block&, Warp&, const uint64_t* lanes) {
 void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const uint32_t* b, const float* c, float* d,
          const SourceLine* place) {
   const Operands mine{a, b, c, d};
-  const auto start = [&](auto complete) { gather(thread, kAllLanes, reinterpret_cast<uint64_t>(&mine), place, complete); };
+  const auto start = [&](auto complete) {
+    gather(thread, kAllLanes, reinterpret_cast<uint64_t>(&mine), place, complete);
+  };
   if (element == Element::tf32) return k == 4 ? start(multiply<Element::tf32, 4>) : start(multiply<Element::tf32, 8>);
   if (element == Element::f16) return k == 8 ? start(multiply<Element::f16, 8>) : start(multiply<Element::f16, 16>);
   return k == 8 ? start(multiply<Element::bf16, 8>) : start(multiply<Element::bf16, 16>);
@@ -90,7 +92,8 @@ void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, u
       continue;
     }
     uint16_t halves[2];
-    for (uint32_t half = 0; half < 2; ++half) std::memcpy(&halves[half], row(m, 2 * (thread.lane % 4) + half) + 2 * (thread.lane / 4), 2);
+    for (uint32_t half = 0; half < 2; ++half)
+      std::memcpy(&halves[half], row(m, 2 * (thread.lane % 4) + half) + 2 * (thread.lane / 4), 2);
     destination[m] = halves[0] | uint32_t{halves[1]} << 16;
   }
   warp_barrier(thread, kAllLanes, place);

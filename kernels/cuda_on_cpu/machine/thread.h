@@ -58,10 +58,14 @@ void fence(Thread& thread);
 /// Returns the host pointer for `address` in `space`, without checks.
 inline std::byte* locate(const Thread& thread, Space space, uint64_t address) {
   switch (space) {
-    case Space::global: return reinterpret_cast<std::byte*>(address + device_offset);
-    case Space::shared: return thread.shared + static_cast<uint32_t>(address);
-    case Space::local: return reinterpret_cast<std::byte*>(address);  // local memory is on the fibre's stack
-    case Space::generic: break;                                       // generic shared and local addresses are host addresses
+    case Space::global:
+      return reinterpret_cast<std::byte*>(address + device_offset);
+    case Space::shared:
+      return thread.shared + static_cast<uint32_t>(address);
+    case Space::local:
+      return reinterpret_cast<std::byte*>(address);  // local memory is on the fibre's stack
+    case Space::generic:
+      break;  // generic shared and local addresses are host addresses
   }
   return reinterpret_cast<std::byte*>(address - device_base < kDeviceWindow ? address + device_offset : address);
 }
@@ -85,7 +89,8 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes);
 void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place);
 void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place);
 enum class Reduction : uint32_t { and_, or_, popc };
-uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction kind, bool value, const SourceLine* place);
+uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction kind, bool value,
+                        const SourceLine* place);
 
 /// bar.warp.sync
 void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* place);
@@ -100,8 +105,8 @@ Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLin
 
 enum class Shuffle : uint32_t { up, down, bfly, idx };
 /// shfl.sync mode: value of the lane that `lane_operand` and `clamp` select (PTX ISA, shfl); `in_range` is its predicate.
-uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask, bool& in_range,
-                 const SourceLine* place);
+uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask,
+                 bool& in_range, const SourceLine* place);
 
 /// Bit l: lane l is a member and its predicate holds.
 uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members, const SourceLine* place);

@@ -24,8 +24,8 @@ void check_masks(Block& block, const Warp& warp, const MachineThread& me, uint32
     if (other->mask == mask || (other->arrived & mask) == 0 || (other->mask >> me.lane & 1) == 0) continue;
     const auto lane = static_cast<uint32_t>(std::countr_zero(other->arrived & mask));
     block.fail_launch(me, cudaErrorLaunchFailure, place,
-                      fmt::format("lanes of a warp use different masks: this one 0x{:08x}, lane {} 0x{:08x} at {}", mask, lane, other->mask,
-                                  at(block.threads[me.warp * kLanes + lane].place)));
+                      fmt::format("lanes of a warp use different masks: this one 0x{:08x}, lane {} 0x{:08x} at {}",
+                                  mask, lane, other->mask, at(block.threads[me.warp * kLanes + lane].place)));
   }
 }
 
@@ -74,8 +74,9 @@ Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine*
   Collective& collective = collective_of(warp, mask);
   if (collective.arrived == 0 || (mask >> me.lane & 1) == 0) {
     if ((mask >> me.lane & 1) == 0)
-      block.fail_launch(me, cudaErrorLaunchFailure, place,
-                        fmt::format("the mask 0x{:08x} of a warp operation leaves out the lane that executes it", mask));
+      block.fail_launch(
+          me, cudaErrorLaunchFailure, place,
+          fmt::format("the mask 0x{:08x} of a warp operation leaves out the lane that executes it", mask));
     check_all_lanes(block, warp, me, place);
     collective.turn ^= 1;
     collective.place = place;
@@ -104,34 +105,47 @@ void Block::lane_returned(MachineThread& me) {
     if (collective->arrived == 0 || (collective->mask >> me.lane & 1) == 0) continue;
     const auto waiting = static_cast<uint32_t>(std::countr_zero(collective->arrived));
     check_all_lanes(*this, warp, threads[me.warp * kLanes + waiting], collective->place);
-    if ((collective->mask & ~warp.exited & ~collective->arrived) == 0) release(*this, warp, me.warp, *collective, me.lane);
+    if ((collective->mask & ~warp.exited & ~collective->arrived) == 0)
+      release(*this, warp, me.warp, *collective, me.lane);
   }
 }
 
 void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* place) { gather(thread, mask, 0, place); }
 
-Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place) { return gather(thread, mask, value, place); }
+Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place) {
+  return gather(thread, mask, value, place);
+}
 
-uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask, bool& in_range,
-                 const SourceLine* place) {
+uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask,
+                 bool& in_range, const SourceLine* place) {
   const Gathered gathered = gather(thread, mask, value, place);
   // PTX ISA, shfl: `clamp` holds the clamp value in bits 0-4 and the segment mask in bits 8-12.
   const auto lane = static_cast<int>(thread.lane), distance = static_cast<int>(lane_operand & 31);
-  const int segment = static_cast<int>(clamp >> 8 & 31), most = (lane & segment) | (static_cast<int>(clamp & 31) & ~segment);
+  const int segment = static_cast<int>(clamp >> 8 & 31),
+            most = (lane & segment) | (static_cast<int>(clamp & 31) & ~segment);
   int source = lane;
   switch (mode) {
-    case Shuffle::up: source = lane - distance; break;
-    case Shuffle::down: source = lane + distance; break;
-    case Shuffle::bfly: source = lane ^ distance; break;
-    case Shuffle::idx: source = (lane & segment) | (distance & ~segment); break;
+    case Shuffle::up:
+      source = lane - distance;
+      break;
+    case Shuffle::down:
+      source = lane + distance;
+      break;
+    case Shuffle::bfly:
+      source = lane ^ distance;
+      break;
+    case Shuffle::idx:
+      source = (lane & segment) | (distance & ~segment);
+      break;
   }
   in_range = mode == Shuffle::up ? source >= most : source <= most;
   if (!in_range) source = lane;
   if ((gathered.members >> source & 1) == 0) {
     const bool is_named = (mask >> source & 1) != 0;
-    thread.block->fail_launch(thread.block->self(thread), cudaErrorLaunchFailure, place,
-                              fmt::format("a shuffle reads lane {}, which {}", source,
-                                          is_named ? "has returned or does not exist" : fmt::format("the mask 0x{:08x} leaves out", mask)));
+    thread.block->fail_launch(
+        thread.block->self(thread), cudaErrorLaunchFailure, place,
+        fmt::format("a shuffle reads lane {}, which {}", source,
+                    is_named ? "has returned or does not exist" : fmt::format("the mask 0x{:08x} leaves out", mask)));
   }
   return static_cast<uint32_t>(gathered.values[source]);
 }
@@ -158,9 +172,11 @@ uint32_t active_mask(Thread& thread, const SourceLine* place) {
 }
 
 void Block::answer_active_mask() {
-  const MachineThread& first = *std::find_if(
-      threads.begin(), threads.end(), [](const MachineThread& thread) { return thread.state == MachineThread::State::at_active_mask; });
-  const auto end = threads.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(threads.size(), (first.warp + 1) * kLanes));
+  const MachineThread& first = *std::find_if(threads.begin(), threads.end(), [](const MachineThread& thread) {
+    return thread.state == MachineThread::State::at_active_mask;
+  });
+  const auto end =
+      threads.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(threads.size(), (first.warp + 1) * kLanes));
   uint32_t mask = 0;
   woken.clear();
   for (auto thread = threads.begin() + first.number; thread != end; ++thread)

@@ -72,15 +72,20 @@ class Watchdog {
     const double limit = settings().watchdog_s + entry.warnings * grace_seconds();
     if (time - entry.since < limit) return;
     switch (entry.warnings++) {
-      case 0: entry.block->timed_out = true; break;
-      case 1: pthread_kill(entry.thread, timeout_signal()); break;
-      default: give_up(*entry.block);
+      case 0:
+        entry.block->timed_out = true;
+        break;
+      case 1:
+        pthread_kill(entry.thread, timeout_signal());
+        break;
+      default:
+        give_up(*entry.block);
     }
   }
 
   [[noreturn]] static void give_up(const Block& block) {
-    const std::string text =
-        report(*block.launch, block.index, *block.current, nullptr, "the block does not finish and cannot be interrupted");
+    const std::string text = report(*block.launch, block.index, *block.current, nullptr,
+                                    "the block does not finish and cannot be interrupted");
     std::fputs(text.c_str(), stderr);
     std::_Exit(3);
   }

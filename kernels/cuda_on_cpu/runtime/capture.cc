@@ -33,7 +33,8 @@ struct Capture {
 };
 
 std::map<cudaStream_t, Capture>& captures() {
-  static auto& by_stream = *new std::map<cudaStream_t, Capture>;  // static objects may still free memory when the program ends
+  static auto& by_stream =
+      *new std::map<cudaStream_t, Capture>;  // static objects may still free memory when the program ends
   return by_stream;
 }
 
@@ -50,8 +51,9 @@ bool is_legacy(cudaStream_t stream) { return stream == nullptr || stream == cuda
 
 /// Work on the legacy stream waits for all blocking streams, which is impossible for one that is capturing.
 cudaError_t prohibit_implicit_wait(cudaStream_t stream) {
-  return invalidate(cudaErrorStreamCaptureImplicit,
-                    [&](cudaStream_t other, const Capture&) { return is_legacy(stream) && waits_for_default_stream(other); });
+  return invalidate(cudaErrorStreamCaptureImplicit, [&](cudaStream_t other, const Capture&) {
+    return is_legacy(stream) && waits_for_default_stream(other);
+  });
 }
 
 }  // namespace
@@ -125,10 +127,12 @@ cudaError_t cudaGraphExecUpdate(cudaGraphExec_t executable, cudaGraph_t graph, c
   if (executable == nullptr || graph == nullptr || info == nullptr) return finish(cudaErrorInvalidValue);
   *info = {};
   const auto type = &CUgraph_st::Node::type;
-  if (executable->graph.nodes.size() != graph->nodes.size()) info->result = cudaGraphExecUpdateErrorTopologyChanged;
+  if (executable->graph.nodes.size() != graph->nodes.size())
+    info->result = cudaGraphExecUpdateErrorTopologyChanged;
   else if (!std::ranges::equal(executable->graph.nodes, graph->nodes, {}, type, type))
     info->result = cudaGraphExecUpdateErrorNodeTypeChanged;
-  else executable->graph = *graph;
+  else
+    executable->graph = *graph;
   return finish(info->result == cudaGraphExecUpdateSuccess ? cudaSuccess : cudaErrorGraphExecUpdateFailure);
 }
 
@@ -139,7 +143,8 @@ cudaError_t cudaGraphLaunch(cudaGraphExec_t executable, cudaStream_t stream) {
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
   RETURN_IF_FAILED(prohibit_in(stream));
   ++stream_operations;
-  for (const CUgraph_st::Node& node : executable->graph.nodes) executable->last = enqueue(stream, node.work, executable->last);
+  for (const CUgraph_st::Node& node : executable->graph.nodes)
+    executable->last = enqueue(stream, node.work, executable->last);
   return finish(cudaSuccess);
 }
 

@@ -43,9 +43,12 @@ cudaError_t check_copy(const void* to, const void* from, std::size_t bytes, cuda
   return cudaSuccess;
 }
 
-bool is_pageable(const void* pointer, std::size_t bytes) { return !is_on_device(pointer) && !is_pinned(pointer, bytes); }
+bool is_pageable(const void* pointer, std::size_t bytes) {
+  return !is_on_device(pointer) && !is_pinned(pointer, bytes);
+}
 
-cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind kind, cudaStream_t stream, bool is_blocking) {
+cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind kind, cudaStream_t stream,
+                 bool is_blocking) {
   ENTER_CALL();
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
   if (bytes == 0) return finish(cudaSuccess);
@@ -104,11 +107,16 @@ cudaError_t cudaMemcpyAsync(void* to, const void* from, std::size_t bytes, cudaM
 }
 
 cudaError_t cudaMemset(void* to, int value, std::size_t bytes) { return fill(to, value, bytes, nullptr); }
-cudaError_t cudaMemsetAsync(void* to, int value, std::size_t bytes, cudaStream_t stream) { return fill(to, value, bytes, stream); }
+cudaError_t cudaMemsetAsync(void* to, int value, std::size_t bytes, cudaStream_t stream) {
+  return fill(to, value, bytes, stream);
+}
 
-void __cudaRegisterVar(void**, char* shadow, char*, const char* name, int, std::size_t, int, int) { symbols()[shadow] = name; }
+void __cudaRegisterVar(void**, char* shadow, char*, const char* name, int, std::size_t, int, int) {
+  symbols()[shadow] = name;
+}
 
-cudaError_t cudaMemcpyToSymbol(const void* symbol, const void* from, std::size_t bytes, std::size_t offset, cudaMemcpyKind kind) {
+cudaError_t cudaMemcpyToSymbol(const void* symbol, const void* from, std::size_t bytes, std::size_t offset,
+                               cudaMemcpyKind kind) {
   void* const to = within_symbol(symbol, offset, bytes);
   return to == nullptr ? finish(cudaErrorInvalidSymbol) : cudaMemcpy(to, from, bytes, kind);
 }

@@ -48,8 +48,10 @@ constexpr int kDriver = CUDART_VERSION;
 // Values match an A100 wherever a program could depend on them.
 struct DeviceAttribute {
   constexpr DeviceAttribute(cudaDeviceAttr a, int v) : attribute(a), value(v) {}
-  constexpr DeviceAttribute(cudaDeviceAttr a, int v, int cudaDeviceProp::* member) : attribute(a), value(v), number(member) {}
-  constexpr DeviceAttribute(cudaDeviceAttr a, int v, std::size_t cudaDeviceProp::* member) : attribute(a), value(v), bytes(member) {}
+  constexpr DeviceAttribute(cudaDeviceAttr a, int v, int cudaDeviceProp::* member)
+      : attribute(a), value(v), number(member) {}
+  constexpr DeviceAttribute(cudaDeviceAttr a, int v, std::size_t cudaDeviceProp::* member)
+      : attribute(a), value(v), bytes(member) {}
   cudaDeviceAttr attribute;
   int value;
   int cudaDeviceProp::* number = nullptr;  // the corresponding property, if any
@@ -152,7 +154,8 @@ constexpr ErrorText kErrors[] = {
     TEXT(cudaErrorStreamCaptureUnsupported, "operation not permitted when stream is capturing"),
     TEXT(cudaErrorStreamCaptureInvalidated, "operation failed due to a previous error during capture"),
     TEXT(cudaErrorStreamCaptureIsolation, "dependency created on uncaptured work in another stream"),
-    TEXT(cudaErrorStreamCaptureImplicit, "operation would make the legacy stream depend on a capturing blocking stream"),
+    TEXT(cudaErrorStreamCaptureImplicit,
+         "operation would make the legacy stream depend on a capturing blocking stream"),
     TEXT(cudaErrorStreamCaptureWrongThread, "attempt to terminate a thread-local capture sequence from another thread"),
     TEXT(cudaErrorGraphExecUpdateFailure, "the graph update was not performed"),
     TEXT(cudaErrorUnknown, "unknown error"),

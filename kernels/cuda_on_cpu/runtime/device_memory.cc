@@ -36,7 +36,8 @@ class DeviceMemory {
  public:
   DeviceMemory() {
     // Freed addresses are not reused soon, so the address range is larger than the memory.
-    reach_ = std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + kPage - 1) / kPage * kPage + (uint64_t{1} << 30));
+    reach_ =
+        std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + kPage - 1) / kPage * kPage + (uint64_t{1} << 30));
     constexpr int kReserve = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
     void* const window = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
     void* const view = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
@@ -89,7 +90,8 @@ class DeviceMemory {
   std::string describe(uint64_t address) const {
     for (auto gone = freed_.rbegin(); gone != freed_.rend(); ++gone)
       if (address >= gone->begin && address < gone->end())
-        return fmt::format("{} bytes into an allocation of {} bytes that was freed", address - gone->begin, gone->bytes);
+        return fmt::format("{} bytes into an allocation of {} bytes that was freed", address - gone->begin,
+                           gone->bytes);
     const Allocation* before = not_after(address);
     if (before != nullptr && address < before->end())
       return fmt::format("{} bytes into an allocation of {} bytes", address - before->begin, before->bytes);

@@ -20,7 +20,8 @@ std::string describe_fault(const Block& block, uint64_t address) {
   if (block.current->fibre->has_guard_at(reinterpret_cast<const void*>(address)))
     return "stack overflow: local memory and calls are limited to 512 KiB";
   if (address - (device_base + device_offset) < kDeviceWindow)
-    return fmt::format("an access to global memory at 0x{:x}, {}", address - device_offset, describe_address(address - device_offset));
+    return fmt::format("an access to global memory at 0x{:x}, {}", address - device_offset,
+                       describe_address(address - device_offset));
   if (address - reinterpret_cast<uint64_t>(block.shared) < kSharedWindow)
     return fmt::format("an access to shared memory at offset {}", address - reinterpret_cast<uint64_t>(block.shared));
   return fmt::format("an access to 0x{:x}", address);
@@ -33,7 +34,8 @@ void on_fault(int signal, siginfo_t* info, void*) {
   if (block != nullptr && block->is_in_fibre)
     block->fail_launch(*block->current, cudaErrorIllegalAddress, nullptr, describe_fault(*block, address));
   if (is_device_address(address))
-    std::fprintf(stderr, "CUDA on the CPU: host code touches device memory at 0x%llx, %s; only kernels and cudaMemcpy may\n",
+    std::fprintf(stderr,
+                 "CUDA on the CPU: host code touches device memory at 0x%llx, %s; only kernels and cudaMemcpy may\n",
                  static_cast<unsigned long long>(address), describe_address(address).c_str());
   sigaction(signal, &before_us, nullptr);  // the instruction faults again and reaches the previous handler
 }

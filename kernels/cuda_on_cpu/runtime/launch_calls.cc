@@ -41,7 +41,8 @@ const Kernel* kernel_of(const void* function) {
   if (found == functions().end()) return nullptr;
   const Kernel* const kernel = find_kernel(found->second.name);
   if (kernel == nullptr)
-    std::fprintf(stderr, "CUDA on the CPU: the kernel %s was not translated\n", demangled(found->second.name.c_str()).c_str());
+    std::fprintf(stderr, "CUDA on the CPU: the kernel %s was not translated\n",
+                 demangled(found->second.name.c_str()).c_str());
   return kernel;
 }
 
@@ -54,7 +55,8 @@ cudaError_t check(const Kernel& kernel, const Function& function, dim3 grid, dim
   const uint64_t threads = uint64_t{block.x} * block.y * block.z;
   const uint32_t most = kernel.max_threads != 0 ? kernel.max_threads : kMaxThreads;
   if (threads == 0 || block.z > 64 || uint64_t{grid.x} * grid.y * grid.z == 0) return cudaErrorInvalidConfiguration;
-  if (grid.x > 0x7FFFFFFFu || grid.y > 65535 || grid.z > 65535 || threads > kMaxThreads) return cudaErrorInvalidConfiguration;
+  if (grid.x > 0x7FFFFFFFu || grid.y > 65535 || grid.z > 65535 || threads > kMaxThreads)
+    return cudaErrorInvalidConfiguration;
   if (threads > most) return cudaErrorLaunchOutOfResources;
   if (shared > limit(kernel, function)) return cudaErrorInvalidValue;
   return cudaSuccess;
@@ -66,7 +68,8 @@ struct QueuedLaunch {
   std::vector<std::byte> parameters;
 };
 
-cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** arguments, std::size_t shared, cudaStream_t stream) {
+cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** arguments, std::size_t shared,
+                  cudaStream_t stream) {
   ENTER_CALL();
   const Kernel* const kernel = kernel_of(host_function);
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
@@ -75,14 +78,16 @@ cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** argum
   const auto queued = std::make_shared<QueuedLaunch>();
   for (uint32_t i = 0; i < kernel->parameter_count; ++i) {
     const Parameter& parameter = kernel->parameters[i];
-    if (queued->parameters.size() < parameter.offset + parameter.bytes) queued->parameters.resize(parameter.offset + parameter.bytes);
+    if (queued->parameters.size() < parameter.offset + parameter.bytes)
+      queued->parameters.resize(parameter.offset + parameter.bytes);
     std::memcpy(queued->parameters.data() + parameter.offset, arguments[i], parameter.bytes);
   }
   Launch& launch = queued->launch;
   launch.kernel = kernel;
   launch.parameters = queued->parameters.data();
   launch.dynamic_shared_bytes = static_cast<uint32_t>(shared);
-  launch.shared_bytes = shared == 0 ? kernel->static_shared_bytes : shared_begin(*kernel) + static_cast<uint32_t>(shared);
+  launch.shared_bytes =
+      shared == 0 ? kernel->static_shared_bytes : shared_begin(*kernel) + static_cast<uint32_t>(shared);
   const dim3 sizes[] = {grid, block};
   for (int i = 0; i < 2; ++i) {
     uint32_t* const to = i == 0 ? launch.grid : launch.block;
@@ -109,7 +114,8 @@ void __cudaRegisterFatBinaryEnd(void**) {}
 void __cudaUnregisterFatBinary(void**) {}
 char __cudaInitModule(void**) { return 1; }
 
-void __cudaRegisterFunction(void**, const char* host_function, char*, const char* name, int, uint3*, uint3*, dim3*, dim3*, int*) {
+void __cudaRegisterFunction(void**, const char* host_function, char*, const char* name, int, uint3*, uint3*, dim3*,
+                            dim3*, int*) {
   functions()[host_function] = {.name = name};
 }
 
@@ -134,11 +140,13 @@ cudaError_t __cudaGetKernel(cudaKernel_t* kernel, const void* host_function) {
   *kernel = static_cast<cudaKernel_t>(const_cast<void*>(host_function));
   return cudaSuccess;
 }
-cudaError_t __cudaLaunchKernel(cudaKernel_t kernel, dim3 grid, dim3 block, void** arguments, std::size_t shared, cudaStream_t stream) {
+cudaError_t __cudaLaunchKernel(cudaKernel_t kernel, dim3 grid, dim3 block, void** arguments, std::size_t shared,
+                               cudaStream_t stream) {
   return start(kernel, grid, block, arguments, shared, stream);
 }
 
-cudaError_t cudaLaunchKernel(const void* host_function, dim3 grid, dim3 block, void** arguments, std::size_t shared, cudaStream_t stream) {
+cudaError_t cudaLaunchKernel(const void* host_function, dim3 grid, dim3 block, void** arguments, std::size_t shared,
+                             cudaStream_t stream) {
   return start(host_function, grid, block, arguments, shared, stream);
 }
 
@@ -148,7 +156,8 @@ cudaError_t cudaFuncSetAttribute(const void* host_function, cudaFuncAttribute at
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
   if (attribute == cudaFuncAttributePreferredSharedMemoryCarveout) return finish(cudaSuccess);
   if (attribute != cudaFuncAttributeMaxDynamicSharedMemorySize) return finish(cudaErrorInvalidValue);
-  if (value < 0 || shared_begin(*kernel) + static_cast<uint32_t>(value) > kMaxSharedBytes) return finish(cudaErrorInvalidValue);
+  if (value < 0 || shared_begin(*kernel) + static_cast<uint32_t>(value) > kMaxSharedBytes)
+    return finish(cudaErrorInvalidValue);
   functions()[host_function].opted_in_shared = static_cast<uint32_t>(value);
   return finish(cudaSuccess);
 }

@@ -130,10 +130,13 @@ std::vector<OperationPointer> everything_of(cudaStream_t handle) {
 }  // namespace
 
 bool is_stream(cudaStream_t stream) {
-  return stream == nullptr || stream == cudaStreamLegacy || stream == cudaStreamPerThread || all().created.contains(stream);
+  return stream == nullptr || stream == cudaStreamLegacy || stream == cudaStreamPerThread ||
+         all().created.contains(stream);
 }
 
-cudaStream_t create_stream(bool waits_for_default_stream) { return *all().created.insert(new CUstream_st{waits_for_default_stream}).first; }
+cudaStream_t create_stream(bool waits_for_default_stream) {
+  return *all().created.insert(new CUstream_st{waits_for_default_stream}).first;
+}
 
 bool waits_for_default_stream(cudaStream_t stream) { return find(stream).waits_for_default_stream; }
 

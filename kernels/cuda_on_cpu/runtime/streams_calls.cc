@@ -27,7 +27,8 @@ extern "C" {
 
 cudaError_t cudaStreamCreateWithFlags(cudaStream_t* stream, unsigned flags) {
   ENTER_CALL();
-  if (stream == nullptr || (flags != cudaStreamDefault && flags != cudaStreamNonBlocking)) return finish(cudaErrorInvalidValue);
+  if (stream == nullptr || (flags != cudaStreamDefault && flags != cudaStreamNonBlocking))
+    return finish(cudaErrorInvalidValue);
   *stream = create_stream(flags == cudaStreamDefault);
   return finish(cudaSuccess);
 }

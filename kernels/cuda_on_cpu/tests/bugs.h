@@ -37,11 +37,12 @@ void start(const BugData& data) {
   kernel<<<blocks, threads>>>(data.floats);
 }
 /// Defines a kernel that has a bug if kBug is true: BUG(name, blocks, threads, error, "expected text", ...) { ... data ... }
-#define BUG(name, blocks, threads, error, ...)                                                                                             \
-  template <bool kBug>                                                                                                                     \
-  __global__ void name(float* data);                                                                                                       \
-  const RegisteredBug name##_case{{#name, {__VA_ARGS__}, error, start<name<true>, blocks, threads>, start<name<false>, blocks, threads>}}; \
-  template <bool kBug>                                                                                                                     \
+#define BUG(name, blocks, threads, error, ...)                                                                 \
+  template <bool kBug>                                                                                         \
+  __global__ void name(float* data);                                                                           \
+  const RegisteredBug name##_case{                                                                             \
+      {#name, {__VA_ARGS__}, error, start<name<true>, blocks, threads>, start<name<false>, blocks, threads>}}; \
+  template <bool kBug>                                                                                         \
   __global__ void name(float* data)
 
 /// Zeroes an array, so a premature read is reported as a race rather than as uninitialised.
@@ -50,8 +51,12 @@ __device__ void clear(T (&shared)[size]) {
   for (unsigned i = threadIdx.x; i < size; i += blockDim.x) shared[i] = T{};
   __syncthreads();
 }
-inline __device__ void sync(int barrier, int threads) { asm volatile("bar.sync %0, %1;" ::"r"(barrier), "r"(threads) : "memory"); }
-inline __device__ void arrive(int barrier, int threads) { asm volatile("bar.arrive %0, %1;" ::"r"(barrier), "r"(threads) : "memory"); }
+inline __device__ void sync(int barrier, int threads) {
+  asm volatile("bar.sync %0, %1;" ::"r"(barrier), "r"(threads) : "memory");
+}
+inline __device__ void arrive(int barrier, int threads) {
+  asm volatile("bar.arrive %0, %1;" ::"r"(barrier), "r"(threads) : "memory");
+}
 #endif
 
 /// Launches a correct kernel with `bytes` of dynamic shared memory, with or without opting in. Returns the launch status.

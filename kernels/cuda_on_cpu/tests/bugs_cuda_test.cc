@@ -59,7 +59,8 @@ class BugCases : public ::testing::TestWithParam<BugCase> {
       const std::vector<Finding> findings = run(bug.buggy);
       ASSERT_EQ(findings.size(), 1u);
       for (const char* part : bug.says)
-        EXPECT_TRUE(part == nullptr || contains(findings[0].text, part)) << part << " is missing in\n" << findings[0].text;
+        EXPECT_TRUE(part == nullptr || contains(findings[0].text, part)) << part << " is missing in\n"
+                                                                         << findings[0].text;
       EXPECT_EQ(findings[0].error, bug.error) << cudaGetErrorName(findings[0].error);
       EXPECT_EQ(error_, bug.error) << cudaGetErrorName(error_);
     }
@@ -113,7 +114,8 @@ TEST_F(BugCases, EndlessKernelsAreStoppedWithoutChecks) {
 
 TEST_F(BugCases, MissingAndReturnedLanesAreNotMembers) {
   for (int round = 0; round < 8; ++round) {
-    SCOPED_TRACE(::testing::Message() << kOrders[round / 2] << (round % 2 == 0 ? ", 8 lanes exist" : ", 24 lanes return"));
+    SCOPED_TRACE(::testing::Message() << kOrders[round / 2]
+                                      << (round % 2 == 0 ? ", 8 lanes exist" : ", 24 lanes return"));
     set_order(kOrders[round / 2]);
     std::vector<float> out;
     const auto start = round % 2 == 0 ? +[](const BugData& data) { start_partial_warp(data, 40); }
@@ -122,9 +124,16 @@ TEST_F(BugCases, MissingAndReturnedLanesAreNotMembers) {
     for (int t = 0; t < 40; ++t) {
       const bool is_full = t < 32;
       const float size = is_full ? 32 : 8, down = static_cast<float>(t % 8 == 7 ? t : t + 1);
-      const float want[] = {
-          1,   is_full ? 0.0f : 1.0f, is_full ? float(0xAAAAAAAAu) : float(0xAAu), size, is_full ? 0.0f : 32.0f, size / 2, size, 1, size,
-          down};
+      const float want[] = {1,
+                            is_full ? 0.0f : 1.0f,
+                            is_full ? float(0xAAAAAAAAu) : float(0xAAu),
+                            size,
+                            is_full ? 0.0f : 32.0f,
+                            size / 2,
+                            size,
+                            1,
+                            size,
+                            down};
       for (std::size_t i = 0; i < std::size(want); ++i)
         EXPECT_EQ(out[64 * static_cast<std::size_t>(t) + i], want[i]) << "thread " << t << ", value " << i;
     }

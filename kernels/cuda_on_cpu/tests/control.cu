@@ -34,14 +34,29 @@ __global__ void variables(int64_t which, uint64_t* out) {
 __global__ void table_of_branches(const int32_t* inputs, uint64_t* __restrict__ outputs) {
   int32_t value = inputs[threadIdx.x], result = 0;
   switch (value) {
-    case 0: result = inputs[threadIdx.x + 1] + 3; break;
-    case 1: result = inputs[threadIdx.x + 2] * 5; break;
-    case 2: result = inputs[threadIdx.x + 3] - 7; break;
-    case 3: result = inputs[threadIdx.x + 4] / 3; break;
-    case 4: result = inputs[threadIdx.x + 5] ^ 9; break;
-    case 5: result = inputs[threadIdx.x + 6] | 8; break;
-    case 6: result = inputs[threadIdx.x + 7] & 6; break;
-    default: result = -1;
+    case 0:
+      result = inputs[threadIdx.x + 1] + 3;
+      break;
+    case 1:
+      result = inputs[threadIdx.x + 2] * 5;
+      break;
+    case 2:
+      result = inputs[threadIdx.x + 3] - 7;
+      break;
+    case 3:
+      result = inputs[threadIdx.x + 4] / 3;
+      break;
+    case 4:
+      result = inputs[threadIdx.x + 5] ^ 9;
+      break;
+    case 5:
+      result = inputs[threadIdx.x + 6] | 8;
+      break;
+    case 6:
+      result = inputs[threadIdx.x + 7] & 6;
+      break;
+    default:
+      result = -1;
   }
   outputs[threadIdx.x] = static_cast<uint64_t>(result);
 }
@@ -51,9 +66,11 @@ extern "C" __device__ __noinline__ int32_t ptx_control_cases_thrice(int32_t valu
 
 __global__ void calls(const int32_t* inputs, uint64_t* __restrict__ outputs) {
   int32_t result;
-  asm volatile("{ .param .b32 from, to; st.param.b32 [from], %1; call (to), ptx_control_cases_thrice, (from); ld.param.b32 %0, [to]; }"
-               : "=r"(result)
-               : "r"(ptx_control_cases_thrice(inputs[threadIdx.x])));
+  asm volatile(
+      "{ .param .b32 from, to; st.param.b32 [from], %1; call (to), ptx_control_cases_thrice, (from); ld.param.b32 %0, "
+      "[to]; }"
+      : "=r"(result)
+      : "r"(ptx_control_cases_thrice(inputs[threadIdx.x])));
   outputs[threadIdx.x] = static_cast<uint64_t>(result);
 }
 
@@ -101,13 +118,17 @@ __device__ __noinline__ Mixed doubled(Mixed m) {
 }
 
 __device__ void put_mixed(uint64_t* out, const Mixed& m) {
-  out[0] = static_cast<uint64_t>(m.a), out[1] = m.b, out[2] = static_cast<uint64_t>(m.c), out[3] = m.d, out[4] = static_cast<uint64_t>(m.e);
-  out[5] = __float_as_uint(m.f), out[6] = static_cast<uint64_t>(__double_as_longlong(m.g)), out[7] = static_cast<uint64_t>(m.h);
-  out[8] = __float_as_uint(m.i.x), out[9] = __float_as_uint(m.i.y), out[10] = __float_as_uint(m.i.z), out[11] = __float_as_uint(m.i.w);
+  out[0] = static_cast<uint64_t>(m.a), out[1] = m.b, out[2] = static_cast<uint64_t>(m.c), out[3] = m.d,
+  out[4] = static_cast<uint64_t>(m.e);
+  out[5] = __float_as_uint(m.f), out[6] = static_cast<uint64_t>(__double_as_longlong(m.g)),
+  out[7] = static_cast<uint64_t>(m.h);
+  out[8] = __float_as_uint(m.i.x), out[9] = __float_as_uint(m.i.y), out[10] = __float_as_uint(m.i.z),
+  out[11] = __float_as_uint(m.i.w);
   out[12] = m.j.x, out[13] = m.j.y;
 }
 
-__global__ void parameters(Mixed m, int8_t a, uint16_t b, bool c, float d, double e, int32_t f, int16_t g, uint64_t* out) {
+__global__ void parameters(Mixed m, int8_t a, uint16_t b, bool c, float d, double e, int32_t f, int16_t g,
+                           uint64_t* out) {
   put_mixed(out, doubled(m));
   put_mixed(out + 14, m);
   out[28] = static_cast<uint64_t>(a), out[29] = b, out[30] = c, out[31] = __float_as_uint(d),
@@ -185,10 +206,13 @@ __global__ void addresses(int32_t* global, uint64_t* out) {
   __shared__ int32_t shared;
   int32_t local;
   uint64_t generic;
-#define THERE_AND_BACK(space, from, value)                                                                                        \
-  *(from) = value;                                                                                                                \
-  asm volatile("{ .reg .u64 x; cvta.to." space ".u64 x, %1; cvta." space ".u64 %0, x; }" : "=l"(generic) : "l"(from) : "memory"); \
-  *out++ = static_cast<uint64_t>(*reinterpret_cast<int32_t*>(generic));                                                           \
+#define THERE_AND_BACK(space, from, value)                                               \
+  *(from) = value;                                                                       \
+  asm volatile("{ .reg .u64 x; cvta.to." space ".u64 x, %1; cvta." space ".u64 %0, x; }" \
+               : "=l"(generic)                                                           \
+               : "l"(from)                                                               \
+               : "memory");                                                              \
+  *out++ = static_cast<uint64_t>(*reinterpret_cast<int32_t*>(generic));                  \
   put_spaces(out, from);
   THERE_AND_BACK("global", global, 11)
   THERE_AND_BACK("shared", &shared, 12)
@@ -196,7 +220,10 @@ __global__ void addresses(int32_t* global, uint64_t* out) {
   THERE_AND_BACK("local", &local, 14)
   dynamic_words[3] = 15;
   *out++ = static_cast<uint64_t>(dynamic_words[3] + shared);
-  asm volatile("{ .reg .u64 x; cvta.to.const.u64 x, %1; cvta.const.u64 %0, x; }" : "=l"(generic) : "l"(coefficients) : "memory");
+  asm volatile("{ .reg .u64 x; cvta.to.const.u64 x, %1; cvta.const.u64 %0, x; }"
+               : "=l"(generic)
+               : "l"(coefficients)
+               : "memory");
   *out++ = __float_as_uint(*reinterpret_cast<const float*>(generic));
 }
 
@@ -205,13 +232,19 @@ __global__ void fences(uint64_t* out) {
   uint32_t low[3];
   uint64_t before, after, time;
   asm volatile("mov.u64 %0, %%clock64;" : "=l"(before));
-  asm volatile("membar.cta; membar.gl; membar.sys; fence.gpu; fence.sc.gpu; fence.acq_rel.cta; fence.acq_rel.gpu; fence.sc.sys;"
+  asm volatile(
+      "membar.cta; membar.gl; membar.sys; fence.gpu; fence.sc.gpu; fence.acq_rel.cta; fence.acq_rel.gpu; fence.sc.sys;"
+      :
+      :
+      : "memory");
+  asm volatile("nanosleep.u32 20; prefetch.global.L1 [%0]; prefetch.global.L2 [%0]; prefetch.L1 [%0];"
                :
-               :
+               : "l"(out)
                : "memory");
-  asm volatile("nanosleep.u32 20; prefetch.global.L1 [%0]; prefetch.global.L2 [%0]; prefetch.L1 [%0];" : : "l"(out) : "memory");
-  asm volatile("{ .reg .u32 x; mov.u32 x, %%clock_hi; mov.u32 %0, %%clock; mov.u32 %1, %%globaltimer_lo; mov.u32 %2, %%globaltimer_hi; }"
-               : "=r"(low[0]), "=r"(low[1]), "=r"(low[2]));
+  asm volatile(
+      "{ .reg .u32 x; mov.u32 x, %%clock_hi; mov.u32 %0, %%clock; mov.u32 %1, %%globaltimer_lo; mov.u32 %2, "
+      "%%globaltimer_hi; }"
+      : "=r"(low[0]), "=r"(low[1]), "=r"(low[2]));
   asm volatile("mov.u64 %0, %%globaltimer; mov.u64 %1, %%clock64;" : "=l"(time), "=l"(after));
   out[0] = after - before;
   out[1] = time != 0 && after >= before;
@@ -230,8 +263,8 @@ __global__ void traps(uint32_t thread) {
 }
 
 void run_parameters(uint64_t* out) {
-  parameters<<<1, 1>>>({-5, 200, -3000, 60000, -70000, 1.5f, -2.5, -8000000000, {1, 2, 3, 4}, {5, 3000000000u}}, -7, 65535, true, 0.75f,
-                       -0.125, -90000, -333, out);
+  parameters<<<1, 1>>>({-5, 200, -3000, 60000, -70000, 1.5f, -2.5, -8000000000, {1, 2, 3, 4}, {5, 3000000000u}}, -7,
+                       65535, true, 0.75f, -0.125, -90000, -333, out);
   CUDA_LAUNCHED(parameters);
 }
 void run_grid_constant(int64_t which, uint64_t* out) {

@@ -46,7 +46,8 @@ TEST(Control, JumpTables) {
   const Integers values{0, 1, 2, 3, 4, 5, 6, -9, 70, 81, 92, 103, 114, 125, 136};
   const Device<int32_t> inputs(values);
   const auto out = output_of(kThreads, [&](Bits* to) { launch(table_of_branches, 1, kThreads, 0, inputs.get(), to); });
-  const Integers wanted{values[1] + 3, values[3] * 5, values[5] - 7, values[7] / 3, values[9] ^ 9, values[11] | 8, values[13] & 6, -1};
+  const Integers wanted{values[1] + 3, values[3] * 5,  values[5] - 7,  values[7] / 3,
+                        values[9] ^ 9, values[11] | 8, values[13] & 6, -1};
   for (size_t i = 0; i < kThreads; ++i) EXPECT_EQ(out[i], word(wanted[i])) << i;
 }
 
@@ -110,7 +111,8 @@ TEST(Control, ParametersOfAllTypes) {
 
 TEST(Control, AParameterHasAnAddress) {
   // Words 2 and 3 of the structure: -70000 and 1.5f
-  EXPECT_EQ(output_of(2, [](uint64_t* out) { run_grid_constant(2, out); }), (std::vector<Bits>{static_cast<uint32_t>(-70000), word(1.5f)}));
+  EXPECT_EQ(output_of(2, [](uint64_t* out) { run_grid_constant(2, out); }),
+            (std::vector<Bits>{static_cast<uint32_t>(-70000), word(1.5f)}));
 }
 
 TEST(Control, Recursion) {
@@ -123,7 +125,8 @@ TEST(Control, LocalArraysBelongToTheirThread) {
   const Integers values{7, -3, 12, 0, 5, 5, -100, 64, 3, 2, 1};
   const auto count = static_cast<int32_t>(values.size());
   const Device<int32_t> inputs(values);
-  const auto out = output_of(kThreads * 16, [&](Bits* to) { launch(local_arrays, 1, kThreads, 0, inputs.get(), count, to); });
+  const auto out =
+      output_of(kThreads * 16, [&](Bits* to) { launch(local_arrays, 1, kThreads, 0, inputs.get(), count, to); });
   for (size_t thread = 0; thread < kThreads; ++thread) {
     Integers wanted;
     for (const int32_t value : values) wanted.push_back(value ^ static_cast<int32_t>(thread));
@@ -133,12 +136,14 @@ TEST(Control, LocalArraysBelongToTheirThread) {
 }
 
 TEST(Control, ExitEndsAThread) {
-  EXPECT_EQ(output_of(kThreads, [](Bits* out) { launch(exits, 1, kThreads, 0, out); }), (std::vector<Bits>{2, 1, 2, 1, 2, 1, 2, 1}));
+  EXPECT_EQ(output_of(kThreads, [](Bits* out) { launch(exits, 1, kThreads, 0, out); }),
+            (std::vector<Bits>{2, 1, 2, 1, 2, 1, 2, 1}));
 }
 
 TEST(Control, PositionsInBlockAndGrid) {
   constexpr size_t kBlock = 5 * 3 * 3, kGrid = 2 * 3 * 2;
-  const auto out = output_of(7 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 48, to); });
+  const auto out =
+      output_of(7 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 48, to); });
   for (size_t block = 0; block < kGrid; ++block)
     for (size_t thread = 0; thread < kBlock; ++thread) {
       const Bits* const mine = &out[7 * (block * kBlock + thread)];

@@ -74,32 +74,39 @@ const RegisteredBug untold[] = {RegisteredBug(TOLD_BY(kNoFence)), RegisteredBug(
                                 RegisteredBug(TOLD_BY(kFenceBefore))};
 
 // Every thread writes. Without the barrier, those writes are not ordered before the first thread takes the ticket.
-BUG(last_block_reads_of_all_threads, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "a write by block (") {
+BUG(last_block_reads_of_all_threads, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory",
+    "a write by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
   if (!kBug) __syncthreads();
   __threadfence();
-  if (is_last_block(data)) data[threadIdx.x + 32] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
+  if (is_last_block(data))
+    data[threadIdx.x + 32] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
 }
 
 // Each thread executes a fence before the barrier.
-BUG(last_block_reads_after_fences, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "a write by block (") {
+BUG(last_block_reads_after_fences, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory",
+    "a write by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
   if (!kBug || threadIdx.x == 0) __threadfence();
   __syncthreads();
-  if (is_last_block(data)) data[threadIdx.x + 32] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
+  if (is_last_block(data))
+    data[threadIdx.x + 32] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
 }
 
-BUG(last_block_reads_sums, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "an atomic operation by block (") {
+BUG(last_block_reads_sums, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory",
+    "an atomic operation by block (") {
   atomicAdd(&data[64 + threadIdx.x], 1.0f);
   __syncthreads();
   if (!kBug) __threadfence();
   if (is_last_block(data)) data[128 + threadIdx.x] = data[64 + threadIdx.x];
 }
 
-BUG(last_block_reads_through_the_read_only_cache, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes", "the read-only cache") {
+BUG(last_block_reads_through_the_read_only_cache, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes",
+    "the read-only cache") {
   if (threadIdx.x == 0) data[64 + blockIdx.x] = 1;
   __threadfence();
-  if (is_last_block(data)) data[128 + threadIdx.x] = kBug ? __ldg(data + 64 + threadIdx.x) : __ldcg(data + 64 + threadIdx.x);
+  if (is_last_block(data))
+    data[128 + threadIdx.x] = kBug ? __ldg(data + 64 + threadIdx.x) : __ldcg(data + 64 + threadIdx.x);
 }
 
 // Only the ticket shows that the other blocks have finished writing.
@@ -175,8 +182,11 @@ void two_kernels(const BugData& data) {
   reverse_read<<<4, 64>>>(data.floats);
 }
 
-const RegisteredBug two_kernels_case{
-    {"two_kernels", {"race: a ", "of global memory"}, cudaErrorLaunchFailure, start<fill_and_reverse_read, 4, 64>, two_kernels}};
+const RegisteredBug two_kernels_case{{"two_kernels",
+                                      {"race: a ", "of global memory"},
+                                      cudaErrorLaunchFailure,
+                                      start<fill_and_reverse_read, 4, 64>,
+                                      two_kernels}};
 
 }  // namespace
 }  // namespace skewbench::cuda_on_cpu

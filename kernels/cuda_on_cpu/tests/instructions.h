@@ -94,7 +94,8 @@ __device__ void put(uint64_t* __restrict__& outputs, T value) {
 
 /// Equivalent of kernel<<<blocks, threads, shared>>>(arguments ...) for the host compiler.
 template <class... Parameters>
-void launch(void (*kernel)(Parameters...), dim3 blocks, dim3 threads, size_t shared, std::type_identity_t<Parameters>... arguments) {
+void launch(void (*kernel)(Parameters...), dim3 blocks, dim3 threads, size_t shared,
+            std::type_identity_t<Parameters>... arguments) {
   void* addresses[] = {&arguments...};
   CUDA_CALL(cudaLaunchKernel(reinterpret_cast<const void*>(kernel), blocks, threads, addresses, shared, nullptr));
 }
@@ -144,7 +145,8 @@ KERNEL void copy_by_policies(const uint32_t* from, uint32_t* to);  ///< 4 words
 // --- warp.cu. outputs: [result][thread]
 KERNEL void barriers(uint32_t three, uint32_t count, uint64_t* outputs);
 KERNEL void arrivals(uint64_t* outputs);
-KERNEL void reductions(uint32_t from, uint32_t to, uint64_t* outputs);  ///< the predicate holds in threads `from` to `to`
+KERNEL void reductions(uint32_t from, uint32_t to,
+                       uint64_t* outputs);  ///< the predicate holds in threads `from` to `to`
 KERNEL void shuffles(uint64_t* outputs);
 KERNEL void collectives(const int32_t* values, uint64_t* outputs);  ///< one value per thread
 KERNEL void lanes(uint64_t* outputs);
@@ -156,7 +158,8 @@ KERNEL void mma_bf16_8(const uint16_t* a, const uint16_t* b, float* c, float* d)
 KERNEL void mma_bf16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_tf32_4(const uint32_t* a, const uint32_t* b, float* c, float* d);
 KERNEL void mma_tf32_8(const uint32_t* a, const uint32_t* b, float* c, float* d);
-KERNEL void load_matrices(const uint16_t* matrices, uint32_t* outputs);  ///< four [8][8] inputs; outputs [14 registers][lane]
+KERNEL void load_matrices(const uint16_t* matrices,
+                          uint32_t* outputs);  ///< four [8][8] inputs; outputs [14 registers][lane]
 /// Copies 16 bytes for each of 32 lanes to to[form][lane]. Forms 4, 5, 6, 9 and 10 zero-fill after source_bytes.
 KERNEL void copy_asynchronously(const char* from, uint32_t source_bytes, char* to);
 

@@ -29,7 +29,9 @@ struct Fragments {
   }
 };
 
-__device__ float* row_of(float* matrix, int i) { return matrix + (threadIdx.x / 4 + (i < 2 ? 0 : 8)) * 8 + 2 * (threadIdx.x % 4) + i % 2; }
+__device__ float* row_of(float* matrix, int i) {
+  return matrix + (threadIdx.x / 4 + (i < 2 ? 0 : 8)) * 8 + 2 * (threadIdx.x % 4) + i % 2;
+}
 
 #define LOADED float c0 = *row_of(c, 0), c1 = *row_of(c, 1), c2 = *row_of(c, 2), c3 = *row_of(c, 3)
 #define STORED *row_of(d, 0) = c0, *row_of(d, 1) = c1, *row_of(d, 2) = c2, *row_of(d, 3) = c3
@@ -73,14 +75,16 @@ __global__ void load_matrices(const uint16_t* matrices, uint32_t* outputs) {
     outputs[lane] = word;                     \
     outputs += 32;                            \
   }
-#define LOADED_BY(before, behind, letter, address)                                                                         \
-  asm volatile("ldmatrix.sync.aligned" before ".x1" behind ".b16 {%0}, [%1];" : "=r"(r0) : letter(address));               \
-  PUT(r0)                                                                                                                  \
-  asm volatile("ldmatrix.sync.aligned" before ".x2" behind ".b16 {%0, %1}, [%2];" : "=r"(r0), "=r"(r1) : letter(address)); \
-  PUT(r0, r1)                                                                                                              \
-  asm volatile("ldmatrix.sync.aligned" before ".x4" behind ".b16 {%0, %1, %2, %3}, [%4];"                                  \
-               : "=r"(r0), "=r"(r1), "=r"(r2), "=r"(r3)                                                                    \
-               : letter(address));                                                                                         \
+#define LOADED_BY(before, behind, letter, address)                                                           \
+  asm volatile("ldmatrix.sync.aligned" before ".x1" behind ".b16 {%0}, [%1];" : "=r"(r0) : letter(address)); \
+  PUT(r0)                                                                                                    \
+  asm volatile("ldmatrix.sync.aligned" before ".x2" behind ".b16 {%0, %1}, [%2];"                            \
+               : "=r"(r0), "=r"(r1)                                                                          \
+               : letter(address));                                                                           \
+  PUT(r0, r1)                                                                                                \
+  asm volatile("ldmatrix.sync.aligned" before ".x4" behind ".b16 {%0, %1, %2, %3}, [%4];"                    \
+               : "=r"(r0), "=r"(r1), "=r"(r2), "=r"(r3)                                                      \
+               : letter(address));                                                                           \
   PUT(r0, r1, r2, r3)
   LOADED_BY(".m8n8", ".shared", "r", address)
   LOADED_BY("", ".m8n8.shared", "r", address)
@@ -91,12 +95,12 @@ __global__ void load_matrices(const uint16_t* matrices, uint32_t* outputs) {
 }
 
 // Each form copies 16 bytes per lane in pieces. The kernel then waits for all copies and outputs them.
-#define COPIED(number, bytes, form, rest)                                                                                        \
-  for (uint32_t i = 0; i < 16; i += bytes)                                                                                       \
-    asm volatile("cp.async." form " [%0], [%1], " rest ";"                                                                       \
-                 :                                                                                                               \
-                 : "r"(address + (number) * 512 + i), "l"(source + i), "r"(source_bytes > i ? min(source_bytes - i, bytes) : 0), \
-                   "l"(policy)                                                                                                   \
+#define COPIED(number, bytes, form, rest)                                                \
+  for (uint32_t i = 0; i < 16; i += bytes)                                               \
+    asm volatile("cp.async." form " [%0], [%1], " rest ";"                               \
+                 :                                                                       \
+                 : "r"(address + (number) * 512 + i), "l"(source + i),                   \
+                   "r"(source_bytes > i ? min(source_bytes - i, bytes) : 0), "l"(policy) \
                  : "memory");
 __global__ void copy_asynchronously(const char* from, uint32_t source_bytes, char* to) {
   __shared__ alignas(16) char bytes[kAsyncForms][32][16];

@@ -70,7 +70,8 @@ TEST(Matrix, Ldmatrix) {
             return matrices[matrix * 64 + (transposed ? column * 8 + lane / 4 : lane / 4 * 8 + column)];
           };
           const size_t column = 2 * (lane % 4);
-          EXPECT_EQ(outputs[at * 32 + lane], u32{element(column)} | u32{element(column + 1)} << 16) << at << ", lane " << lane;
+          EXPECT_EQ(outputs[at * 32 + lane], u32{element(column)} | u32{element(column + 1)} << 16)
+              << at << ", lane " << lane;
         }
 }
 

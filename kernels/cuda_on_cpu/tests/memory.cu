@@ -63,12 +63,15 @@ __device__ void put_slot(uint64_t* __restrict__& outputs, Slot* slot) {
     asm volatile(text " %0, [%1]" __VA_ARGS__ : "=" LETTER_##D(r0) : address, "l"(policy) : "memory"); \
     put<kMemoryThreads>(outputs, r0);                                                                  \
   }
-#define LOAD_2(D, address, text, ...)                                                                                            \
-  {                                                                                                                              \
-    registers::D r0, r1;                                                                                                         \
-    asm volatile(text " {%0, %1}, [%2]" __VA_ARGS__ : "=" LETTER_##D(r0), "=" LETTER_##D(r1) : address, "l"(policy) : "memory"); \
-    put<kMemoryThreads>(outputs, r0);                                                                                            \
-    put<kMemoryThreads>(outputs, r1);                                                                                            \
+#define LOAD_2(D, address, text, ...)                     \
+  {                                                       \
+    registers::D r0, r1;                                  \
+    asm volatile(text " {%0, %1}, [%2]" __VA_ARGS__       \
+                 : "=" LETTER_##D(r0), "=" LETTER_##D(r1) \
+                 : address, "l"(policy)                   \
+                 : "memory");                             \
+    put<kMemoryThreads>(outputs, r0);                     \
+    put<kMemoryThreads>(outputs, r1);                     \
   }
 #define LOAD_4(D, address, text, ...)                                                             \
   {                                                                                               \
@@ -89,7 +92,8 @@ __device__ void put_slot(uint64_t* __restrict__& outputs, Slot* slot) {
 #define LOAD_BY_POLICY(S, D, n, text) LOAD_##n(D, ADDRESS_##S, text, POLICY_##n)
 
 #define VALUE(D, i) LETTER_##D(registers::D(value_of<registers::D>(values, i)))
-#define STORE_1(D, address, text, ...) asm volatile(text " [%0], %1" __VA_ARGS__ : : address, VALUE(D, 0), "l"(policy) : "memory");
+#define STORE_1(D, address, text, ...) \
+  asm volatile(text " [%0], %1" __VA_ARGS__ : : address, VALUE(D, 0), "l"(policy) : "memory");
 #define STORE_2(D, address, text, ...) \
   asm volatile(text " [%0], {%1, %2}" __VA_ARGS__ : : address, VALUE(D, 0), VALUE(D, 1), "l"(policy) : "memory");
 #define STORE_4(D, address, text, ...)                                                    \
@@ -122,14 +126,18 @@ __device__ void put_slot(uint64_t* __restrict__& outputs, Slot* slot) {
     asm volatile(text " [%0], %1;" : : CHANGED_##S, VALUE(T, 0) : "memory"); \
     put_slot(outputs, SLOT_##S);                                             \
   }
-#define CAS(S, T, text)                                                                                                           \
-  {                                                                                                                               \
-    fill(SLOT_##S, image);                                                                                                        \
-    registers::T before;                                                                                                          \
-    const registers::T expected = threadIdx.x % 2 == 0 ? value_of<registers::T>(image, 0) : value_of<registers::T>(values, 0);    \
-    asm volatile(text " %0, [%1], %2, %3;" : "=" LETTER_##T(before) : CHANGED_##S, LETTER_##T(expected), VALUE(T, 1) : "memory"); \
-    put<kMemoryThreads>(outputs, before);                                                                                         \
-    put_slot(outputs, SLOT_##S);                                                                                                  \
+#define CAS(S, T, text)                                                                              \
+  {                                                                                                  \
+    fill(SLOT_##S, image);                                                                           \
+    registers::T before;                                                                             \
+    const registers::T expected =                                                                    \
+        threadIdx.x % 2 == 0 ? value_of<registers::T>(image, 0) : value_of<registers::T>(values, 0); \
+    asm volatile(text " %0, [%1], %2, %3;"                                                           \
+                 : "=" LETTER_##T(before)                                                            \
+                 : CHANGED_##S, LETTER_##T(expected), VALUE(T, 1)                                    \
+                 : "memory");                                                                        \
+    put<kMemoryThreads>(outputs, before);                                                            \
+    put_slot(outputs, SLOT_##S);                                                                     \
   }
 
 /// Element i of a slot, seen as an array of T.

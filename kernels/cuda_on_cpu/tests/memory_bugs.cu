@@ -13,7 +13,8 @@ BUG(past_an_array, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of global
   data[kLast + (kBug && threadIdx.x == 3 ? 1 : -static_cast<int>(threadIdx.x))] = 1;
 }
 
-BUG(before_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of global memory at 0x", "allocation of", "thread (0,0,0)") {
+BUG(before_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of global memory at 0x", "allocation of",
+    "thread (0,0,0)") {
   data[32 + threadIdx.x] = data[static_cast<int>(threadIdx.x) - (kBug ? 1 : 0)];
 }
 
@@ -34,15 +35,16 @@ BUG(through_null, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of ", " at
   *(kBug ? nowhere : data + threadIdx.x) = 1;
 }
 
-BUG(past_shared_memory, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of shared memory at offset 128", "the block has 128 bytes",
-    "thread (31,0,0)") {
+BUG(past_shared_memory, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of shared memory at offset 128",
+    "the block has 128 bytes", "thread (31,0,0)") {
   __shared__ float s[32];
   s[threadIdx.x + (kBug ? 1 : 0)] = data[threadIdx.x];
   __syncthreads();
   data[threadIdx.x] = s[31 - threadIdx.x];
 }
 
-BUG(before_shared_memory, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of shared memory at offset -", "the block has 128 bytes") {
+BUG(before_shared_memory, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of shared memory at offset -",
+    "the block has 128 bytes") {
   __shared__ float s[32];
   s[threadIdx.x] = data[threadIdx.x];
   __syncthreads();
@@ -64,8 +66,8 @@ void with_32_floats(const BugData& data) {
 // The compiler cannot know which memory the pointer points to.
 __device__ __noinline__ float read(const float* from, int i) { return from[i]; }
 
-BUG(generic_pointer, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of shared memory at offset 128", "the block has 128 bytes",
-    "thread (31,0,0)") {
+BUG(generic_pointer, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of shared memory at offset 128",
+    "the block has 128 bytes", "thread (31,0,0)") {
   __shared__ float s[32];
   s[threadIdx.x] = data[threadIdx.x];
   __syncthreads();
@@ -73,7 +75,8 @@ BUG(generic_pointer, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of share
   data[64 + threadIdx.x] = read(from, static_cast<int>(threadIdx.x) + (kBug ? 1 : 0));
 }
 
-BUG(local_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of local memory", "outside this thread's arrays", "has 64 bytes") {
+BUG(local_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of local memory", "outside this thread's arrays",
+    "has 64 bytes") {
   float own[16];
   const int t = static_cast<int>(threadIdx.x);
   for (int i = 0; i < 16; ++i) own[i] = data[(i * t) % 64];
@@ -131,7 +134,8 @@ BUG(only_the_first_block_writes, 3, 32, cudaErrorLaunchFailure, "a read of 4 byt
   data[64 + 32 * blockIdx.x + threadIdx.x] = s[31 - threadIdx.x];
 }
 
-BUG(vector_with_a_gap, 1, 32, cudaErrorLaunchFailure, "a read of 16 bytes of shared memory", "which no thread of the block has written") {
+BUG(vector_with_a_gap, 1, 32, cudaErrorLaunchFailure, "a read of 16 bytes of shared memory",
+    "which no thread of the block has written") {
   __shared__ float4 s[32];
   auto* const floats = reinterpret_cast<float*>(s);
   for (int i = 0; i < (kBug ? 3 : 4); ++i) floats[4 * threadIdx.x + static_cast<unsigned>(i)] = data[threadIdx.x];
@@ -143,12 +147,14 @@ BUG(vector_with_a_gap, 1, 32, cudaErrorLaunchFailure, "a read of 16 bytes of sha
 // --- cp.async
 
 __device__ void copy4(float* to, const float* from, int bytes = 4) {
-  asm volatile("cp.async.ca.shared.global [%0], [%1], 4, %2;" ::"r"(static_cast<unsigned>(__cvta_generic_to_shared(to))), "l"(from),
-               "r"(bytes)
-               : "memory");
+  asm volatile(
+      "cp.async.ca.shared.global [%0], [%1], 4, %2;" ::"r"(static_cast<unsigned>(__cvta_generic_to_shared(to))),
+      "l"(from), "r"(bytes)
+      : "memory");
 }
 __device__ void copy16(float* to, const float* from) {
-  asm volatile("cp.async.cg.shared.global [%0], [%1], 16;" ::"r"(static_cast<unsigned>(__cvta_generic_to_shared(to))), "l"(from)
+  asm volatile("cp.async.cg.shared.global [%0], [%1], 16;" ::"r"(static_cast<unsigned>(__cvta_generic_to_shared(to))),
+               "l"(from)
                : "memory");
 }
 __device__ void commit() { asm volatile("cp.async.commit_group;" ::: "memory"); }
@@ -159,8 +165,8 @@ __device__ void wait_group() {
 __device__ void wait_all() { asm volatile("cp.async.wait_all;" ::: "memory"); }
 
 // Even the issuing thread must wait before reading. A barrier does not count as a wait.
-BUG(read_before_wait, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes of shared memory at offset", "where a cp.async of thread (",
-    "is still pending") {
+BUG(read_before_wait, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes of shared memory at offset",
+    "where a cp.async of thread (", "is still pending") {
   __shared__ float s[32];
   copy4(&s[threadIdx.x], &data[threadIdx.x]);
   commit();
@@ -169,7 +175,8 @@ BUG(read_before_wait, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes of share
   data[64 + threadIdx.x] = s[threadIdx.x];
 }
 
-BUG(write_before_wait, 1, 32, cudaErrorLaunchFailure, "a write of 4 bytes of shared memory at offset", "where a cp.async of thread (") {
+BUG(write_before_wait, 1, 32, cudaErrorLaunchFailure, "a write of 4 bytes of shared memory at offset",
+    "where a cp.async of thread (") {
   __shared__ float s[32];
   copy4(&s[threadIdx.x], &data[threadIdx.x]);
   if (!kBug) wait_all();
@@ -236,23 +243,25 @@ BUG(copy_past_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of gl
   data[threadIdx.x] = s[threadIdx.x];
 }
 
-const RegisteredBug dynamic_shared_memory_case{{"dynamic_shared_memory",
-                                                {"a write of 4 bytes of shared memory at offset ", "the block has 128 bytes"},
-                                                cudaErrorIllegalAddress,
-                                                with_32_floats<true>,
-                                                with_32_floats<false>}};
-const RegisteredBug freed_memory_case{{"freed_memory",
-                                       {"a write of 4 bytes of global memory", "bytes into an allocation of 4096 bytes that was freed"},
-                                       cudaErrorIllegalAddress,
-                                       freed_memory<true>,
-                                       freed_memory<false>}};
+const RegisteredBug dynamic_shared_memory_case{
+    {"dynamic_shared_memory",
+     {"a write of 4 bytes of shared memory at offset ", "the block has 128 bytes"},
+     cudaErrorIllegalAddress,
+     with_32_floats<true>,
+     with_32_floats<false>}};
+const RegisteredBug freed_memory_case{
+    {"freed_memory",
+     {"a write of 4 bytes of global memory", "bytes into an allocation of 4096 bytes that was freed"},
+     cudaErrorIllegalAddress,
+     freed_memory<true>,
+     freed_memory<false>}};
 
 }  // namespace
 
 cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool opts_in) {
   if (opts_in) {
-    const cudaError_t refusal =
-        cudaFuncSetAttribute(dynamic_shared_memory<false>, cudaFuncAttributeMaxDynamicSharedMemorySize, static_cast<int>(bytes));
+    const cudaError_t refusal = cudaFuncSetAttribute(
+        dynamic_shared_memory<false>, cudaFuncAttributeMaxDynamicSharedMemorySize, static_cast<int>(bytes));
     if (refusal != cudaSuccess) return refusal;
   }
   dynamic_shared_memory<false><<<1, 32, bytes>>>(data.floats);

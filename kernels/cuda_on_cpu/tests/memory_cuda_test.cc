@@ -87,10 +87,13 @@ Results swapped(const Memory& memory) {
 #define STORE(S, D, n, text) {text, #D, stored<D, n>},
 #define LOAD_BY_POLICY LOAD
 #define STORE_BY_POLICY STORE
-#define ATOM(S, T, text, e) \
-  {text, #T, [](const Memory& memory) { return updated<T>(memory, []([[maybe_unused]] T v, T b) { return static_cast<T>(e); }, true); }},
+#define ATOM(S, T, text, e)                                                                        \
+  {text, #T, [](const Memory& memory) {                                                            \
+     return updated<T>(memory, []([[maybe_unused]] T v, T b) { return static_cast<T>(e); }, true); \
+   }},
 #define RED(S, T, text, e) \
-  {text, #T, [](const Memory& memory) { return updated<T>(memory, [](T v, T b) { return static_cast<T>(e); }, false); }},
+  {text, #T,               \
+   [](const Memory& memory) { return updated<T>(memory, [](T v, T b) { return static_cast<T>(e); }, false); }},
 #define CAS(S, T, text) {text, #T, swapped<T>},
 
 constexpr Case kCases[] = {
@@ -124,7 +127,8 @@ TEST(MemoryCases, LoadsStoresAndAtomics) {
   size_t results = 0;
   for (const Case& one : kCases) results += one.results(memory_of(inputs, 0)).size();
   const Device<Bits> on_device(inputs);
-  const std::vector<Bits> outputs = output_of(results * kMemoryThreads, [&](Bits* to) { run_memory_cases(on_device.get(), to); });
+  const std::vector<Bits> outputs =
+      output_of(results * kMemoryThreads, [&](Bits* to) { run_memory_cases(on_device.get(), to); });
   size_t at = 0;
   for (const Case& one : kCases) {
     size_t length = 0;
@@ -133,8 +137,8 @@ TEST(MemoryCases, LoadsStoresAndAtomics) {
       length = wanted.size();
       for (size_t i = 0; i < length; ++i) {
         const Bits got = outputs[(at + i) * kMemoryThreads + static_cast<size_t>(thread)];
-        EXPECT_EQ(got, wanted[i]) << fmt::format("{} ({}), thread {}, result {}: {:#x}, not {:#x}", one.text, one.type, thread, i, got,
-                                                 wanted[i]);
+        EXPECT_EQ(got, wanted[i]) << fmt::format("{} ({}), thread {}, result {}: {:#x}, not {:#x}", one.text, one.type,
+                                                 thread, i, got, wanted[i]);
       }
     }
     at += length;

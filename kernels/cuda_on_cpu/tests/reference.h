@@ -131,7 +131,8 @@ T field(T a, u32 b, u32 c) {
 template <class T>
 T inserted(T a, T b, u32 c, u32 d) {
   const u32 msb = 8 * sizeof(T) - 1, pos = c & 0xff, len = d & 0xff;
-  for (u32 i = 0; i < len && pos + i <= msb; ++i) b = static_cast<T>((b & ~(u64{1} << (pos + i))) | (u64{a >> i & 1} << (pos + i)));
+  for (u32 i = 0; i < len && pos + i <= msb; ++i)
+    b = static_cast<T>((b & ~(u64{1} << (pos + i))) | (u64{a >> i & 1} << (pos + i)));
   return b;
 }
 
@@ -215,8 +216,10 @@ T smaller(T a, T b) {
 
 /// Decodes sign, exponent and mantissa.
 inline long double decoded(u32 bits, int exponent_bits, int mantissa_bits) {
-  const int bias = (1 << (exponent_bits - 1)) - 1, exponent = static_cast<int>(bits >> mantissa_bits) & ((1 << exponent_bits) - 1);
-  const long double mantissa = bits & ((1u << mantissa_bits) - 1), sign = (bits >> (exponent_bits + mantissa_bits)) != 0 ? -1 : 1;
+  const int bias = (1 << (exponent_bits - 1)) - 1,
+            exponent = static_cast<int>(bits >> mantissa_bits) & ((1 << exponent_bits) - 1);
+  const long double mantissa = bits & ((1u << mantissa_bits) - 1),
+                    sign = (bits >> (exponent_bits + mantissa_bits)) != 0 ? -1 : 1;
   if (exponent == (1 << exponent_bits) - 1) return mantissa != 0 ? NAN : sign * INFINITY;
   if (exponent == 0) return sign * std::ldexp(mantissa, 1 - bias - mantissa_bits);
   return sign * std::ldexp(mantissa + (1 << mantissa_bits), exponent - bias - mantissa_bits);

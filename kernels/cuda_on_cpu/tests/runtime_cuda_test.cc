@@ -21,7 +21,8 @@ class Runtime : public ::testing::Test {
   Runtime() {
     EXPECT_EQ(cudaMalloc(reinterpret_cast<void**>(&device_), 2 * sizeof(int)), cudaSuccess);
     EXPECT_EQ(cudaMallocHost(reinterpret_cast<void**>(&host_), sizeof(int)), cudaSuccess);
-    for (cudaStream_t& stream : streams_) EXPECT_EQ(cudaStreamCreateWithFlags(&stream, cudaStreamNonBlocking), cudaSuccess);
+    for (cudaStream_t& stream : streams_)
+      EXPECT_EQ(cudaStreamCreateWithFlags(&stream, cudaStreamNonBlocking), cudaSuccess);
     for (cudaEvent_t& event : events_) EXPECT_EQ(cudaEventCreate(&event), cudaSuccess);
     *host_ = -1;
   }
@@ -33,8 +34,12 @@ class Runtime : public ::testing::Test {
     (void)cudaGetLastError();
   }
 
-  cudaError_t set(unsigned char byte, cudaStream_t stream) { return cudaMemsetAsync(device_, byte, sizeof(int), stream); }
-  cudaError_t fetch(cudaStream_t stream) { return cudaMemcpyAsync(host_, device_, sizeof(int), cudaMemcpyDeviceToHost, stream); }
+  cudaError_t set(unsigned char byte, cudaStream_t stream) {
+    return cudaMemsetAsync(device_, byte, sizeof(int), stream);
+  }
+  cudaError_t fetch(cudaStream_t stream) {
+    return cudaMemcpyAsync(host_, device_, sizeof(int), cudaMemcpyDeviceToHost, stream);
+  }
 
   int* device_ = nullptr;
   int* host_ = nullptr;
@@ -149,7 +154,8 @@ TEST_F(Runtime, MemoryStartsAsNaNAndIsLimited) {
 TEST_F(Runtime, TheHostCannotTouchDeviceMemory) {
   ::testing::FLAGS_gtest_death_test_style = "threadsafe";
   EXPECT_DEATH(
-      { *static_cast<volatile int*>(device_) = 1; }, "host code touches device memory at 0x.*, 0 bytes into an allocation of 8 bytes");
+      { *static_cast<volatile int*>(device_) = 1; },
+      "host code touches device memory at 0x.*, 0 bytes into an allocation of 8 bytes");
 }
 
 TEST_F(Runtime, KernelErrorsAreSticky) {
@@ -217,7 +223,8 @@ TEST(RuntimeSettings, InvalidValuesAreRejected) {
   EXPECT_EQ(s.seed, 7u);
   EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "backwards"),
             "SKEWBENCH_CUDA_ORDER=backwards: expected forward, reversed or random:SEED");
-  EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "random:"), "SKEWBENCH_CUDA_ORDER=random:: expected forward, reversed or random:SEED");
+  EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "random:"),
+            "SKEWBENCH_CUDA_ORDER=random:: expected forward, reversed or random:SEED");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_THREADS", "0"), "");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_CHECKS", "yes"), "");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_DRIVER", "12"), "");

@@ -7,8 +7,8 @@ namespace {
 
 constexpr int kBlock = 64;  // two warps
 
-BUG(write_then_read, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory at offset", "by thread (",
-    "shared_races.cu:") {
+BUG(write_then_read, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory at offset",
+    "by thread (", "shared_races.cu:") {
   __shared__ float s[kBlock];
   clear(s);
   const int t = static_cast<int>(threadIdx.x);
@@ -28,7 +28,8 @@ BUG(read_then_write, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of 4 bytes 
   data[t] = s[t];
 }
 
-BUG(write_then_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0", "a write by thread (") {
+BUG(write_then_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0",
+    "a write by thread (") {
   __shared__ float s[1];
   const int t = static_cast<int>(threadIdx.x);
   if (t % 32 == 0 && (kBug || t == 0)) s[0] = data[t];
@@ -37,14 +38,16 @@ BUG(write_then_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 byt
 }
 
 // Lanes of one warp may store the same value in one instruction. Two warps, or different values, are a race.
-BUG(write_the_same, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0", "a write by thread (") {
+BUG(write_the_same, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0",
+    "a write by thread (") {
   __shared__ volatile float s[1];  // volatile keeps the compiler from forwarding the value
   if (kBug || threadIdx.x < 32) s[0] = 1;
   __syncthreads();
   data[threadIdx.x] = s[0];
 }
 
-BUG(lanes_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0", "a write by thread (") {
+BUG(lanes_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0",
+    "a write by thread (") {
   __shared__ volatile float s[1];
   if (threadIdx.x < 32) s[0] = kBug ? data[threadIdx.x] : data[5];
   __syncthreads();
@@ -129,7 +132,8 @@ BUG(some_have_returned, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of share
 
 // --- partial synchronisation
 
-BUG(half_of_a_warp, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(half_of_a_warp, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
   const unsigned t = threadIdx.x;
@@ -139,7 +143,8 @@ BUG(half_of_a_warp, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of sh
 }
 
 // Lane 0 synchronises with lane 1, then lane 1 with lane 2. In the opposite order, lanes 0 and 2 stay unordered.
-BUG(transitive_order, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(transitive_order, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[1];
   clear(s);
   const unsigned t = threadIdx.x;
@@ -151,7 +156,8 @@ BUG(transitive_order, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of 
 }
 
 // A block barrier extends a half-warp's ordering to the other warps.
-BUG(half_then_block, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(half_then_block, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[64];
   clear(s);
   const unsigned t = threadIdx.x;
@@ -166,7 +172,8 @@ BUG(half_then_block, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of s
 constexpr int kFull = 1, kEmpty = 2;
 
 // Warp 0 writes and warp 1 reads, for several rounds. With `kBug`, warp 0 writes again before warp 1 signals.
-BUG(producer_and_consumer, 2, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(producer_and_consumer, 2, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
   const unsigned lane = threadIdx.x % 32;
@@ -187,7 +194,8 @@ BUG(producer_and_consumer, 2, 64, cudaErrorLaunchFailure, "race: a ", "of 4 byte
 }
 
 // The producer does not signal that it has written.
-BUG(consumer_does_not_wait, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(consumer_does_not_wait, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
   const unsigned lane = threadIdx.x % 32;
@@ -203,7 +211,8 @@ BUG(consumer_does_not_wait, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 byt
 }
 
 // bar.arrive releases but does not acquire.
-BUG(arrive_does_not_acquire, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(arrive_does_not_acquire, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
   const unsigned lane = threadIdx.x % 32;
@@ -211,14 +220,17 @@ BUG(arrive_does_not_acquire, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 by
     s[lane] = data[lane];
     sync(kFull, 64);
   } else {
-    if (kBug) arrive(kFull, 64);
-    else sync(kFull, 64);
+    if (kBug)
+      arrive(kFull, 64);
+    else
+      sync(kFull, 64);
     data[64 + lane] = s[lane];
   }
 }
 
 // Two pairs of warps, each with a barrier of its own.
-BUG(barrier_of_a_pair, 1, 128, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+BUG(barrier_of_a_pair, 1, 128, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (",
+    "shared_races.cu:") {
   __shared__ float s[128];
   clear(s);
   const unsigned t = threadIdx.x, pair = t / 64;

@@ -8,17 +8,20 @@ __device__ void sync_unaligned(int barrier) { asm volatile("barrier.sync %0;" ::
 
 // Warp 1 waits at the barrier for warp 0, which waits in a collective for a lane that is at the barrier.
 BUG(barrier_and_collective, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads is waiting",
-    "31 threads (first thread (0,0,0)) in a warp operation of warp 0 with mask 0xffffffff", "1 thread (thread (3,0,0)) at barrier 0",
-    "32 threads (first thread (32,0,0)) at barrier 0") {
-  if (threadIdx.x == 3 || !kBug) __syncthreads();
-  else if (threadIdx.x < 32) __syncwarp();
-  else __syncthreads();
+    "31 threads (first thread (0,0,0)) in a warp operation of warp 0 with mask 0xffffffff",
+    "1 thread (thread (3,0,0)) at barrier 0", "32 threads (first thread (32,0,0)) at barrier 0") {
+  if (threadIdx.x == 3 || !kBug)
+    __syncthreads();
+  else if (threadIdx.x < 32)
+    __syncwarp();
+  else
+    __syncthreads();
   data[threadIdx.x] = 1;
 }
 
 // Both halves of a warp wait, at two barriers in two branches.
-BUG(barrier_in_both_branches, 1, 64, cudaErrorLaunchFailure, "divergent barrier: threads of one warp are at barrier 0 in different places",
-    "bugs.h:") {
+BUG(barrier_in_both_branches, 1, 64, cudaErrorLaunchFailure,
+    "divergent barrier: threads of one warp are at barrier 0 in different places", "bugs.h:") {
   if (threadIdx.x % 32 < (kBug ? 16 : 32)) {
     data[threadIdx.x] = 1;
     sync(0, 64);
@@ -46,18 +49,22 @@ BUG(different_barriers, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64
   data[threadIdx.x] = 1;
 }
 
-BUG(count_is_not_a_multiple_of_32, 1, 64, cudaErrorIllegalInstruction, "a barrier for 48 threads: the count must be a multiple of 32") {
+BUG(count_is_not_a_multiple_of_32, 1, 64, cudaErrorIllegalInstruction,
+    "a barrier for 48 threads: the count must be a multiple of 32") {
   sync(1, kBug ? 48 : 64);
   data[threadIdx.x] = 1;
 }
 
 BUG(counts_differ, 1, 96, cudaErrorLaunchFailure, "barrier 1 is used with a count of ", "other threads used ") {
-  if (threadIdx.x < 64 || !kBug) sync(1, 96);
-  else sync(1, 64);
+  if (threadIdx.x < 64 || !kBug)
+    sync(1, 96);
+  else
+    sync(1, 64);
   data[threadIdx.x] = 1;
 }
 
-BUG(count_exceeds_block, 1, 64, cudaErrorLaunchFailure, "a barrier for 96 threads in a block of 64: it can never complete") {
+BUG(count_exceeds_block, 1, 64, cudaErrorLaunchFailure,
+    "a barrier for 96 threads in a block of 64: it can never complete") {
   sync(1, kBug ? 96 : 64);
   data[threadIdx.x] = 1;
 }
@@ -78,8 +85,10 @@ BUG(arrives_twice, 1, 64, cudaErrorLaunchFailure, "the thread arrives at barrier
 BUG(one_warp_has_returned, 1, 96, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads",
     "64 threads (first thread (0,0,0)) at barrier 0") {
   if (threadIdx.x >= 64) return;
-  if (kBug) sync(0, 96);
-  else __syncthreads();
+  if (kBug)
+    sync(0, 96);
+  else
+    __syncthreads();
   data[threadIdx.x] = 1;
 }
 
@@ -96,7 +105,8 @@ BUG(loops_of_different_length, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of
 }
 
 // Spins on a value that another block or thread would write only later.
-BUG(waits_for_another_block, 2, 64, cudaErrorLaunchTimeout, "has run for", "seconds of CPU time without finishing", "thread (0,0,0)") {
+BUG(waits_for_another_block, 2, 64, cudaErrorLaunchTimeout, "has run for", "seconds of CPU time without finishing",
+    "thread (0,0,0)") {
   auto* const flag = reinterpret_cast<unsigned*>(data + 1024);
   if (threadIdx.x == 0) {
     atomicAdd(flag, 1u);
@@ -128,7 +138,8 @@ BUG(reads_a_lane_that_has_returned, 1, 32, cudaErrorLaunchFailure, "a shuffle re
 }
 
 // Tensor cores need all lanes. One lane returns, either before or after the others start waiting.
-BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure, "a matrix operation needs all 32 lanes of a warp, but lane 7 has returned") {
+BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure,
+    "a matrix operation needs all 32 lanes of a warp, but lane 7 has returned") {
   if (kBug && threadIdx.x == 7) return;
   float d[4];
   asm volatile("mma.sync.aligned.m16n8k8.row.col.f32.f16.f16.f32 {%0, %1, %2, %3}, {%4, %4}, {%4}, {%5, %5, %5, %5};"
@@ -143,21 +154,24 @@ BUG(lanes_do_not_exist_for_ldmatrix, 1, 40, cudaErrorLaunchFailure, "a matrix op
   if (threadIdx.x < 32) s[threadIdx.x] = data[threadIdx.x];
   __syncthreads();
   unsigned word = 0;
-  if (kBug || threadIdx.x < 32) asm volatile("ldmatrix.sync.aligned.m8n8.x1.b16 {%0}, [%1];" : "=r"(word) : "l"(s + threadIdx.x % 8 * 4));
+  if (kBug || threadIdx.x < 32)
+    asm volatile("ldmatrix.sync.aligned.m8n8.x1.b16 {%0}, [%1];" : "=r"(word) : "l"(s + threadIdx.x % 8 * 4));
   data[threadIdx.x] = static_cast<float>(word);
 }
 
-BUG(leaves_out_the_caller, 1, 32, cudaErrorLaunchFailure, "the mask 0x000000fe of a warp operation leaves out the lane that executes it",
-    "lane 0") {
+BUG(leaves_out_the_caller, 1, 32, cudaErrorLaunchFailure,
+    "the mask 0x000000fe of a warp operation leaves out the lane that executes it", "lane 0") {
   if (threadIdx.x < 8) __syncwarp(kBug ? 0xFEu : 0xFFu);
   data[threadIdx.x] = 1;
 }
 
-BUG(different_masks, 1, 32, cudaErrorLaunchFailure, "lanes of a warp use different masks: this one 0xffffff", "0xfffffffe", "0xffffffff") {
+BUG(different_masks, 1, 32, cudaErrorLaunchFailure, "lanes of a warp use different masks: this one 0xffffff",
+    "0xfffffffe", "0xffffffff") {
   data[threadIdx.x] = static_cast<float>(__ballot_sync(kBug && threadIdx.x >= 4 ? 0xFFFFFFFEu : ~0u, 1));
 }
 
-BUG(reads_a_lane_outside, 1, 32, cudaErrorLaunchFailure, "a shuffle reads lane 16, which the mask 0x0000ffff leaves out") {
+BUG(reads_a_lane_outside, 1, 32, cudaErrorLaunchFailure,
+    "a shuffle reads lane 16, which the mask 0x0000ffff leaves out") {
   if (threadIdx.x < 16) data[threadIdx.x] = __shfl_sync(0xFFFFu, data[threadIdx.x], kBug ? 16 : 15);
 }
 

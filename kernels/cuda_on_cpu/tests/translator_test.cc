@@ -15,7 +15,8 @@ constexpr int kLineOfBody = 13;  ///< line at which `body` starts in kernel_text
 /// A kernel "k" with one parameter of 64 bits and registers %p0-3, %rs0-3, %r0-7, %rd0-7, %f0-7, %fd0-3.
 std::string kernel_text(const std::string& body, const std::string& before = "") {
   return ".version 9.0\n.target sm_80\n.address_size 64\n" + before +
-         "\n.visible .entry k(\n\t.param .u64 k_param_0\n)\n{\n\t.reg .pred %p<4>;\n\t.reg .b16 %rs<4>; .reg .b32 %r<8>;\n\t.reg .b64 "
+         "\n.visible .entry k(\n\t.param .u64 k_param_0\n)\n{\n\t.reg .pred %p<4>;\n\t.reg .b16 %rs<4>; .reg .b32 "
+         "%r<8>;\n\t.reg .b64 "
          "%rd<8>;\n"
          "\t.reg .f32 %f<8>; .reg .f64 %fd<4>;\n" +
          body + "\n\tret;\n}\n";
@@ -62,15 +63,19 @@ TEST(PtxParser, Guards) {
 }
 
 TEST(PtxParser, NumbersOfAllBases) {
-  const std::vector<std::pair<std::string, uint64_t>> numbers{{"0", 0},     {"42", 42},   {"-1", ~uint64_t{0}},
-                                                              {"0x1F", 31}, {"0X1f", 31}, {"017", 15},
-                                                              {"0b101", 5}, {"12U", 12},  {"-9223372036854775808", uint64_t{1} << 63}};
-  for (const auto& [text, value] : numbers) EXPECT_EQ(parsed("mov.u64 %rd1, " + text + ";").operands.at(1).bits, value) << text;
+  const std::vector<std::pair<std::string, uint64_t>> numbers{
+      {"0", 0},     {"42", 42},   {"-1", ~uint64_t{0}},
+      {"0x1F", 31}, {"0X1f", 31}, {"017", 15},
+      {"0b101", 5}, {"12U", 12},  {"-9223372036854775808", uint64_t{1} << 63}};
+  for (const auto& [text, value] : numbers)
+    EXPECT_EQ(parsed("mov.u64 %rd1, " + text + ";").operands.at(1).bits, value) << text;
   EXPECT_EQ(parsed("mov.f64 %fd1, 0dBFF0000000000000;").operands.at(1).bits, 0xbff0000000000000u);
 }
 
 TEST(PtxParser, Addresses) {
-  const auto address = [](const std::string& text) { return parsed("ld.global.u32 %r1, " + text + ";").operands.at(1); };
+  const auto address = [](const std::string& text) {
+    return parsed("ld.global.u32 %r1, " + text + ";").operands.at(1);
+  };
   EXPECT_EQ(address("[%rd1]").offset, 0);
   EXPECT_EQ(address("[%rd1+16]").offset, 16);
   EXPECT_EQ(address("[%rd1+-16]").offset, -16);
@@ -81,7 +86,8 @@ TEST(PtxParser, Addresses) {
 }
 
 TEST(PtxParser, VectorsPairsListsSinksAndSpecialRegisters) {
-  EXPECT_EQ(parsed("ld.global.v4.f32 {%f1, %f2, _, %f4}, [%rd1];").operands.at(0).parts.at(2).kind, Operand::Kind::sink);
+  EXPECT_EQ(parsed("ld.global.v4.f32 {%f1, %f2, _, %f4}, [%rd1];").operands.at(0).parts.at(2).kind,
+            Operand::Kind::sink);
   const Operand pair = parsed("setp.lt.and.s32 %p1|%p2, %r1, %r2, !%p3;").operands.at(0);
   EXPECT_EQ(pair.kind, Operand::Kind::pair);
   EXPECT_EQ(pair.parts.size(), 2u);
@@ -103,26 +109,30 @@ TEST(PtxParser, CommentsAreSpacesAndKeepTheLines) {
 
 TEST(PtxParser, SourceLinesAreTheInnermostOnes) {
   const Function kernel = parsed_kernel(
-      ".loc\t1 33 0\nmov.u32 %r1, 1;\n.loc\t2 22 3, function_name $L__info_string0, inlined_at 1 34 3\nmov.u32 %r1, 2;\n.loc 1 0 "
+      ".loc\t1 33 0\nmov.u32 %r1, 1;\n.loc\t2 22 3, function_name $L__info_string0, inlined_at 1 34 3\nmov.u32 %r1, "
+      "2;\n.loc 1 0 "
       "3\nmov.u32 %r1, 3;");
-  const auto origin = [&](size_t i) { return std::pair{kernel.statements.at(i).origin.file, kernel.statements.at(i).origin.line}; };
+  const auto origin = [&](size_t i) {
+    return std::pair{kernel.statements.at(i).origin.file, kernel.statements.at(i).origin.line};
+  };
   EXPECT_EQ(origin(0), (std::pair{1u, 33u}));
   EXPECT_EQ(origin(1), (std::pair{2u, 22u}));
   EXPECT_EQ(origin(2), (std::pair{2u, 22u}));  // line 0 keeps the previous source line
 }
 
 TEST(PtxParser, FilesMayComeLastAndDebugSectionsAreSkipped) {
-  const Module module =
-      parse(kernel_text("") +
-                "\t.file\t1 \"a//b.cu\"\n\t.file 2 \"c.h\", 12, 34\n\t.section\t.debug_str\n\t{\n$L__info_string0:\n.b8 95,90\n{ }\n\t}\n",
-            "k.ptx");
+  const Module module = parse(kernel_text("") +
+                                  "\t.file\t1 \"a//b.cu\"\n\t.file 2 \"c.h\", 12, "
+                                  "34\n\t.section\t.debug_str\n\t{\n$L__info_string0:\n.b8 95,90\n{ }\n\t}\n",
+                              "k.ptx");
   EXPECT_EQ(module.files.at(1), "a//b.cu");
   EXPECT_EQ(module.files.at(2), "c.h");
 }
 
 TEST(PtxParser, BlocksHaveTheirOwnScope) {
   const Function kernel = parsed_kernel(
-      "{ .reg .u32 x; .reg .pred q; mov.u32 x, 1; DONE: bra DONE; }\n{ .reg.f32 x; mov.f32 x, 0f00000000; { bra DONE; } DONE: }\nDONE: bra "
+      "{ .reg .u32 x; .reg .pred q; mov.u32 x, 1; DONE: bra DONE; }\n{ .reg.f32 x; mov.f32 x, 0f00000000; { bra DONE; "
+      "} DONE: }\nDONE: bra "
       "DONE;");
   const auto& s = kernel.statements;
   EXPECT_NE(s.at(0).operands[0].index, s.at(3).operands[0].index);
@@ -143,7 +153,8 @@ TEST(PtxParser, JumpTables) {
 
 TEST(PtxParser, VariablesAndTheirInitialValues) {
   const Module module = parse(
-      ".global .align 4 .u32 counter;\n.const .align 8 .b8 table[2][3] = {1, 2, 255};\n.global .align 8 .u64 pointers[3] = "
+      ".global .align 4 .u32 counter;\n.const .align 8 .b8 table[2][3] = {1, 2, 255};\n.global .align 8 .u64 "
+      "pointers[3] = "
       "{generic(counter), 0, counter+4};\n"
       ".global .f32 real = 0f3FC00000;\n.extern .shared .align 16 .b8 dynamic[];\n.shared .align 4 .b8 fixed[64];\n",
       "k.ptx");
@@ -166,7 +177,8 @@ TEST(PtxParser, VariablesAndTheirInitialValues) {
 TEST(PtxParser, FunctionSignatures) {
   const Module module = parse(
       ".extern .func (.param .b32 r) vprintf (.param .b64 a, .param .b64 b);\n"
-      ".entry bounded(.param .align 8 .b8 s[24], .param .u64 .ptr .global .align 4 p) .maxntid 16, 8, 1 .minnctapersm 2 { ret; }\n"
+      ".entry bounded(.param .align 8 .b8 s[24], .param .u64 .ptr .global .align 4 p) .maxntid 16, 8, 1 .minnctapersm "
+      "2 { ret; }\n"
       ".func nothing() { ret; }\n",
       "k.ptx");
   EXPECT_FALSE(module.functions.at(0).defined);
@@ -184,7 +196,8 @@ TEST(PtxParser, FunctionSignatures) {
 
 TEST(PtxUnknown, TheMessageHasFileLineNameKernelAndText) {
   EXPECT_EQ(error_of(kernel_text("mov.u32 %r1, 1;\nwgmma.fence.sync.aligned;")),
-            fmt::format("k.ptx:{}: unknown instruction 'wgmma.fence.sync.aligned' in k: wgmma.fence.sync.aligned", kLineOfBody + 1));
+            fmt::format("k.ptx:{}: unknown instruction 'wgmma.fence.sync.aligned' in k: wgmma.fence.sync.aligned",
+                        kLineOfBody + 1));
 }
 
 TEST(PtxUnknown, KnownInstructionsPass) { EXPECT_EQ(error_of(kernel_text("add.s32 %r1, %r2, 3;")), ""); }
@@ -211,15 +224,16 @@ TEST(PtxUnknown, Names) {
 }
 
 TEST(PtxUnknown, ModifiersAndTypesOfKnownNames) {
-  for (const Wrong& wrong : {Wrong{"add.rn.relu.f32 %f1, %f2, %f3;", "'add.rn.relu.f32'"},
-                             {"add.ftz.rn.f32 %f1, %f2, %f3;", "'add.ftz.rn.f32'"},
-                             {"add.f32x2 %rd1, %rd2, %rd3;", "'add.f32x2'"},
-                             {"ld.global.v8.f32 %f1, [%rd1];", "'ld.global.v8.f32'"},
-                             {"ld.shared::cluster.u32 %r1, [%r2];", "'ld.shared::cluster.u32'"},
-                             {"atom.global.add.bf16 %rs1, [%rd1], %rs2;", "bf16"},
-                             {"mma.sync.aligned.m16n8k16.row.col.f16.f16.f16.f16 {%r1}, {%r2}, {%r3}, {%r4};", "f16.f16.f16.f16"},
-                             {"cvt.rn.satfinite.e4m3x2.f32 %rs1, %f1, %f2;", "e4m3x2"},
-                             {"shfl.bfly.b32 %r1, %r2, 1, 31;", "'shfl.bfly.b32'"}})
+  for (const Wrong& wrong :
+       {Wrong{"add.rn.relu.f32 %f1, %f2, %f3;", "'add.rn.relu.f32'"},
+        {"add.ftz.rn.f32 %f1, %f2, %f3;", "'add.ftz.rn.f32'"},
+        {"add.f32x2 %rd1, %rd2, %rd3;", "'add.f32x2'"},
+        {"ld.global.v8.f32 %f1, [%rd1];", "'ld.global.v8.f32'"},
+        {"ld.shared::cluster.u32 %r1, [%r2];", "'ld.shared::cluster.u32'"},
+        {"atom.global.add.bf16 %rs1, [%rd1], %rs2;", "bf16"},
+        {"mma.sync.aligned.m16n8k16.row.col.f16.f16.f16.f16 {%r1}, {%r2}, {%r3}, {%r4};", "f16.f16.f16.f16"},
+        {"cvt.rn.satfinite.e4m3x2.f32 %rs1, %f1, %f2;", "e4m3x2"},
+        {"shfl.bfly.b32 %r1, %r2, 1, 31;", "'shfl.bfly.b32'"}})
     expect_stopped(wrong);
 }
 
@@ -256,13 +270,14 @@ TEST(PtxUnknown, ConstructsOfABody) {
 }
 
 TEST(PtxUnknown, ConstructsOfAModule) {
-  for (const Wrong& wrong : {Wrong{".alias a, b;\n", "unknown directive '.alias'"},
-                             {".section .text { }\n", "unknown section '.text'"},
-                             {".extern .global .u32 elsewhere;\n", "defined in another file"},
-                             {".global .texref t;\n", "unknown word '.texref'"},
-                             {".global .u8 p[8] = {0xFF(p)};\n", "unknown form of initial value"},
-                             {".global .u64 p = later;\n", "unknown form of initial value"},
-                             {".entry e() .reqnctapercluster 2 { ret; }\n", "unknown directive '.reqnctapercluster'"}}) {
+  for (const Wrong& wrong :
+       {Wrong{".alias a, b;\n", "unknown directive '.alias'"},
+        {".section .text { }\n", "unknown section '.text'"},
+        {".extern .global .u32 elsewhere;\n", "defined in another file"},
+        {".global .texref t;\n", "unknown word '.texref'"},
+        {".global .u8 p[8] = {0xFF(p)};\n", "unknown form of initial value"},
+        {".global .u64 p = later;\n", "unknown form of initial value"},
+        {".entry e() .reqnctapercluster 2 { ret; }\n", "unknown directive '.reqnctapercluster'"}}) {
     const std::string error = error_of(kernel_text("", wrong.text));
     EXPECT_TRUE(error.starts_with("k.ptx:4: ") || error.starts_with("k.ptx:5: ")) << wrong.text << ": " << error;
     EXPECT_NE(error.find(wrong.says), std::string::npos) << wrong.text << ": " << error;

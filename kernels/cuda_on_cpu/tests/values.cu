@@ -7,7 +7,8 @@ namespace {
 
 template <class T>
 __device__ T operand(const uint64_t* inputs, Values values, int which) {
-  const uint64_t bits = inputs[(static_cast<int>(values) * kOperands + which) * kCaseThreads + threadIdx.x + blockIdx.x * blockDim.x];
+  const uint64_t bits =
+      inputs[(static_cast<int>(values) * kOperands + which) * kCaseThreads + threadIdx.x + blockIdx.x * blockDim.x];
   T value;
   memcpy(&value, &bits, sizeof value);
   return value;
@@ -29,31 +30,37 @@ __device__ T operand(const uint64_t* inputs, Values values, int which) {
 
 #define CASE1(D, A, text, e) PUT(D, text " %0, %1;" : "=" LETTER_##D(result) : IN(A, 0))
 #define CASE2(D, A, B, text, e) PUT(D, text " %0, %1, %2;" : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1))
-#define CASE3(D, A, B, C, text, e) PUT(D, text " %0, %1, %2, %3;" : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1), IN(C, 2))
-#define CASE4(D, A, B, C, E, text, e) PUT(D, text " %0, %1, %2, %3, %4;" : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1), IN(C, 2), IN(E, 3))
+#define CASE3(D, A, B, C, text, e) \
+  PUT(D, text " %0, %1, %2, %3;" : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1), IN(C, 2))
+#define CASE4(D, A, B, C, E, text, e) \
+  PUT(D, text " %0, %1, %2, %3, %4;" : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1), IN(C, 2), IN(E, 3))
 #define RAW1(D, A, text, e) PUT(D, text : "=" LETTER_##D(result) : IN(A, 0))
 #define RAW2(D, A, B, text, e) PUT(D, text : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1))
 #define RAW3(D, A, B, C, text, e) PUT(D, text : "=" LETTER_##D(result) : IN(A, 0), IN(B, 1), IN(C, 2))
-#define TEST1(A, text, e) PUT_PREDICATES("{ .reg .pred p; " text " p, %1; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0))
-#define TEST2(A, text, e) PUT_PREDICATES("{ .reg .pred p; " text " p, %1, %2; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0), IN(A, 1))
-#define PAIR_TEST2(A, text, e, f)                                                                                           \
-  PUT_PREDICATES("{ .reg .pred p, q; .reg .u32 x; " text                                                                    \
-                 " p|q, %1, %2; selp.u32 %0, 1, 0, p; selp.u32 x, 2, 0, q; add.u32 %0, %0, x; }" : "=r"(result) : IN(A, 0), \
-                 IN(A, 1))
+#define TEST1(A, text, e) \
+  PUT_PREDICATES("{ .reg .pred p; " text " p, %1; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0))
+#define TEST2(A, text, e) \
+  PUT_PREDICATES("{ .reg .pred p; " text " p, %1, %2; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0), IN(A, 1))
+#define PAIR_TEST2(A, text, e, f)                                                                                \
+  PUT_PREDICATES(                                                                                                \
+      "{ .reg .pred p, q; .reg .u32 x; " text                                                                    \
+      " p|q, %1, %2; selp.u32 %0, 1, 0, p; selp.u32 x, 2, 0, q; add.u32 %0, %0, x; }" : "=r"(result) : IN(A, 0), \
+      IN(A, 1))
 #define PAIR_TEST3(A, text, R, e, f)                                                                            \
   PUT_PREDICATES("{ .reg .pred p, q, r; .reg .u32 x; setp.ne.u32 r, %3, 0; " text " p|q, %1, %2, " R            \
                  "; selp.u32 %0, 1, 0, p; selp.u32 x, 2, 0, q; add.u32 %0, %0, x; }" : "=r"(result) : IN(A, 0), \
                  IN(A, 1), "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
-#define TEST3(A, text, R, e)                                                                                                              \
-  PUT_PREDICATES("{ .reg .pred p, r; setp.ne.u32 r, %3, 0; " text " p, %1, %2, " R "; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0), \
+#define TEST3(A, text, R, e)                                                       \
+  PUT_PREDICATES("{ .reg .pred p, r; setp.ne.u32 r, %3, 0; " text " p, %1, %2, " R \
+                 "; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0),            \
                  IN(A, 1), "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
 #define TEST_PREDICATES(text, e)                                                        \
   PUT_PREDICATES("{ .reg .pred p, q; setp.ge.s32 p, %1, 0; setp.ge.s32 q, %2, 0; " text \
                  " p, p, q; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(s32, 0),       \
                  IN(s32, 1))
-#define CHOOSE(T, text, e)                                                                                                \
-  PUT(T, "{ .reg .pred r; setp.ne.u32 r, %3, 0; " text " %0, %1, %2, r; }" : "=" LETTER_##T(result) : IN(T, 0), IN(T, 1), \
-      "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
+#define CHOOSE(T, text, e)                                                                                      \
+  PUT(T, "{ .reg .pred r; setp.ne.u32 r, %3, 0; " text " %0, %1, %2, r; }" : "=" LETTER_##T(result) : IN(T, 0), \
+      IN(T, 1), "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
 
 }  // namespace
 

@@ -41,14 +41,16 @@ struct Case {
 #define CASE1(D, A, text, e) ENTRY(D, text, e, A_(A), k_##A, NONE, NONE, NONE)
 #define CASE2(D, A, B, text, e) ENTRY(D, text, e, A_(A) B_(B), k_##A, k_##B, NONE, NONE)
 #define CASE3(D, A, B, C, text, e) ENTRY(D, text, e, A_(A) B_(B) C_(C), k_##A, k_##B, k_##C, NONE)
-#define CASE4(D, A, B, C, E, text, e) ENTRY(D, text, e, A_(A) B_(B) C_(C) const E d = from_bits<E>(in[3]);, k_##A, k_##B, k_##C, k_##E)
+#define CASE4(D, A, B, C, E, text, e) \
+  ENTRY(D, text, e, A_(A) B_(B) C_(C) const E d = from_bits<E>(in[3]);, k_##A, k_##B, k_##C, k_##E)
 #define RAW1 CASE1
 #define RAW2 CASE2
 #define RAW3 CASE3
 #define TEST1(A, text, e) ENTRY(u32, text, (e) ? 1 : 0, A_(A), k_##A, NONE, NONE, NONE)
 #define TEST2(A, text, e) ENTRY(u32, text, (e) ? 1 : 0, A_(A) B_(A), k_##A, k_##A, NONE, NONE)
 #define TEST3(A, text, R, e) ENTRY(u32, text " " R, (e) ? 1 : 0, A_(A) B_(A) R_, k_##A, k_##A, Values::lane, NONE)
-#define PAIR_TEST2(A, text, e, f) ENTRY(u32, text " p|q", ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A), k_##A, k_##A, NONE, NONE)
+#define PAIR_TEST2(A, text, e, f) \
+  ENTRY(u32, text " p|q", ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A), k_##A, k_##A, NONE, NONE)
 #define PAIR_TEST3(A, text, R, e, f) \
   ENTRY(u32, text " p|q " R, ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A) R_, k_##A, k_##A, Values::lane, NONE)
 #define TEST_PREDICATES(text, e)                                                                                      \
@@ -93,8 +95,9 @@ std::vector<Bits> edges(Values values) {
   constexpr f32 inf = INFINITY;
   switch (values) {
     case Values::bits16:
-      return {0,   1,   2,   3,   5,    7,      8,      15,     16,     17,     31,     32,     100,    127,    128,    129,
-              200, 255, 256, 257, 1000, 0x7ffe, 0x7fff, 0x8000, 0x8001, 0xaaaa, 0xff7f, 0xff80, 0xff00, 0xfff0, 0xfffe, 0xffff};
+      return {0,      1,      2,      3,      5,      7,      8,      15,     16,     17,    31,
+              32,     100,    127,    128,    129,    200,    255,    256,    257,    1000,  0x7ffe,
+              0x7fff, 0x8000, 0x8001, 0xaaaa, 0xff7f, 0xff80, 0xff00, 0xfff0, 0xfffe, 0xffff};
     case Values::bits32:
       return {0,          1,          2,          3,          8,          16,         31,         32,
               33,         63,         64,         127,        128,        255,        256,        0x0210,
@@ -207,8 +210,10 @@ std::vector<Bits> edges(Values values) {
       return {0x0000, 0x8000, 0x0001, 0x8001, 0x007f, 0x0080, 0x8080, 0x3f80, 0xbf80, 0x3f81, 0x3f7f,
               0x3f00, 0xbf00, 0x3fc0, 0x4020, 0xc020, 0x4049, 0x3dcd, 0x1400, 0x2a3d, 0x5140, 0x5bfc,
               0xd808, 0x6400, 0x7f00, 0x7f7f, 0xff7f, 0x4380, 0x7f80, 0xff80, 0x7fc0, 0xffc1};
-    case Values::halves: return pairs(edges(Values::half), 13);
-    case Values::brains: return pairs(edges(Values::brain), 13);
+    case Values::halves:
+      return pairs(edges(Values::half), 13);
+    case Values::brains:
+      return pairs(edges(Values::brain), 13);
     case Values::lane: {
       std::vector<Bits> list;
       for (Bits i = 0; i < 32; ++i) list.push_back(i);
@@ -219,7 +224,8 @@ std::vector<Bits> edges(Values values) {
       for (int i = -16; i < 16; ++i) list.push_back(to_bits(i));
       return list;
     }
-    case Values::count: break;
+    case Values::count:
+      break;
   }
   return {};
 }
@@ -260,8 +266,8 @@ bool agree(const std::string& type, Bits a, Bits b) {
 void check(void (*kernel)(const uint64_t*, uint64_t*), std::span<const Case> cases) {
   const std::vector<Bits> inputs = operands();
   const Device<Bits> on_device(inputs);
-  const std::vector<Bits> outputs =
-      output_of(cases.size() * kCaseThreads, [&](Bits* to) { launch(kernel, kCaseThreads / 128, 128, 0, on_device.get(), to); });
+  const std::vector<Bits> outputs = output_of(
+      cases.size() * kCaseThreads, [&](Bits* to) { launch(kernel, kCaseThreads / 128, 128, 0, on_device.get(), to); });
   for (size_t i = 0; i < cases.size(); ++i) {
     const Case& one = cases[i];
     size_t wrong = 0;
@@ -272,7 +278,9 @@ void check(void (*kernel)(const uint64_t*, uint64_t*), std::span<const Case> cas
         in[k] = inputs[(static_cast<size_t>(one.operands[k]) * kOperands + k) * kCaseThreads + thread];
       const Bits got = outputs[i * kCaseThreads + thread], wanted = one.formula(in);
       if (agree(one.result, got, wanted)) continue;
-      if (wrong++ == 0) first = fmt::format("of {:#x}, {:#x}, {:#x}, {:#x} is {:#x}, not {:#x}", in[0], in[1], in[2], in[3], got, wanted);
+      if (wrong++ == 0)
+        first =
+            fmt::format("of {:#x}, {:#x}, {:#x}, {:#x} is {:#x}, not {:#x}", in[0], in[1], in[2], in[3], got, wanted);
     }
     EXPECT_EQ(wrong, 0u) << one.text << " (" << one.result << ") " << first;
   }
@@ -327,7 +335,8 @@ Seen seen_in_test_kernels() {
   for (const std::string name : {"values", "memory", "matrix", "warp", "control"})
     for (const Function& function : parse(read_file(ptx_folder() / name / (name + ".ptx")), name).functions)
       for (const Statement& statement : function.statements)
-        if (statement.kind == Statement::Kind::instruction && names.insert(statement.name).second) note(statement, seen);
+        if (statement.kind == Statement::Kind::instruction && names.insert(statement.name).second)
+          note(statement, seen);
   return seen;
 }
 
@@ -343,7 +352,8 @@ TEST(Values, EverySupportedInstructionIsExecuted) {
       for (const std::string& word : slot.alternatives)
         EXPECT_TRUE(found->second[i].contains(word)) << "never executed: " << word << " of " << row.pattern;
       if (slot.optional) {
-        EXPECT_TRUE(found->second[i].contains("")) << "never executed without " << slot.alternatives[0] << ": " << row.pattern;
+        EXPECT_TRUE(found->second[i].contains(""))
+            << "never executed without " << slot.alternatives[0] << ": " << row.pattern;
       }
     }
   }

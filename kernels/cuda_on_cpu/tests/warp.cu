@@ -56,19 +56,23 @@ __global__ void arrivals(uint64_t* __restrict__ outputs) {
   PRODUCED(5, "barrier.cta.arrive.aligned")
 }
 
-#define REDUCED(text, aligned, operands)                                                                                                \
-  {                                                                                                                                     \
-    uint32_t result;                                                                                                                    \
-    asm volatile("{ .reg .pred p, q; setp.ne.u32 q, %1, 0; " text ".and" aligned ".pred p, " operands "; selp.u32 %0, 1, 0, p; }"       \
-                 : "=r"(result)                                                                                                         \
-                 : "r"(holds));                                                                                                         \
-    PUT(result);                                                                                                                        \
-    asm volatile("{ .reg .pred p, q; setp.ne.u32 q, %1, 0; " text ".or" aligned ".pred p, " operands "; selp.u32 %0, 1, 0, p; }"        \
-                 : "=r"(result)                                                                                                         \
-                 : "r"(holds));                                                                                                         \
-    PUT(result);                                                                                                                        \
-    asm volatile("{ .reg .pred q; setp.ne.u32 q, %1, 0; " text ".popc" aligned ".u32 %0, " operands "; }" : "=r"(result) : "r"(holds)); \
-    PUT(result);                                                                                                                        \
+#define REDUCED(text, aligned, operands)                                                                  \
+  {                                                                                                       \
+    uint32_t result;                                                                                      \
+    asm volatile("{ .reg .pred p, q; setp.ne.u32 q, %1, 0; " text ".and" aligned ".pred p, " operands     \
+                 "; selp.u32 %0, 1, 0, p; }"                                                              \
+                 : "=r"(result)                                                                           \
+                 : "r"(holds));                                                                           \
+    PUT(result);                                                                                          \
+    asm volatile("{ .reg .pred p, q; setp.ne.u32 q, %1, 0; " text ".or" aligned ".pred p, " operands      \
+                 "; selp.u32 %0, 1, 0, p; }"                                                              \
+                 : "=r"(result)                                                                           \
+                 : "r"(holds));                                                                           \
+    PUT(result);                                                                                          \
+    asm volatile("{ .reg .pred q; setp.ne.u32 q, %1, 0; " text ".popc" aligned ".u32 %0, " operands "; }" \
+                 : "=r"(result)                                                                           \
+                 : "r"(holds));                                                                           \
+    PUT(result);                                                                                          \
   }
 
 // The predicate holds in the threads from `from` to `to`.
@@ -83,16 +87,18 @@ __global__ void reductions(uint32_t from, uint32_t to, uint64_t* __restrict__ ou
   REDUCED("barrier.cta.red", ".aligned", "1, q")
 }
 
-#define SHUFFLED(mode, lane, clamp, mask)                                                                                                 \
-  {                                                                                                                                       \
-    uint32_t value, in_range;                                                                                                             \
-    asm volatile("{ .reg .pred p; shfl.sync." mode ".b32 %0|p, %2, %3, %4, %5; selp.u32 %1, 1, 0, p; }"                                   \
-                 : "=r"(value), "=r"(in_range)                                                                                            \
-                 : "r"(1000 + threadIdx.x), "r"(lane), "r"(clamp), "r"(mask));                                                            \
-    PUT(value);                                                                                                                           \
-    PUT(in_range);                                                                                                                        \
-    asm volatile("shfl.sync." mode ".b32 %0, %1, %2, %3, %4;" : "=r"(value) : "r"(2000 + threadIdx.x), "r"(lane), "r"(clamp), "r"(mask)); \
-    PUT(value);                                                                                                                           \
+#define SHUFFLED(mode, lane, clamp, mask)                                                               \
+  {                                                                                                     \
+    uint32_t value, in_range;                                                                           \
+    asm volatile("{ .reg .pred p; shfl.sync." mode ".b32 %0|p, %2, %3, %4, %5; selp.u32 %1, 1, 0, p; }" \
+                 : "=r"(value), "=r"(in_range)                                                          \
+                 : "r"(1000 + threadIdx.x), "r"(lane), "r"(clamp), "r"(mask));                          \
+    PUT(value);                                                                                         \
+    PUT(in_range);                                                                                      \
+    asm volatile("shfl.sync." mode ".b32 %0, %1, %2, %3, %4;"                                           \
+                 : "=r"(value)                                                                          \
+                 : "r"(2000 + threadIdx.x), "r"(lane), "r"(clamp), "r"(mask));                          \
+    PUT(value);                                                                                         \
   }
 
 /// Covers 4 modes, 7 lane operands and 4 segment widths, then shuffles within half a warp.
@@ -106,8 +112,10 @@ __global__ void shuffles(uint64_t* __restrict__ outputs) {
       SHUFFLED("idx", by + threadIdx.x % 2, segment | 31, 0xffffffffu)
     }
   const uint32_t half = threadIdx.x % 32 < 16 ? 0x0000ffffu : 0xffff0000u;
-  if (threadIdx.x % 32 < 16) SHUFFLED("bfly", 5, 31, half)
-  else SHUFFLED("bfly", 9, 31, half)
+  if (threadIdx.x % 32 < 16)
+    SHUFFLED("bfly", 5, 31, half)
+  else
+    SHUFFLED("bfly", 9, 31, half)
 }
 
 #define VOTED(predicate, mask)                                                                                    \

@@ -23,7 +23,8 @@ class Results {
   template <class Wanted>
   void expect(const std::string& what, Wanted wanted) {
     for (uint32_t thread = 0; thread < kThreads; ++thread)
-      EXPECT_EQ(words_[at_ * kThreads + thread], Bits{wanted(thread)}) << what << ", thread " << thread << ", result " << at_;
+      EXPECT_EQ(words_[at_ * kThreads + thread], Bits{wanted(thread)})
+          << what << ", thread " << thread << ", result " << at_;
     ++at_;
   }
 
@@ -62,7 +63,10 @@ TEST(Warp, BarriersReduce) {
 std::pair<uint32_t, bool> source_lane(char mode, int lane, int b, int c) {
   const int bval = b & 0x1f, cval = c & 0x1f, segment = c >> 8 & 0x1f;
   const int max_lane = (lane & segment) | (cval & ~segment), min_lane = lane & segment;
-  const int j = mode == 'u' ? lane - bval : mode == 'd' ? lane + bval : mode == 'b' ? lane ^ bval : min_lane | (bval & ~segment);
+  const int j = mode == 'u'   ? lane - bval
+                : mode == 'd' ? lane + bval
+                : mode == 'b' ? lane ^ bval
+                              : min_lane | (bval & ~segment);
   const bool in_range = mode == 'u' ? j >= max_lane : j <= max_lane;
   return {static_cast<uint32_t>(in_range ? j : lane), in_range};
 }
@@ -99,7 +103,8 @@ Members members(uint32_t thread, uint32_t mask) {
 }
 
 /// Checks all results of one COLLECTIVES expansion. mask(thread) gives the members.
-void expect_collectives(Results& results, const std::vector<int32_t>& values, const std::function<uint32_t(uint32_t)>& mask) {
+void expect_collectives(Results& results, const std::vector<int32_t>& values,
+                        const std::function<uint32_t(uint32_t)>& mask) {
   const auto lanes_where = [&](uint32_t thread, const auto& holds) {
     uint32_t lanes = 0;
     for (const uint32_t other : members(thread, mask(thread)))
@@ -116,10 +121,13 @@ void expect_collectives(Results& results, const std::vector<int32_t>& values, co
   expect_votes([](int32_t value) { return value % 3 == 0; });
   expect_votes([](int32_t value) { return value >= 0; });
   expect_votes([](int32_t value) { return value > 1000; });
-  const auto expect_combined = [&](const char* what, const std::function<int64_t(int64_t, int64_t)>& combine, bool is_signed) {
+  const auto expect_combined = [&](const char* what, const std::function<int64_t(int64_t, int64_t)>& combine,
+                                   bool is_signed) {
     results.expect(what, [&](uint32_t thread) {
       const Members all = members(thread, mask(thread));
-      const auto value = [&](uint32_t of) { return is_signed ? int64_t{values[of]} : int64_t{static_cast<uint32_t>(values[of])}; };
+      const auto value = [&](uint32_t of) {
+        return is_signed ? int64_t{values[of]} : int64_t{static_cast<uint32_t>(values[of])};
+      };
       int64_t result = value(all[0]);
       for (size_t i = 1; i < all.size(); ++i) result = combine(result, value(all[i]));
       return static_cast<uint32_t>(result);
@@ -136,10 +144,12 @@ void expect_collectives(Results& results, const std::vector<int32_t>& values, co
   expect_combined("redux and", [](int64_t a, int64_t b) { return a & b; }, false);
   expect_combined("redux or", [](int64_t a, int64_t b) { return a | b; }, false);
   expect_combined("redux xor", [](int64_t a, int64_t b) { return a ^ b; }, false);
-  for (const auto& of :
-       std::vector<std::function<int32_t(int32_t)>>{[](int32_t value) { return value / 4; }, [](int32_t value) { return value % 4; },
-                                                    [](int32_t) { return 7; }, [](int32_t) { return 7; }}) {
-    const auto same = [&](uint32_t thread) { return lanes_where(thread, [&](int32_t value) { return of(value) == of(values[thread]); }); };
+  for (const auto& of : std::vector<std::function<int32_t(int32_t)>>{
+           [](int32_t value) { return value / 4; }, [](int32_t value) { return value % 4; }, [](int32_t) { return 7; },
+           [](int32_t) { return 7; }}) {
+    const auto same = [&](uint32_t thread) {
+      return lanes_where(thread, [&](int32_t value) { return of(value) == of(values[thread]); });
+    };
     const auto whole = [&](uint32_t thread) { return same(thread) == mask(thread) ? mask(thread) : 0; };
     results.expect("match any", same);
     results.expect("match all", whole);
@@ -183,7 +193,8 @@ TEST(Warp, RemainingLanes) {
       const uint32_t next = thread / 32 * 32 + (thread % 32 + 1) % stays;
       return if_here(thread, 10 * next + stays);
     });
-    results.expect("activemask", [&](uint32_t thread) { return if_here(thread, stays == 32 ? 0xffffffff : (1u << stays) - 1); });
+    results.expect("activemask",
+                   [&](uint32_t thread) { return if_here(thread, stays == 32 ? 0xffffffff : (1u << stays) - 1); });
   }
 }
 

@@ -68,7 +68,8 @@ bool Cursor::take(std::string_view wanted) {
 }
 
 void Cursor::expect(char wanted) {
-  if (!take(wanted)) fail(fmt::format("expected '{}' before '{}'", wanted, at_end() ? "the end" : text_.substr(at_, 20)));
+  if (!take(wanted))
+    fail(fmt::format("expected '{}' before '{}'", wanted, at_end() ? "the end" : text_.substr(at_, 20)));
 }
 
 std::string Cursor::identifier() {
@@ -87,7 +88,8 @@ std::string Cursor::opcode_rest() {
   const size_t begin = at_;
   while (at_ < text_.size() && text_[at_] == '.') {
     ++at_;
-    while (at_ < text_.size() && (in_identifier(text_[at_]) || text_.compare(at_, 2, "::") == 0)) at_ += text_[at_] == ':' ? 2 : 1;
+    while (at_ < text_.size() && (in_identifier(text_[at_]) || text_.compare(at_, 2, "::") == 0))
+      at_ += text_[at_] == ':' ? 2 : 1;
   }
   return text_.substr(begin, at_ - begin);
 }
@@ -142,8 +144,10 @@ size_t Cursor::position() {
 std::string Cursor::text_since(size_t position) const {
   std::string result;
   for (size_t i = position; i < at_; ++i)
-    if (!is_space(text_[i])) result += text_[i];
-    else if (!result.empty() && result.back() != ' ') result += ' ';
+    if (!is_space(text_[i]))
+      result += text_[i];
+    else if (!result.empty() && result.back() != ' ')
+      result += ' ';
   if (result.ends_with(' ')) result.pop_back();
   return result;
 }

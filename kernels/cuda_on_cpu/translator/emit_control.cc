@@ -31,7 +31,9 @@ void emit_return(Emitter& emitter, const Instruction& instruction) {
   emitter.line("return;");
 }
 
-void emit_trap(Emitter& emitter, const Instruction&) { emitter.line(fmt::format("stop(thread, {}, \"trap\");", emitter.place())); }
+void emit_trap(Emitter& emitter, const Instruction&) {
+  emitter.line(fmt::format("stop(thread, {}, \"trap\");", emitter.place()));
+}
 
 /// call [(result)], function[, (arguments)]
 void emit_call(Emitter& emitter, const Instruction& instruction) {
@@ -50,7 +52,8 @@ void emit_call(Emitter& emitter, const Instruction& instruction) {
   if (const auto found = functions.find(*name); found != functions.end() && found->second->defined)
     return emitter.line(fmt::format("{}({});", function_name(*name), arguments));
   if (*name == "vprintf") return emitter.line(fmt::format("device_printf({});", arguments));
-  if (*name == "__assertfail") return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.place()));
+  if (*name == "__assertfail")
+    return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.place()));
   emitter.fail(fmt::format("call to unknown function '{}'", *name));
 }
 

@@ -12,7 +12,10 @@ void emit_pack(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
   const auto part_type = [&](const Operand& vector) {
     const unsigned bits = bits_of(type) / static_cast<unsigned>(vector.parts.size());
-    return bits == 8 ? Type::u8 : bits == 16 ? Type::u16 : bits == 32 ? Type::u32 : (emitter.fail("unknown form of vector"), Type::none);
+    return bits == 8    ? Type::u8
+           : bits == 16 ? Type::u16
+           : bits == 32 ? Type::u32
+                        : (emitter.fail("unknown form of vector"), Type::none);
   };
   if (to.is(Operand::Kind::vector)) {
     const Type part = part_type(to);
@@ -24,7 +27,8 @@ void emit_pack(Emitter& emitter, const Instruction& instruction) {
   const Type part = part_type(from);
   std::string whole;
   for (size_t i = 0; i < from.parts.size(); ++i)
-    whole += fmt::format("{}{}({}) << {}", i ? " | " : "", cpp_type(type), emitter.value(from.parts[i], part), i * bits_of(part));
+    whole += fmt::format("{}{}({}) << {}", i ? " | " : "", cpp_type(type), emitter.value(from.parts[i], part),
+                         i * bits_of(part));
   emitter.assign(to, type, whole);
 }
 
@@ -57,26 +61,29 @@ std::vector<Row> convert_rows() {
       {"isspacep (shared|shared::cta)", "pred u64", "$1 - address_of(memory.shared) < thread.shared_bytes", nullptr},
 
       {"cvt (u8|u16|u32|u64|s8|s16|s32|s64) (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "{A}($1)", nullptr},
-      {"cvt sat (u8|u16|u32|u64|s8|s16|s32|s64) (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "saturated_integer<{A}>($1)", nullptr},
-      {"cvt round:(rni|rzi|rmi|rpi) [ftz] [sat] (u8|u16|u32|u64|s8|s16|s32|s64) f32", "A T", "to_integer<{A}, float>(integral_{round}($1))",
+      {"cvt sat (u8|u16|u32|u64|s8|s16|s32|s64) (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "saturated_integer<{A}>($1)",
        nullptr},
-      {"cvt round:(rni|rzi|rmi|rpi) [sat] (u8|u16|u32|u64|s8|s16|s32|s64) f64", "A T", "to_integer<{A}, double>(integral_{round}($1))",
-       nullptr},
+      {"cvt round:(rni|rzi|rmi|rpi) [ftz] [sat] (u8|u16|u32|u64|s8|s16|s32|s64) f32", "A T",
+       "to_integer<{A}, float>(integral_{round}($1))", nullptr},
+      {"cvt round:(rni|rzi|rmi|rpi) [sat] (u8|u16|u32|u64|s8|s16|s32|s64) f64", "A T",
+       "to_integer<{A}, double>(integral_{round}($1))", nullptr},
       {"cvt round:(rni|rzi|rmi|rpi) [ftz] [sat] f32 f32", "A T", "integral_{round}($1)", nullptr},
       {"cvt round:(rni|rzi|rmi|rpi) f64 f64", "A T", "integral_{round}($1)", nullptr},
       {"cvt rn [sat] f32 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "float($1)", nullptr},
-      {"cvt round:(rz|rm|rp) [sat] f32 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "to_float<Rounding::{round}>(odd_double($1))", nullptr},
+      {"cvt round:(rz|rm|rp) [sat] f32 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T",
+       "to_float<Rounding::{round}>(odd_double($1))", nullptr},
       {"cvt rn f64 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "double($1)", nullptr},
       {"cvt [ftz] [sat] f32 f32", "A T", "$1", nullptr},
       {"cvt rn f16 (f32|f64)", "A T", "F16::nearest(double($1))", nullptr},
       {"cvt rn sat f16 f32", "A T", "half_saturated<F16>(F16::nearest(double($1)))", nullptr},
       {"cvt round:(rz|rm|rp) f16 (f32|f64)", "A T", "to_f16<Rounding::{round}>(double($1))", nullptr},
-      {"cvt round:(rn|rz|rm|rp) f16 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T", "to_f16<Rounding::{round}>(odd_double($1))", nullptr},
+      {"cvt round:(rn|rz|rm|rp) f16 (u8|u16|u32|u64|s8|s16|s32|s64)", "A T",
+       "to_f16<Rounding::{round}>(odd_double($1))", nullptr},
       {"cvt f32 f16", "A T", "F16::value($1)", nullptr},
       {"cvt f64 f16", "A T", "double(F16::value($1))", nullptr},
       {"cvt round:(rni|rzi|rmi|rpi) f16 f16", "A T", "F16::nearest(double(integral_{round}(F16::value($1))))", nullptr},
-      {"cvt round:(rni|rzi|rmi|rpi) (u8|u16|u32|u64|s8|s16|s32|s64) f16", "A T", "to_integer<{A}, float>(integral_{round}(F16::value($1)))",
-       nullptr},
+      {"cvt round:(rni|rzi|rmi|rpi) (u8|u16|u32|u64|s8|s16|s32|s64) f16", "A T",
+       "to_integer<{A}, float>(integral_{round}(F16::value($1)))", nullptr},
       {"cvt rn bf16 f32", "A T", "Bf16::nearest(double($1))", nullptr},
       {"cvt rz bf16 f32", "A T", "truncated_bf16($1)", nullptr},
       {"cvt rn f16x2 f32", "A T T", PACKED("F16::nearest"), nullptr},

@@ -38,7 +38,8 @@ std::vector<Row> integer_rows() {
       {"madc lo cc (u32|s32|u64|s64)", "U U U U", "add_with_carry(product($1, $2), $3, carry, carry)", nullptr},
       {"madc lo (u32|s32|u64|s64)", "U U U U", "product($1, $2) + $3 + carry", nullptr},
       {"mad hi cc (u32|s32|u64|s64)", "U T T U", "add_with_carry({U}(product_high($1, $2)), $3, 0, carry)", nullptr},
-      {"madc hi cc (u32|s32|u64|s64)", "U T T U", "add_with_carry({U}(product_high($1, $2)), $3, carry, carry)", nullptr},
+      {"madc hi cc (u32|s32|u64|s64)", "U T T U", "add_with_carry({U}(product_high($1, $2)), $3, carry, carry)",
+       nullptr},
       {"madc hi (u32|s32|u64|s64)", "U T T U", "{U}(product_high($1, $2)) + $3 + carry", nullptr},
 
       {"dp4a (u32) (u32)", "u32 u32 u32 u32", "dot_of_bytes<uint8_t, uint8_t>($1, $2) + $3", nullptr},

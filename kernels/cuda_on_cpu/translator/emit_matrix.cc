@@ -29,7 +29,8 @@ void emit_mma(Emitter& emitter, const Instruction& instruction) {
   emitter.line(fmt::format("{{ const uint32_t a_[] = {{{}}}, b_[] = {{{}}};",
                            values(emitter, fragment(emitter, instruction, 1, of_a), Type::u32),
                            values(emitter, fragment(emitter, instruction, 2, of_b), Type::u32)));
-  emitter.line(fmt::format("const float c_[] = {{{}}}; float d_[4];", values(emitter, fragment(emitter, instruction, 3, 4), Type::f32)));
+  emitter.line(fmt::format("const float c_[] = {{{}}}; float d_[4];",
+                           values(emitter, fragment(emitter, instruction, 3, 4), Type::f32)));
   emitter.line(fmt::format("mma(thread, Element::{}, {}, a_, b_, c_, d_, {});", name_of(element), k, emitter.place()));
   const std::vector<Operand>& to = fragment(emitter, instruction, 0, 4);
   for (size_t i = 0; i < to.size(); ++i) emitter.assign(to[i], Type::f32, fmt::format("d_[{}]", i));
@@ -51,18 +52,20 @@ void emit_ldmatrix(Emitter& emitter, const Instruction& instruction) {
 void emit_async_copy(Emitter& emitter, const Instruction& instruction) {
   const Operand& bytes = instruction.operand(2);
   const size_t without_policy = instruction.operands() - (instruction.has("L2::cache_hint") ? 1 : 0);
-  const bool sizes =
-      bytes.is(Operand::Kind::integer) && (bytes.bits == 16 || (instruction.has("ca") && (bytes.bits == 4 || bytes.bits == 8)));
+  const bool sizes = bytes.is(Operand::Kind::integer) &&
+                     (bytes.bits == 16 || (instruction.has("ca") && (bytes.bits == 4 || bytes.bits == 8)));
   if (!sizes || without_policy < 3 || without_policy > 4) emitter.fail("unknown form of operands");
-  emitter.line(fmt::format("async_copy(thread, uint32_t({}), {}, {}, {}, {});", emitter.address(0), emitter.address(1), bytes.bits,
-                           without_policy == 4 ? emitter.value(3, Type::u32) : std::to_string(bytes.bits), emitter.place()));
+  emitter.line(fmt::format("async_copy(thread, uint32_t({}), {}, {}, {}, {});", emitter.address(0), emitter.address(1),
+                           bytes.bits, without_policy == 4 ? emitter.value(3, Type::u32) : std::to_string(bytes.bits),
+                           emitter.place()));
 }
 
 void emit_commit(Emitter& emitter, const Instruction&) { emitter.line("async_commit(thread);"); }
 
 void emit_wait(Emitter& emitter, const Instruction& instruction) {
-  const std::string code =
-      instruction.has("wait_all") ? "async_wait_all(thread);" : fmt::format("async_wait_group(thread, {});", emitter.value(0, Type::u32));
+  const std::string code = instruction.has("wait_all")
+                               ? "async_wait_all(thread);"
+                               : fmt::format("async_wait_group(thread, {});", emitter.value(0, Type::u32));
   emitter.line(code);
 }
 
@@ -73,15 +76,18 @@ std::vector<Row> matrix_rows() {
       {"mma sync aligned shape:(m16n8k8|m16n8k16) row col (f32) (f16) (f16) (f32)", "x x x x", nullptr, emit_mma},
       {"mma sync aligned shape:(m16n8k8|m16n8k16) row col (f32) (bf16) (bf16) (f32)", "x x x x", nullptr, emit_mma},
       {"mma sync aligned shape:(m16n8k4|m16n8k8) row col (f32) (tf32) (tf32) (f32)", "x x x x", nullptr, emit_mma},
-      {"ldmatrix sync aligned m8n8 count:(x1|x2|x4) [trans] space:[shared|shared::cta] b16", "x x", nullptr, emit_ldmatrix},
-      {"ldmatrix sync aligned count:(x1|x2|x4) [trans] m8n8 space:[shared|shared::cta] b16", "x x", nullptr, emit_ldmatrix},
-      {"cp async (ca|cg) (shared|shared::cta) global [L2::cache_hint] [L2::64B|L2::128B|L2::256B]", "x x x x? x?", nullptr,
-       emit_async_copy},
+      {"ldmatrix sync aligned m8n8 count:(x1|x2|x4) [trans] space:[shared|shared::cta] b16", "x x", nullptr,
+       emit_ldmatrix},
+      {"ldmatrix sync aligned count:(x1|x2|x4) [trans] m8n8 space:[shared|shared::cta] b16", "x x", nullptr,
+       emit_ldmatrix},
+      {"cp async (ca|cg) (shared|shared::cta) global [L2::cache_hint] [L2::64B|L2::128B|L2::256B]", "x x x x? x?",
+       nullptr, emit_async_copy},
       {"cp async commit_group", "", nullptr, emit_commit},
       {"cp async wait_group", "x", nullptr, emit_wait},
       {"cp async wait_all", "", nullptr, emit_wait},
       // Cache policies do not affect values.
-      {"createpolicy fractional (L2::evict_last|L2::evict_normal|L2::evict_first|L2::evict_unchanged) b64", "b64 x?", "0", nullptr},
+      {"createpolicy fractional (L2::evict_last|L2::evict_normal|L2::evict_first|L2::evict_unchanged) b64", "b64 x?",
+       "0", nullptr},
   };
 }
 

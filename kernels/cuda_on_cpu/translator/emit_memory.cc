@@ -17,7 +17,9 @@ std::string space_of(const Instruction& instruction) {
   return space.starts_with("shared") ? "Space::shared" : "Space::" + space;
 }
 
-size_t vector_length(const Instruction& instruction) { return instruction.has("v4") ? 4 : instruction.has("v2") ? 2 : 1; }
+size_t vector_length(const Instruction& instruction) {
+  return instruction.has("v4") ? 4 : instruction.has("v2") ? 2 : 1;
+}
 
 /// The registers of a vector operand, or the operand itself.
 std::vector<Operand> elements(Emitter& emitter, const Instruction& instruction, size_t operand) {
@@ -57,13 +59,15 @@ void check_policy(Emitter& emitter, const Instruction& instruction) {
 }
 
 void emit_release(Emitter& emitter, const Instruction& instruction) {
-  if ((instruction.has("release") || instruction.has("acq_rel")) && !instruction.has("cta")) emitter.line("memory.fence();");
+  if ((instruction.has("release") || instruction.has("acq_rel")) && !instruction.has("cta"))
+    emitter.line("memory.fence();");
 }
 
 /// The plain load before a compare-and-swap loop is not a race, since a stale value only causes another iteration.
 void emit_ld(Emitter& emitter, const Instruction& instruction) {
   check_policy(emitter, instruction);
-  const bool is_atomic = instruction.has("relaxed") || instruction.has("acquire") || emitter.is_swapped(instruction.operand(1));
+  const bool is_atomic =
+      instruction.has("relaxed") || instruction.has("acquire") || emitter.is_swapped(instruction.operand(1));
   assign_elements(emitter, instruction,
                   fmt::format("memory.load<{}, {}{}>({}, {})", space_of(instruction), accessed(instruction),
                               is_atomic ? ", Access::atomic_read" : "", emitter.address(1), emitter.place()));
@@ -73,18 +77,19 @@ void emit_st(Emitter& emitter, const Instruction& instruction) {
   check_policy(emitter, instruction);
   emit_release(emitter, instruction);
   const char* const access = instruction.has("relaxed") || instruction.has("release") ? ", Access::atomic_write" : "";
-  emitter.line(fmt::format("memory.store<{}, {}{}>({}, {}, {});", space_of(instruction), accessed(instruction), access, emitter.address(0),
-                           joined_elements(emitter, instruction), emitter.place()));
+  emitter.line(fmt::format("memory.store<{}, {}{}>({}, {}, {});", space_of(instruction), accessed(instruction), access,
+                           emitter.address(0), joined_elements(emitter, instruction), emitter.place()));
 }
 
 void emit_ld_param(Emitter& emitter, const Instruction& instruction) {
-  assign_elements(emitter, instruction,
-                  fmt::format("read_parameter<{}>({})", accessed(instruction), emitter.parameter_pointer(instruction.operand(1))));
+  assign_elements(
+      emitter, instruction,
+      fmt::format("read_parameter<{}>({})", accessed(instruction), emitter.parameter_pointer(instruction.operand(1))));
 }
 
 void emit_st_param(Emitter& emitter, const Instruction& instruction) {
-  emitter.line(fmt::format("write_parameter<{}>({}, {});", accessed(instruction), emitter.parameter_pointer(instruction.operand(0)),
-                           joined_elements(emitter, instruction)));
+  emitter.line(fmt::format("write_parameter<{}>({}, {});", accessed(instruction),
+                           emitter.parameter_pointer(instruction.operand(0)), joined_elements(emitter, instruction)));
 }
 
 /// Returns the expression that an atomic stores, in terms of the old value `v` and the operands `b` and (for cas) `c`.
@@ -105,23 +110,28 @@ std::string updated(const std::string& operation, Type type) {
 void emit_update(Emitter& emitter, const Instruction& instruction, size_t address) {
   emit_release(emitter, instruction);
   const std::string& operation = instruction.choice("op");
-  const Type type = operation == "add" && is_integer(instruction.type()) ? unsigned_of(instruction.type()) : instruction.type();
+  const Type type =
+      operation == "add" && is_integer(instruction.type()) ? unsigned_of(instruction.type()) : instruction.type();
   const char* const cpp = cpp_type(type);
   std::string code = fmt::format("{{ const {} b = {}", cpp, emitter.value(address + 1, type));
   if (operation == "cas") code += fmt::format(", c = {}", emitter.value(address + 2, type));
   emitter.line(code + ";");
   const std::string expression = updated(operation, type);
-  const std::string update = fmt::format("memory.atomic<{}, {}>({}, [=]({} v) {{ return {}({}); }}, {})", space_of(instruction), cpp,
-                                         emitter.address(address), cpp, cpp, expression, emitter.place());
-  if (address == 0) emitter.line(update + "; }");
-  else emitter.line(emitter.assignment(instruction.operand(0), type, update) + " }");
+  const std::string update =
+      fmt::format("memory.atomic<{}, {}>({}, [=]({} v) {{ return {}({}); }}, {})", space_of(instruction), cpp,
+                  emitter.address(address), cpp, cpp, expression, emitter.place());
+  if (address == 0)
+    emitter.line(update + "; }");
+  else
+    emitter.line(emitter.assignment(instruction.operand(0), type, update) + " }");
 }
 
 void emit_atom(Emitter& emitter, const Instruction& instruction) { emit_update(emitter, instruction, 1); }
 void emit_red(Emitter& emitter, const Instruction& instruction) { emit_update(emitter, instruction, 0); }
 
 #define TYPES "(b8|b16|b32|b64|u8|u16|u32|u64|s8|s16|s32|s64|f32|f64)"
-#define WRITE_HINTS "[L1::evict_normal|L1::evict_unchanged|L1::evict_first|L1::evict_last|L1::no_allocate] [L2::cache_hint] "
+#define WRITE_HINTS \
+  "[L1::evict_normal|L1::evict_unchanged|L1::evict_first|L1::evict_last|L1::no_allocate] [L2::cache_hint] "
 #define HINTS WRITE_HINTS "[L2::64B|L2::128B|L2::256B] "
 #define ORDER "[relaxed|acquire|release|acq_rel] [cta|gpu|sys] space:[global|shared|shared::cta] "
 #define RED_ORDER "[relaxed|release] [cta|gpu|sys] space:[global|shared|shared::cta] "
@@ -130,15 +140,19 @@ void emit_red(Emitter& emitter, const Instruction& instruction) { emit_update(em
 
 std::vector<Row> memory_rows() {
   return {
-      {"ld [weak] space:[global|shared|shared::cta|local|const] [ca|cg|cs|lu|cv] " HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_ld},
+      {"ld [weak] space:[global|shared|shared::cta|local|const] [ca|cg|cs|lu|cv] " HINTS "[v2|v4] " TYPES, "x x x?",
+       nullptr, emit_ld},
       {"ld volatile space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_ld},
-      {"ld (relaxed|acquire) (cta|gpu|sys) space:[global|shared|shared::cta] " HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_ld},
+      {"ld (relaxed|acquire) (cta|gpu|sys) space:[global|shared|shared::cta] " HINTS "[v2|v4] " TYPES, "x x x?",
+       nullptr, emit_ld},
       {"ld space:(global) [ca|cg|cs] nc " HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_ld},
       {"ldu space:(global) [v2|v4] " TYPES, "x x", nullptr, emit_ld},
       {"ld param [v2|v4] (b8|b16|b32|b64|u8|u16|u32|u64|s8|s16|s32|f32|f64)", "x x", nullptr, emit_ld_param},
-      {"st [weak] space:[global|shared|shared::cta|local] [wb|cg|cs|wt] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_st},
+      {"st [weak] space:[global|shared|shared::cta|local] [wb|cg|cs|wt] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?",
+       nullptr, emit_st},
       {"st volatile space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_st},
-      {"st (relaxed|release) (cta|gpu|sys) space:[global|shared|shared::cta] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_st},
+      {"st (relaxed|release) (cta|gpu|sys) space:[global|shared|shared::cta] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?",
+       nullptr, emit_st},
       {"st param [v2|v4] (b8|b16|b32|b64|f32|f64)", "x x", nullptr, emit_st_param},
 
       {"atom " ORDER "op:(add) (u32|s32|u64|f32|f64)", "x x x", nullptr, emit_atom},

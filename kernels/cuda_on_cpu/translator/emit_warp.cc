@@ -8,7 +8,8 @@ namespace {
 
 /// Returns a barrier's id and thread count. A count of 0 means the whole block.
 std::string barrier_operands(Emitter& emitter, size_t first, size_t end) {
-  return fmt::format("thread, {}, {}", emitter.value(first, Type::u32), end > first + 1 ? emitter.value(first + 1, Type::u32) : "0");
+  return fmt::format("thread, {}, {}", emitter.value(first, Type::u32),
+                     end > first + 1 ? emitter.value(first + 1, Type::u32) : "0");
 }
 
 void emit_barrier(Emitter& emitter, const Instruction& instruction) {
@@ -22,10 +23,10 @@ void emit_barrier_arrive(Emitter& emitter, const Instruction&) {
 void emit_barrier_reduce(Emitter& emitter, const Instruction& instruction) {
   const std::string& op = instruction.choice("op");
   const size_t predicate = instruction.operands() - 1;
-  emitter.assign(
-      instruction.operand(0), op == "popc" ? Type::u32 : Type::pred,
-      fmt::format("barrier_reduce({}, Reduction::{}, {}, {}){}", barrier_operands(emitter, 1, predicate), op == "popc" ? op : op + "_",
-                  emitter.value(predicate, Type::pred), emitter.place(), op == "popc" ? "" : " != 0"));
+  emitter.assign(instruction.operand(0), op == "popc" ? Type::u32 : Type::pred,
+                 fmt::format("barrier_reduce({}, Reduction::{}, {}, {}){}", barrier_operands(emitter, 1, predicate),
+                             op == "popc" ? op : op + "_", emitter.value(predicate, Type::pred), emitter.place(),
+                             op == "popc" ? "" : " != 0"));
 }
 
 void emit_warp_barrier(Emitter& emitter, const Instruction&) {
@@ -35,9 +36,10 @@ void emit_warp_barrier(Emitter& emitter, const Instruction&) {
 /// shfl.sync.mode d[|p], a, lane, clamp, mask
 void emit_shuffle(Emitter& emitter, const Instruction& instruction) {
   const Operand& to = instruction.operand(0);
-  emitter.line(fmt::format("{{ bool in_range_; const uint32_t v_ = shuffle(thread, Shuffle::{}, {}, {}, {}, {}, in_range_, {});",
-                           instruction.choice("mode"), emitter.value(1, Type::u32), emitter.value(2, Type::u32),
-                           emitter.value(3, Type::u32), emitter.value(4, Type::u32), emitter.place()));
+  emitter.line(
+      fmt::format("{{ bool in_range_; const uint32_t v_ = shuffle(thread, Shuffle::{}, {}, {}, {}, {}, in_range_, {});",
+                  instruction.choice("mode"), emitter.value(1, Type::u32), emitter.value(2, Type::u32),
+                  emitter.value(3, Type::u32), emitter.value(4, Type::u32), emitter.place()));
   const bool pair = to.is(Operand::Kind::pair);
   emitter.assign(pair ? to.parts[0] : to, Type::u32, "v_");
   if (pair) emitter.assign(to.parts[1], Type::pred, "in_range_");
@@ -48,7 +50,8 @@ void emit_vote(Emitter& emitter, const Instruction& instruction) {
   const std::string& mode = instruction.choice("mode");
   emitter.line(fmt::format("{{ uint32_t members_; const uint32_t holds_ = ballot(thread, {}, {}, members_, {});",
                            emitter.value(2, Type::u32), emitter.value(1, Type::pred), emitter.place()));
-  if (mode == "ballot") emitter.assign(instruction.operand(0), Type::u32, "holds_");
+  if (mode == "ballot")
+    emitter.assign(instruction.operand(0), Type::u32, "holds_");
   else
     emitter.assign(instruction.operand(0), Type::pred,
                    mode == "any"   ? "holds_ != 0"
@@ -62,8 +65,9 @@ void emit_match(Emitter& emitter, const Instruction& instruction) {
   const Operand& to = instruction.operand(0);
   const bool pair = to.is(Operand::Kind::pair), any = instruction.has("any");
   if (pair && any) emitter.fail("unknown form of operands");
-  emitter.line(fmt::format("{{ uint32_t members_; const uint32_t same_ = lanes_with_value(thread, {}, {}, members_, {});",
-                           emitter.value(1, instruction.type()), emitter.value(2, Type::u32), emitter.place()));
+  emitter.line(
+      fmt::format("{{ uint32_t members_; const uint32_t same_ = lanes_with_value(thread, {}, {}, members_, {});",
+                  emitter.value(1, instruction.type()), emitter.value(2, Type::u32), emitter.place()));
   emitter.assign(pair ? to.parts[0] : to, Type::u32, any ? "same_" : "same_ == members_ ? same_ : 0");
   if (pair) emitter.assign(to.parts[1], Type::pred, "same_ == members_");
   emitter.line("}");

@@ -14,7 +14,8 @@ namespace skewbench::cuda_on_cpu::ptx {
 const std::vector<Row>& known_instructions() {
   static const std::vector<Row> all = [] {
     std::vector<Row> rows;
-    for (const auto group : {integer_rows, real_rows, compare_rows, convert_rows, memory_rows, control_rows, warp_rows, matrix_rows}) {
+    for (const auto group :
+         {integer_rows, real_rows, compare_rows, convert_rows, memory_rows, control_rows, warp_rows, matrix_rows}) {
       const std::vector<Row> more = group();
       rows.insert(rows.end(), more.begin(), more.end());
     }
@@ -51,7 +52,8 @@ std::vector<std::string> split(const std::string& text) {
 }
 
 void replace_all(std::string& text, const std::string& what, const std::string& by) {
-  for (size_t at = 0; (at = text.find(what, at)) != std::string::npos; at += by.size()) text.replace(at, what.size(), by);
+  for (size_t at = 0; (at = text.find(what, at)) != std::string::npos; at += by.size())
+    text.replace(at, what.size(), by);
 }
 
 /// Resolves a word of Row::operands to a type for this instruction.
@@ -66,7 +68,8 @@ Type operand_type(const std::string& word, const Instruction& instruction) {
 
 bool operand_count_fits(const Row& row, size_t count) {
   const auto words = split(row.operands);
-  const auto least = std::count_if(words.begin(), words.end(), [](const std::string& word) { return !word.ends_with('?'); });
+  const auto least =
+      std::count_if(words.begin(), words.end(), [](const std::string& word) { return !word.ends_with('?'); });
   return count >= static_cast<size_t>(least) && count <= words.size();
 }
 
@@ -93,13 +96,16 @@ std::string function_name(const std::string& name) { return "function_" + identi
 std::string function_head(const Function& function) {
   std::string head = fmt::format("void {}(Thread& thread", function_name(function.name));
   for (const Variable& result : function.results) head += fmt::format(", std::byte* {}", identifier(result.name));
-  for (const Variable& parameter : function.parameters) head += fmt::format(", std::byte* {}", identifier(parameter.name));
+  for (const Variable& parameter : function.parameters)
+    head += fmt::format(", std::byte* {}", identifier(parameter.name));
   return head + ")";
 }
 
-Emitter::Emitter(KernelContext& context, const Function& function) : context_(context), function_(function), registers_(function) {
+Emitter::Emitter(KernelContext& context, const Function& function)
+    : context_(context), function_(function), registers_(function) {
   for (const Statement& statement : function.statements)
-    if (statement.name.starts_with("atom.") && std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
+    if (statement.name.starts_with("atom.") &&
+        std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
         statement.operands.size() > 1 && statement.operands[1].is(Operand::Kind::address))
       swapped_.push_back(&statement.operands[1]);
 }
@@ -107,13 +113,15 @@ Emitter::Emitter(KernelContext& context, const Function& function) : context_(co
 bool Emitter::is_swapped(const Operand& address) const {
   return std::any_of(swapped_.begin(), swapped_.end(), [&](const Operand* swapped) {
     const Operand &a = swapped->parts[0], &b = address.parts[0];
-    return swapped->offset == address.offset && a.kind == b.kind && a.index == b.index && a.bits == b.bits && a.name == b.name;
+    return swapped->offset == address.offset && a.kind == b.kind && a.index == b.index && a.bits == b.bits &&
+           a.name == b.name;
   });
 }
 
 void Emitter::fail(const std::string& what) const {
-  throw Error(fmt::format("{}:{}: {} in {}: {}", context_.module.path, statement_ ? statement_->origin.ptx_line : function_.origin.ptx_line,
-                          what, function_.name, statement_ ? statement_->text : ""));
+  throw Error(fmt::format("{}:{}: {} in {}: {}", context_.module.path,
+                          statement_ ? statement_->origin.ptx_line : function_.origin.ptx_line, what, function_.name,
+                          statement_ ? statement_->text : ""));
 }
 
 std::string Emitter::emit() {
@@ -127,7 +135,8 @@ std::string Emitter::emit() {
 }
 
 void Emitter::emit_head() {
-  code_ += function_.entry ? "void body(Thread& thread, const std::byte* parameters) {\n" : function_head(function_) + " {\n";
+  code_ += function_.entry ? "void body(Thread& thread, const std::byte* parameters) {\n"
+                           : function_head(function_) + " {\n";
   line("const Memory memory(thread);");
 }
 
@@ -137,14 +146,16 @@ void Emitter::emit_variables() {
     if (variable.space == shared) continue;  // laid out by the kernel
     line(fmt::format("alignas({}) std::byte {}[{}];", std::max(variable.align, 8u), identifier(variable.name),
                      std::max<uint64_t>(variable.bytes(), 1)));
-    if (variable.space == local) line(fmt::format("declare_local(thread, {}, {});", identifier(variable.name), variable.bytes()));
+    if (variable.space == local)
+      line(fmt::format("declare_local(thread, {}, {});", identifier(variable.name), variable.bytes()));
   }
 }
 
 /// Generic accesses can reach a kernel's parameters only if their address is taken.
 void Emitter::emit_parameters() {
-  const bool addressed = std::any_of(function_.statements.begin(), function_.statements.end(),
-                                     [](const Statement& statement) { return statement.name.starts_with("cvta.param"); });
+  const bool addressed =
+      std::any_of(function_.statements.begin(), function_.statements.end(),
+                  [](const Statement& statement) { return statement.name.starts_with("cvta.param"); });
   if (!function_.entry || !addressed) return;
   const Variable& last = function_.parameters.back();
   line(fmt::format("declare_local(thread, parameters, {});", parameter_offset(function_, last.name) + last.bytes()));
@@ -170,7 +181,9 @@ void Emitter::count_block(size_t index) {
     if (statement.kind == Statement::Kind::label) break;
     if (statement.kind != Statement::Kind::instruction) continue;
     ++count;
-    if (statement.words[0] == "bra" || statement.words[0] == "brx" || statement.words[0] == "ret" || statement.words[0] == "exit") break;
+    if (statement.words[0] == "bra" || statement.words[0] == "brx" || statement.words[0] == "ret" ||
+        statement.words[0] == "exit")
+      break;
   }
   if (count > 0) line(fmt::format("memory.count({});", count));
 }
@@ -200,9 +213,12 @@ void Emitter::emit_statement(size_t index) {
 void Emitter::emit_instruction(const Instruction& instruction, const Row& row) {
   const Statement& statement = instruction.statement();
   if (statement.guard >= 0)
-    line(fmt::format("if ({}{}) {{", statement.guard_negated ? "!" : "", registers_.name(static_cast<uint32_t>(statement.guard))));
-  if (row.expression != nullptr) emit_expression(instruction, row);
-  else row.emit(*this, instruction);
+    line(fmt::format("if ({}{}) {{", statement.guard_negated ? "!" : "",
+                     registers_.name(static_cast<uint32_t>(statement.guard))));
+  if (row.expression != nullptr)
+    emit_expression(instruction, row);
+  else
+    row.emit(*this, instruction);
   if (statement.guard >= 0) line("}");
 }
 
@@ -225,7 +241,8 @@ void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   if (bits_of(own) > 1) replace_all(expression, "{U}", cpp_type(unsigned_of(own)));
   if (bits_of(own) > 1 && bits_of(own) < 64) replace_all(expression, "{W}", cpp_type(twice_as_wide(own)));
   replace_all(expression, "{bits}", std::to_string(bits_of(own)));
-  for (const auto& name : {"round", "op", "mode", "format"}) replace_all(expression, fmt::format("{{{}}}", name), instruction.choice(name));
+  for (const auto& name : {"round", "op", "mode", "format"})
+    replace_all(expression, fmt::format("{{{}}}", name), instruction.choice(name));
   const Type result = operand_type(words[0], instruction);
   if (flushes && result == Type::f32) expression = fmt::format("flushed({})", expression);
   if (instruction.has("sat") && result == Type::f32) expression = fmt::format("saturated({})", expression);

@@ -54,8 +54,9 @@ class BodyParser {
   std::vector<Scope> scopes_;
   uint32_t scope_count_ = 0;
   Origin origin_;
-  std::unordered_map<std::string, std::string> labels_;             // "scope/label" to its unique name
-  std::vector<std::pair<size_t, std::vector<uint32_t>>> branches_;  // statements that use labels, with their enclosing scopes
+  std::unordered_map<std::string, std::string> labels_;  // "scope/label" to its unique name
+  std::vector<std::pair<size_t, std::vector<uint32_t>>>
+      branches_;  // statements that use labels, with their enclosing scopes
 };
 
 void BodyParser::parse_block() {
@@ -64,9 +65,12 @@ void BodyParser::parse_block() {
   while (!cursor_.take('}')) {
     const char first = cursor_.next();
     if (first == 0) cursor_.fail("unterminated function");
-    if (first == '{') parse_block();
-    else if (first == '.') parse_directive();
-    else if (!cursor_.take(';')) parse_statement();
+    if (first == '{')
+      parse_block();
+    else if (first == '.')
+      parse_directive();
+    else if (!cursor_.take(';'))
+      parse_statement();
   }
   scopes_.pop_back();
 }
@@ -129,7 +133,8 @@ void BodyParser::parse_line_directive() {
   if (line == 0) return;
   origin_ = {origin_.ptx_line, file, line};
   for (std::string word; text >> word;)
-    if (word == "inlined_at" && !(text >> origin_.caller_file >> origin_.caller_line)) cursor_.fail("inlined_at without a file and a line");
+    if (word == "inlined_at" && !(text >> origin_.caller_file >> origin_.caller_line))
+      cursor_.fail("inlined_at without a file and a line");
 }
 
 void BodyParser::parse_pragma() {
@@ -207,8 +212,9 @@ void BodyParser::parse_instruction(Statement statement, std::string word) {
 void BodyParser::resolve_labels(Statement& statement, const std::vector<uint32_t>& scopes) {
   for (Operand& operand : statement.operands) {
     if (!operand.is(Operand::Kind::symbol)) continue;
-    const auto visible = std::find_if(scopes.rbegin(), scopes.rend(),
-                                      [&](uint32_t scope) { return labels_.contains(fmt::format("{}/{}", scope, operand.name)); });
+    const auto visible = std::find_if(scopes.rbegin(), scopes.rend(), [&](uint32_t scope) {
+      return labels_.contains(fmt::format("{}/{}", scope, operand.name));
+    });
     if (visible == scopes.rend()) cursor_.fail(fmt::format("unknown label '{}' in {}", operand.name, function_.name));
     operand.name = labels_[fmt::format("{}/{}", *visible, operand.name)];
   }
@@ -216,7 +222,8 @@ void BodyParser::resolve_labels(Statement& statement, const std::vector<uint32_t
 
 int BodyParser::find_register(const std::string& name) const {
   for (auto scope = scopes_.rbegin(); scope != scopes_.rend(); ++scope)
-    if (const auto found = scope->registers.find(name); found != scope->registers.end()) return static_cast<int>(found->second);
+    if (const auto found = scope->registers.find(name); found != scope->registers.end())
+      return static_cast<int>(found->second);
   return -1;
 }
 
@@ -273,7 +280,8 @@ Operand BodyParser::parse_number() {
                                              {"0D", Operand::Kind::real64, 16}}) {
     if (!cursor_.take(prefix)) continue;
     const std::string hexadecimal = cursor_.identifier();
-    if (hexadecimal.size() != static_cast<size_t>(digits)) cursor_.fail(fmt::format("'{}{}' is not a constant", prefix, hexadecimal));
+    if (hexadecimal.size() != static_cast<size_t>(digits))
+      cursor_.fail(fmt::format("'{}{}' is not a constant", prefix, hexadecimal));
     number.kind = kind;
     number.bits = std::stoull(hexadecimal, nullptr, 16);
     return number;
@@ -320,7 +328,8 @@ std::vector<Variable> parse_parameters(Cursor& cursor) {
   cursor.expect('(');
   if (cursor.take(')')) return parameters;
   do {
-    if (const std::string word = cursor.directive(); word != "param") cursor.fail(fmt::format("unknown word '.{}' for a parameter", word));
+    if (const std::string word = cursor.directive(); word != "param")
+      cursor.fail(fmt::format("unknown word '.{}' for a parameter", word));
     parameters.push_back(parse_variable(cursor, Variable::Space::parameter));
   } while (cursor.take(','));
   cursor.expect(')');

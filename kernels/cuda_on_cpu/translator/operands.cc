@@ -11,32 +11,38 @@ namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
 std::string real_literal(uint64_t bits, Type type) {
-  const double value = type == Type::f32 ? double{std::bit_cast<float>(static_cast<uint32_t>(bits))} : std::bit_cast<double>(bits);
+  const double value =
+      type == Type::f32 ? double{std::bit_cast<float>(static_cast<uint32_t>(bits))} : std::bit_cast<double>(bits);
   const char* const suffix = type == Type::f32 ? "f" : "";
   if (std::isfinite(value)) return fmt::format("{:a}{}", value, suffix);
-  return type == Type::f32 ? fmt::format("bits<float>({:#x}u)", bits) : fmt::format("bits<double>(uint64_t{{{:#x}}})", bits);
+  return type == Type::f32 ? fmt::format("bits<float>({:#x}u)", bits)
+                           : fmt::format("bits<double>(uint64_t{{{:#x}}})", bits);
 }
 
 }  // namespace
 
 std::string integer_literal(uint64_t bits, Type type) {
   switch (type) {
-    case Type::pred: return bits != 0 ? "true" : "false";
+    case Type::pred:
+      return bits != 0 ? "true" : "false";
     case Type::s32: {
       const auto value = static_cast<int32_t>(bits);
       return value == INT32_MIN ? "(-2147483647 - 1)" : fmt::format("{}", value);
     }
     case Type::u32:
-    case Type::b32: return fmt::format("{}u", static_cast<uint32_t>(bits));
+    case Type::b32:
+      return fmt::format("{}u", static_cast<uint32_t>(bits));
     case Type::s64: {
       const auto value = static_cast<int64_t>(bits);
       return value == INT64_MIN ? "INT64_MIN" : fmt::format("int64_t{{{}}}", value);
     }
     case Type::u64:
-    case Type::b64: return fmt::format("uint64_t{{{}u}}", bits);
+    case Type::b64:
+      return fmt::format("uint64_t{{{}u}}", bits);
     default:
       return fmt::format("{}({})", cpp_type(type),
-                         is_signed(type) ? static_cast<int64_t>(bits) : static_cast<int64_t>(bits & ((uint64_t{1} << bits_of(type)) - 1)));
+                         is_signed(type) ? static_cast<int64_t>(bits)
+                                         : static_cast<int64_t>(bits & ((uint64_t{1} << bits_of(type)) - 1)));
   }
 }
 
@@ -57,12 +63,18 @@ std::string Emitter::value(const Operand& operand, Type type) {
       if (bits_of(held) < bits_of(type)) fail(fmt::format("operand '{}' narrower than its type", operand.name));
       return fmt::format("{}({})", cpp_type(type), name);
     }
-    case Operand::Kind::integer: return constant(operand.bits, Type::none, type);
-    case Operand::Kind::real32: return constant(operand.bits, Type::f32, type);
-    case Operand::Kind::real64: return constant(operand.bits, Type::f64, type);
-    case Operand::Kind::special: return special(operand.name, type);
-    case Operand::Kind::symbol: return fmt::format("{}({})", cpp_type(type), symbol_address(operand));
-    default: fail("unknown form of operand");
+    case Operand::Kind::integer:
+      return constant(operand.bits, Type::none, type);
+    case Operand::Kind::real32:
+      return constant(operand.bits, Type::f32, type);
+    case Operand::Kind::real64:
+      return constant(operand.bits, Type::f64, type);
+    case Operand::Kind::special:
+      return special(operand.name, type);
+    case Operand::Kind::symbol:
+      return fmt::format("{}({})", cpp_type(type), symbol_address(operand));
+    default:
+      fail("unknown form of operand");
   }
 }
 
@@ -96,8 +108,9 @@ std::string Emitter::special(const std::string& name, Type type) {
   }();
   const auto found = known.find(name);
   if (found == known.end()) fail(fmt::format("unknown special register '{}'", name));
-  const std::string text =
-      name == "%dynamic_smem_size" ? fmt::format("(thread.shared_bytes - {}u)", context_.static_shared_bytes) : found->second;
+  const std::string text = name == "%dynamic_smem_size"
+                               ? fmt::format("(thread.shared_bytes - {}u)", context_.static_shared_bytes)
+                               : found->second;
   return fmt::format("{}({})", cpp_type(type), text);
 }
 
@@ -107,13 +120,16 @@ std::string Emitter::symbol_address(const Operand& operand) {
   const auto is_named = [&](const Variable& variable) { return variable.name == name; };
   if (const auto shared = context_.shared_offsets.find(name); shared != context_.shared_offsets.end())
     base = fmt::format("uint64_t{{{}}}", shared->second);
-  else if (context_.globals.contains(name)) base = "address_of_" + identifier(name);
+  else if (context_.globals.contains(name))
+    base = "address_of_" + identifier(name);
   else if (const auto& p = function_.parameters; function_.entry && std::any_of(p.begin(), p.end(), is_named))
     base = fmt::format("address_of(parameters + {})", parameter_offset(function_, name));
-  else if (std::any_of(p.begin(), p.end(), is_named) || std::any_of(function_.results.begin(), function_.results.end(), is_named) ||
+  else if (std::any_of(p.begin(), p.end(), is_named) ||
+           std::any_of(function_.results.begin(), function_.results.end(), is_named) ||
            std::any_of(function_.variables.begin(), function_.variables.end(), is_named))
     base = fmt::format("address_of({})", identifier(name));
-  else fail(fmt::format("unknown name '{}'", name));
+  else
+    fail(fmt::format("unknown name '{}'", name));
   return operand.offset == 0 ? base : fmt::format("({} + {})", base, operand.offset);
 }
 
@@ -130,10 +146,12 @@ std::string Emitter::address(size_t i) {
 std::string Emitter::parameter_pointer(const Operand& operand) {
   if (!operand.is(Operand::Kind::address)) fail("operand is not an address");
   const Operand& base = operand.parts[0];
-  if (base.is(Operand::Kind::register_)) return fmt::format("pointer_to({} + {})", value(base, Type::u64), operand.offset);
+  if (base.is(Operand::Kind::register_))
+    return fmt::format("pointer_to({} + {})", value(base, Type::u64), operand.offset);
   if (!base.is(Operand::Kind::symbol)) fail("unknown form of parameter");
   const auto& p = function_.parameters;
-  const bool of_kernel = function_.entry && std::any_of(p.begin(), p.end(), [&](const Variable& v) { return v.name == base.name; });
+  const bool of_kernel =
+      function_.entry && std::any_of(p.begin(), p.end(), [&](const Variable& v) { return v.name == base.name; });
   return of_kernel ? fmt::format("parameters + {}", parameter_offset(function_, base.name) + operand.offset)
                    : fmt::format("{} + {}", identifier(base.name), operand.offset);
 }
@@ -152,6 +170,8 @@ std::string Emitter::assignment(const Operand& operand, Type type, const std::st
   return fmt::format("{} = {}({});", name, cpp_type(type), expression);  // extended according to its signedness
 }
 
-void Emitter::assign(const Operand& operand, Type type, const std::string& expression) { line(assignment(operand, type, expression)); }
+void Emitter::assign(const Operand& operand, Type type, const std::string& expression) {
+  line(assignment(operand, type, expression));
+}
 
 }  // namespace skewbench::cuda_on_cpu::ptx

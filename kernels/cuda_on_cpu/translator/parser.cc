@@ -41,8 +41,10 @@ void parse_initial(Cursor& cursor, std::vector<Initial>& into) {
     const size_t begin = cursor.position();
     if (cursor.take("0f") || cursor.take("0F") || cursor.take("0d") || cursor.take("0D"))
       value.bits = std::stoull(cursor.identifier(), nullptr, 16);
-    else value.bits = cursor.number();
-    if (cursor.next() == '(') cursor.fail(fmt::format("unknown form of initial value '{}(...)'", cursor.text_since(begin)));
+    else
+      value.bits = cursor.number();
+    if (cursor.next() == '(')
+      cursor.fail(fmt::format("unknown form of initial value '{}(...)'", cursor.text_since(begin)));
   } else {
     value.symbol = cursor.identifier();
     if (value.symbol == "generic" && cursor.take('(')) {

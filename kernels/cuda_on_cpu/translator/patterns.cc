@@ -31,8 +31,8 @@ std::vector<std::string> Pattern::match(const std::vector<std::string>& words) c
   std::vector<std::string> picks;
   size_t at = 0;
   for (const Slot& slot : slots_) {
-    const bool fits =
-        at < words.size() && std::find(slot.alternatives.begin(), slot.alternatives.end(), words[at]) != slot.alternatives.end();
+    const bool fits = at < words.size() && std::find(slot.alternatives.begin(), slot.alternatives.end(), words[at]) !=
+                                               slot.alternatives.end();
     if (!fits && !slot.optional) return {};
     picks.push_back(fits ? words[at++] : "");
   }
@@ -47,7 +47,9 @@ Instruction::Instruction(const Statement& statement, const Pattern& pattern, std
   if (types_.empty()) types_.push_back(Type::none);
 }
 
-bool Instruction::has(std::string_view word) const { return std::find(picks_.begin() + 1, picks_.end(), word) != picks_.end(); }
+bool Instruction::has(std::string_view word) const {
+  return std::find(picks_.begin() + 1, picks_.end(), word) != picks_.end();
+}
 
 const std::string& Instruction::choice(std::string_view slot) const {
   static const std::string none;

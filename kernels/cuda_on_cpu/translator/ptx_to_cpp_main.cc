@@ -19,9 +19,12 @@ struct Arguments {
 
 bool parse_arguments(const std::vector<std::string>& words, Arguments& into) {
   for (size_t i = 0; i < words.size(); ++i) {
-    if (words[i] == "-o" && i + 1 < words.size()) into.to = words[++i];
-    else if (into.from.empty() && !words[i].starts_with('-')) into.from = words[i];
-    else return false;
+    if (words[i] == "-o" && i + 1 < words.size())
+      into.to = words[++i];
+    else if (into.from.empty() && !words[i].starts_with('-'))
+      into.from = words[i];
+    else
+      return false;
   }
   return !into.from.empty() && !into.to.empty();
 }

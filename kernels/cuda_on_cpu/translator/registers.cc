@@ -50,8 +50,10 @@ void RegisterTypes::note_uses(const Function& function) {
     bool f32 = false, other = false;
     for (const std::string& word : statement.words) {
       const Type type = type_named(word);
-      if (type == Type::f32) f32 = true;
-      else if (type != Type::none) other = true;
+      if (type == Type::f32)
+        f32 = true;
+      else if (type != Type::none)
+        other = true;
     }
     const std::string& opcode = statement.words[0];
     const bool moves = !f32 && (opcode == "mov" || opcode == "ld" || opcode == "st") && statement.words.back() == "b32";
@@ -59,8 +61,10 @@ void RegisterTypes::note_uses(const Function& function) {
       for_each_register(operand, [&](const Operand& reg) {
         used_[reg.index] = true;
         const bool in_address = operand.is(Operand::Kind::address);
-        if (f32 && !other && !in_address) uses[reg.index].as_f32 = true;
-        else if (!moves || in_address) uses[reg.index].as_bits = true;
+        if (f32 && !other && !in_address)
+          uses[reg.index].as_f32 = true;
+        else if (!moves || in_address)
+          uses[reg.index].as_bits = true;
       });
   }
   for (size_t i = 0; i < types_.size(); ++i)

@@ -35,15 +35,17 @@ std::string emit_variable(const Variable& variable) {
   std::string code = fmt::format("uint64_t address_of_{};\n", name);
   std::string initial = "nullptr";
   if (!variable.initial.empty()) {
-    code += fmt::format("alignas(8) unsigned char initial_{}[{}] = {{{}}};\n", name, variable.bytes(), initial_bytes(variable));
+    code += fmt::format("alignas(8) unsigned char initial_{}[{}] = {{{}}};\n", name, variable.bytes(),
+                        initial_bytes(variable));
     initial = "initial_" + name;
   }
   for (size_t i = 0; i < variable.initial.size(); ++i)
     if (const Initial& value = variable.initial[i]; !value.symbol.empty())
-      code += fmt::format("const bool points_{}_{} = (write_parameter<uint64_t>(initial_{} + {}, address_of_{} + {}), true);\n", name, i,
-                          name, i * bytes_of(variable.type), identifier(value.symbol), value.offset);
-  return code + fmt::format("const RegisteredVariable variable_{}({}, {}, {}, &address_of_{});\n\n", name, quoted(variable.name),
-                            variable.bytes(), initial, name);
+      code += fmt::format(
+          "const bool points_{}_{} = (write_parameter<uint64_t>(initial_{} + {}, address_of_{} + {}), true);\n", name,
+          i, name, i * bytes_of(variable.type), identifier(value.symbol), value.offset);
+  return code + fmt::format("const RegisteredVariable variable_{}({}, {}, {}, &address_of_{});\n\n", name,
+                            quoted(variable.name), variable.bytes(), initial, name);
 }
 
 // An initialiser may take the address of a variable only if that variable was registered earlier in the file.
@@ -51,8 +53,8 @@ void check_initial(const Module& module, const Variable& variable, const std::se
   for (const Initial& value : variable.initial) {
     if (value.symbol.empty()) continue;
     if (!known.contains(value.symbol) || bytes_of(variable.type) != 8)
-      throw Error(fmt::format("{}:{}: unknown form of initial value '{}' of {}", module.path, variable.origin.ptx_line, value.symbol,
-                              variable.name));
+      throw Error(fmt::format("{}:{}: unknown form of initial value '{}' of {}", module.path, variable.origin.ptx_line,
+                              value.symbol, variable.name));
   }
 }
 
@@ -117,7 +119,8 @@ std::string emit_places(const KernelContext& context) {
   std::string code = fmt::format("constexpr SourceLine places[{}] = {{\n", context.places.size() + 1);
   for (const Statement& statement : context.places) {
     const auto [file, line] = source_of(context.module, statement.origin);
-    code += fmt::format("  {{{}, {}, {}, {}}},\n", quoted(file), line, statement.origin.ptx_line, quoted(statement.text));
+    code +=
+        fmt::format("  {{{}, {}, {}, {}}},\n", quoted(file), line, statement.origin.ptx_line, quoted(statement.text));
   }
   return code + "};\n";
 }
@@ -132,7 +135,8 @@ std::string emit_registration(const KernelContext& context) {
 }
 
 std::string emit_kernel(const Module& module, const Function& kernel, size_t number) {
-  KernelContext context{.module = module, .kernel = kernel, .shared_offsets = {}, .globals = {}, .functions = {}, .places = {}};
+  KernelContext context{
+      .module = module, .kernel = kernel, .shared_offsets = {}, .globals = {}, .functions = {}, .places = {}};
   for (const Variable& variable : module.variables)
     if (variable.space != Variable::Space::shared) context.globals[variable.name] = &variable;
   for (const Function& function : module.functions)
@@ -148,8 +152,8 @@ std::string emit_kernel(const Module& module, const Function& kernel, size_t num
     if (!(*function)->entry) heads += function_head(**function) + ";\n";
     bodies += fmt::format("\n{}", Emitter(context, **function).emit());
   }
-  return fmt::format("// {}\nnamespace kernel_{} {{\n{}{}{}{}}}  // namespace kernel_{}\n\n", kernel.name, number, emit_places(context),
-                     heads, bodies, emit_registration(context), number);
+  return fmt::format("// {}\nnamespace kernel_{} {{\n{}{}{}{}}}  // namespace kernel_{}\n\n", kernel.name, number,
+                     emit_places(context), heads, bodies, emit_registration(context), number);
 }
 
 }  // namespace
