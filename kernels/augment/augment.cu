@@ -1,8 +1,9 @@
 // Mirror and crop in one pass. Each output byte gathers its source, so the output needs no zeroing.
 //
 // v1 byte_per_thread  Compulsory traffic with 1-byte accesses. A warp reads one or two sectors, even in a mirrored row.
-// v2 four_bytes       One store per four bytes. A crop misaligns the sources, so they are gathered one by one from one cache line. The
-//                     image size and the address of out must be multiples of 4 bytes, as for 28x28, 32x32 and 224x224 pixels.
+// v2 four_bytes       One store per four bytes. A crop misaligns the sources, so they are gathered one by one from one
+//                     cache line. The image size and the address of out must be multiples of 4 bytes, as for 28x28,
+//                     32x32 and 224x224 pixels.
 //
 // v3 bilinear         Resizes a box by interpolating each byte from four. Adjacent lanes read adjacent bytes.
 //

@@ -5,9 +5,10 @@
 //               zero bytes where row y + down_i or column x + right_i lies outside the image
 // That is, the image is mirrored first, then zero-padded and cropped.
 //
-// If the input has a different size [from_h, from_w], the box of [height_i, width_i] pixels at (down_i, right_i) of the mirrored image is
-// resized to [h, w]. Elements must then be bytes. Interpolation is bilinear between pixel centres, in integer 256ths of a pixel, so all
-// versions round alike. A box of h x w pixels is copied unchanged. Shrinking to less than half skips pixels.
+// If the input has a different size [from_h, from_w], the box of [height_i, width_i] pixels at (down_i, right_i) of the
+// mirrored image is resized to [h, w]. Elements must then be bytes. Interpolation is bilinear between pixel centres,
+// in integer 256ths of a pixel, so all versions round alike. A box of h x w pixels is copied unchanged.
+// Shrinking to less than half skips pixels.
 #pragma once
 
 #include <algorithm>
@@ -33,8 +34,8 @@ struct Problem {
   int64_t bytes_in() const { return stretches() ? from_h * from_w * pixel_bytes : image_bytes(); }
 };
 
-/// Maps output position `to` of `extent` into a box of `box` pixels: `part` 256ths of the way from pixel `first` to pixel `second`.
-/// Requires extent * box < 2^24.
+/// Maps output position `to` of `extent` into a box of `box` pixels: `part` 256ths of the way from pixel `first` to
+/// pixel `second`. Requires extent * box < 2^24.
 struct Between {
   SKEWBENCH_HOST_DEVICE Between(uint32_t to, uint32_t extent, uint32_t box) {
     const uint32_t centre = (2 * to + 1) * box * 128 / extent;  // 128 is half a pixel

@@ -1,4 +1,5 @@
-// Compares every CUDA version with the reference byte for byte, for all shifts of a small image and sizes near the block size.
+// Compares every CUDA version with the reference byte for byte, for all shifts of a small image and sizes near
+// the block size.
 #include "kernels/augment/augment.h"
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// Mirroring and cropping work in place. Rows are mirrored by swapping pixels, then moved in an order that reads each row before overwriting
-// it. Resizing interpolates between two rows first, then between pairs of pixels.
+// Mirroring and cropping work in place. Rows are mirrored by swapping pixels, then moved in an order that reads each
+// row before overwriting it. Resizing interpolates between two rows first, then between pairs of pixels.
 #include "kernels/augment/augment.h"
 
 #include <algorithm>
@@ -20,8 +20,8 @@ void mirror_image(const Problem& problem, uint8_t* image) {
 // Moves pixel (down + y, right + x) to (y, x).
 void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* image) {
   const int64_t row_bytes = problem.row_bytes(), pixel = problem.pixel_bytes;
-  const int64_t columns =
-      std::max<int64_t>(problem.w - std::abs(right), 0);  // columns whose source is inside the image
+  // Columns whose source is inside the image.
+  const int64_t columns = std::max<int64_t>(problem.w - std::abs(right), 0);
   const int64_t to = std::min(std::max<int64_t>(-right, 0), problem.w), from = std::max<int64_t>(right, 0);
   const auto bytes = [pixel](int64_t pixels) { return static_cast<std::size_t>(pixels * pixel); };
   for (int64_t i = 0; i < problem.h; ++i) {
@@ -81,8 +81,9 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     const auto part = static_cast<uint16_t>(at.part), rest = static_cast<uint16_t>(256 - at.part);
     for (int64_t i = begin; i < end; ++i)
       mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
+    // RGB: lets the compiler unroll the loop.
     if (pixel == 3)
-      mix_columns(std::integral_constant<int64_t, 3>(), out);  // RGB: lets the compiler unroll the loop
+      mix_columns(std::integral_constant<int64_t, 3>(), out);
     else
       mix_columns(pixel, out);
   }

@@ -39,8 +39,8 @@ TEST(AugmentRef, HandComputed) {
   EXPECT_EQ(reference(problem, image, {{0, 1, 0}}), (Bytes{4, 5, 6, 0, 0, 0}));
   EXPECT_EQ(reference(problem, image, {{0, -1, 0}}), (Bytes{0, 0, 0, 1, 2, 3}));
   EXPECT_EQ(reference(problem, image, {{0, 0, 1}}), (Bytes{2, 3, 0, 5, 6, 0}));
-  EXPECT_EQ(reference(problem, image, {{1, 0, 1}}),
-            (Bytes{2, 1, 0, 5, 4, 0}));  // mirrored to 3 2 1, then columns 1 and 2
+  // Mirrored to 3 2 1, then columns 1 and 2.
+  EXPECT_EQ(reference(problem, image, {{1, 0, 1}}), (Bytes{2, 1, 0, 5, 4, 0}));
   EXPECT_EQ(reference(problem, image, {{1, 1, -2}}), (Bytes{0, 0, 6, 0, 0, 0}));
   EXPECT_EQ(reference(problem, image, {{0, 5, 0}}), Bytes(6, 0));
   EXPECT_EQ(reference({1, 3, 2}, image, {{1, 0, 0}}), (Bytes{5, 6, 3, 4, 1, 2}));  // channels keep their order
@@ -70,8 +70,8 @@ TEST(StretchRef, HandComputed) {
   EXPECT_EQ(stretched({0, 10, 20, 40}, 2, {0, 0, 2, 1, 2}), (Bytes{20, 40}));
   EXPECT_EQ(stretched({0, 10, 20, 40}, 2, {0, 0, 3, 1, 2}), (Bytes{40, 0}));  // past the edge
   EXPECT_EQ(stretched({0, 10, 20, 40}, 2, {0, 1, 0, 1, 2}), (Bytes{0, 0}));
-  EXPECT_EQ(reference({2, 1, 2, 3, 1}, {0, 200, 30, 100, 60, 0}, {{0, 0, 0, 3, 1}}),
-            (Bytes{8, 175, 53, 25}));  // a quarter pixel off centre
+  // A quarter pixel off centre.
+  EXPECT_EQ(reference({2, 1, 2, 3, 1}, {0, 200, 30, 100, 60, 0}, {{0, 0, 0, 3, 1}}), (Bytes{8, 175, 53, 25}));
 }
 
 TEST(StretchHost, MatchesReference) {

@@ -1,5 +1,5 @@
-// Array comparison. A NaN on either side fails, as does a length mismatch. The test is written as `difference <= bound`, which is false for
-// NaN. Built without fast-math.
+// Array comparison. A NaN on either side fails, as does a length mismatch.
+// The test is written as `difference <= bound`, which is false for NaN. Built without fast-math.
 #pragma once
 
 #include <cstddef>
@@ -19,8 +19,8 @@ struct Comparison {
   std::string summary;   ///< human-readable result, for test output
 };
 
-/// Passes iff |got[i] - want[i]| <= absolute + relative * |want[i]| for every i. Also fails if `got` is all zeros and `want` is not, so
-/// that an unwritten output cannot pass under a loose bound.
+/// Passes iff |got[i] - want[i]| <= absolute + relative * |want[i]| for every i.
+/// Also fails if `got` is all zeros and `want` is not, so that an unwritten output cannot pass under a loose bound.
 Comparison compare(std::span<const float> got, std::span<const float> want, double absolute, double relative);
 Comparison compare(std::span<const double> got, std::span<const double> want, double absolute, double relative);
 

@@ -1,7 +1,7 @@
 // User-facing errors, thrown as skewbench::Error. A message is one clear sentence that includes the offending values.
 //
-// Library code never prints or exits. An Error propagates to main() (bench/train/train_main.cc, partitions/partition_main.cc), which shares
-// it between the ranks, prints it once and exits non-zero on every rank.
+// Library code never prints or exits. An Error propagates to main() (bench/train/train_main.cc,
+// partitions/partition_main.cc), which shares it between the ranks, prints it once and exits non-zero on every rank.
 #pragma once
 
 #include <fmt/format.h>

@@ -14,7 +14,8 @@ std::string error_text() {
     return 0;
   };
   H5Ewalk2(H5E_DEFAULT, H5E_WALK_UPWARD, keep_first, &text);
-  // Extract the system error from "file write failed: ..., errno = 28, error message = 'No space left on device', buf = ...".
+  // Extract the system error from
+  // "file write failed: ..., errno = 28, error message = 'No space left on device', buf = ...".
   const std::string mark = "error message = '";
   if (const std::size_t at = text.find(mark); at != std::string::npos)
     return text.substr(at + mark.size(), text.find('\'', at + mark.size()) - at - mark.size());

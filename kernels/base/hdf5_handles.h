@@ -36,7 +36,8 @@ class Handle {
 /// Stops HDF5 from printing its error stack. Call it before the first call that may fail.
 void silence();
 
-/// Returns the most specific message of the last failed call, e.g. "unable to open file: ... No such file or directory".
+/// Returns the most specific message of the last failed call,
+/// e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.

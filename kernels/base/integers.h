@@ -26,12 +26,13 @@ inline int64_t product(std::initializer_list<int64_t> sizes) {
   return result;
 }
 
-/// Divides numbers in [0, 2^31) by a fixed divisor in [1, 2^31) with one multiplication and one shift. Integer division on a GPU takes
-/// about twenty instructions.
+/// Divides numbers in [0, 2^31) by a fixed divisor in [1, 2^31) with one multiplication and one shift.
+/// Integer division on a GPU takes about twenty instructions.
 ///
-/// With s = ceil(log2 divisor) and multiplier = ceil(2^(31+s) / divisor) < 2^32, multiplier * divisor exceeds 2^(31+s) by
-/// e < divisor <= 2^s. So number * multiplier / 2^(31+s) exceeds the true quotient by number * e / (2^(31+s) * divisor)
-/// < 1 / divisor, which never reaches the next integer.
+/// With s = ceil(log2 divisor) and multiplier = ceil(2^(31+s) / divisor) < 2^32,
+///   multiplier * divisor            exceeds 2^(31+s) by e < divisor <= 2^s, so
+///   number * multiplier / 2^(31+s)  exceeds the true quotient by number * e / (2^(31+s) * divisor) < 1 / divisor,
+/// which never reaches the next integer.
 struct Divisor {
   uint32_t value, multiplier, shift;
 

@@ -1,7 +1,8 @@
-// Fixed-width SIMD vectors built on GCC's vector extensions, with the same results on every target. A vector of kWidth lanes fits one
-// register. GCC always keeps wider vectors in memory, which is three times slower.
+// Fixed-width SIMD vectors built on GCC's vector extensions, with the same results on every target.
+// A vector of kWidth lanes fits one register. GCC always keeps wider vectors in memory, which is three times slower.
 //
-// For *_host.cc files. Use these types for accumulators that must stay in registers. A plain float array often ends up on the stack.
+// For *_host.cc files. Use these types for accumulators that must stay in registers.
+// A plain float array often ends up on the stack.
 #pragma once
 
 #include <cmath>
@@ -124,7 +125,8 @@ SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
 #endif
 }
 
-/// Per lane, the 64-bit product of the low 32 bits. GCC 12 would also multiply the high halves, even when masked to zero.
+/// Per lane, the 64-bit product of the low 32 bits. GCC 12 would also multiply the high halves,
+/// even when masked to zero.
 SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
 #if defined __AVX512F__
   return reinterpret_cast<Wide>(
@@ -136,8 +138,8 @@ SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
 #endif
 }
 
-/// a * b + c with one rounding. Contraction is off in this project, so FMAs must be explicit. GCC also vectorises the fallback loop, but
-/// only after it has moved accumulator arrays to the stack.
+/// a * b + c with one rounding. Contraction is off in this project, so FMAs must be explicit.
+/// GCC also vectorises the fallback loop, but only after it has moved accumulator arrays to the stack.
 template <class Vector>
 SKEWBENCH_INLINE Vector fma(Vector a, Vector b, Vector c) {
 #ifdef __AVX512F__
@@ -151,8 +153,8 @@ SKEWBENCH_INLINE Vector fma(Vector a, Vector b, Vector c) {
   return result;
 }
 
-/// Calls visit(integral_constant<int, I>()) for I in [0, N). The front end expands the calls, so a small array indexed only by I is
-/// promoted to registers before the loop passes run.
+/// Calls visit(integral_constant<int, I>()) for I in [0, N). The front end expands the calls,
+/// so a small array indexed only by I is promoted to registers before the loop passes run.
 template <int N, class Visit>
 SKEWBENCH_INLINE void unrolled(Visit visit) {
   [&]<int... I>(std::integer_sequence<int, I...>) __attribute__((always_inline)) {
@@ -160,7 +162,8 @@ SKEWBENCH_INLINE void unrolled(Visit visit) {
   }(std::make_integer_sequence<int, N>());
 }
 
-/// Calls visit(first channel, integral_constant<int, lanes>) over channels [0, c): in blocks of kWidth, then one at a time.
+/// Calls visit(first channel, integral_constant<int, lanes>) over channels [0, c): in blocks of kWidth,
+/// then one at a time.
 template <class Visit>
 SKEWBENCH_INLINE void for_each_block(int64_t c, Visit visit) {
   int64_t first = 0;

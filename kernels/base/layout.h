@@ -1,8 +1,9 @@
 // The layout table, which describes the tensors in a worker's flat vector.
 //
-// All parameters of a worker form one aligned array. Layers, optimisers, codecs, statistics and files locate tensors only through this
-// table. Each tensor starts at a multiple of 16 elements. The gaps between tensors are always zero, and neither parameter counts nor codecs
-// include them. Running statistics come last, so the trainable tensors form the prefix [0, statistics_begin()).
+// All parameters of a worker form one aligned array. Layers, optimisers, codecs,
+// statistics and files locate tensors only through this table. Each tensor starts at a multiple of 16 elements.
+// The gaps between tensors are always zero, and neither parameter counts nor codecs include them.
+// Running statistics come last, so the trainable tensors form the prefix [0, statistics_begin()).
 #pragma once
 
 #include <cstdint>
@@ -29,7 +30,8 @@ class Layout {
  public:
   static constexpr int64_t kTensorAlignment = 16;  // elements: one cache line of float
 
-  /// Appends a tensor and returns its index. Rejects an empty tensor, a duplicate name, and a trainable tensor after a running statistic.
+  /// Appends a tensor and returns its index. Rejects an empty tensor, a duplicate name,
+  /// and a trainable tensor after a running statistic.
   int add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier = 1.0,
           double decay_multiplier = 1.0);
 

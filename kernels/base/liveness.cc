@@ -25,15 +25,16 @@ bool is_process_alive(int64_t pid, double latest_start) {
   std::getline(stat_file, text, '\0');
   if (kill(static_cast<pid_t>(pid), 0) != 0 && errno != EPERM) return false;
   std::error_code ignored;
-  if (std::filesystem::read_symlink("/proc/self", ignored) != std::to_string(getpid()))
-    return true;                             // /proc of another namespace
+  // /proc may belong to another namespace.
+  if (std::filesystem::read_symlink("/proc/self", ignored) != std::to_string(getpid())) return true;
   const auto end_of_name = text.rfind(')');  // the name may contain spaces and parentheses
   char state = '?';
   unsigned long long ticks = 0;  // field 22: clock ticks from boot to the start; the state is field 3
+  // If the state is unknown, assume alive.
   if (end_of_name == std::string::npos ||
       sscanf(text.c_str() + end_of_name + 1,
              " %c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu", &state, &ticks) != 2)
-    return true;  // unknown, so assume alive
+    return true;
   if (state == 'Z' || state == 'X') return false;
   timespec now{}, since_boot{};
   if (clock_gettime(CLOCK_REALTIME, &now) != 0 || clock_gettime(CLOCK_BOOTTIME, &since_boot) != 0) return true;

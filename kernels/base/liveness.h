@@ -1,4 +1,5 @@
-// Tells whether the writer of a file is alive, across hosts and containers. Python has the same rule in analysis/sweeps/case_state.py.
+// Tells whether the writer of a file is alive, across hosts and containers.
+// Python has the same rule in analysis/sweeps/case_state.py.
 #pragma once
 
 #include <chrono>
@@ -25,7 +26,8 @@ struct FileWriter {
   bool is_visible() const;  ///< true if its pid is valid for this process
 };
 
-/// True if the writer of `path` is alive. The pid decides for a visible writer, the file's modification time for any other.
+/// True if the writer of `path` is alive. The pid decides for a visible writer, the file's modification time
+/// for any other.
 bool is_alive(const FileWriter& writer, const std::string& path);
 
 /// Seconds since the file was modified; 0 if that is unknown.

@@ -15,7 +15,8 @@ namespace skewbench {
 
 namespace {
 
-/// The number of insertions, deletions, substitutions and swaps of neighbours that turn `a` into `b` (optimal string alignment).
+/// The number of insertions, deletions, substitutions and swaps of neighbours that turn `a` into `b`
+/// (optimal string alignment).
 std::size_t edit_distance(std::string_view a, std::string_view b) {
   std::vector distance(a.size() + 1, std::vector<std::size_t>(b.size() + 1));  // between the prefixes of these lengths
   std::iota(distance[0].begin(), distance[0].end(), std::size_t{0});

@@ -15,7 +15,8 @@ struct Named {
   std::string sentence;
 };
 
-/// Returns `label` with `text` beside it, indented by `indent` and wrapped at 80 columns. A longer label gets its own line.
+/// Returns `label` with `text` beside it, indented by `indent` and wrapped at 80 columns.
+/// A longer label gets its own line.
 std::string two_columns(const std::string& label, const std::string& text, std::size_t indent);
 
 /// Returns the letters and digits of a name in lower case, so that "Local SGD" equals "local_sgd".
@@ -24,8 +25,8 @@ std::string bare_name(std::string_view name);
 /// Returns a value in lower case. A path keeps its case: what follows "file:", and a whole value that ends in ".csv".
 std::string in_lower_case(const std::string& value);
 
-/// Returns NAME[:ARGUMENT] in lower case, with NAME spelled as in `known`: "Fashion-MNIST" becomes "fashion_mnist". The entries of `known`
-/// may show their argument, as "label:PERCENT" and "base[:B]" do.
+/// Returns NAME[:ARGUMENT] in lower case, with NAME spelled as in `known`: "Fashion-MNIST" becomes "fashion_mnist".
+/// The entries of `known` may show their argument, as "label:PERCENT" and "base[:B]" do.
 std::string as_listed(const std::string& value, const std::vector<Named>& known);
 
 /// Returns a device's name in lower case, with "host" for "cpu" and "cuda" for "gpu".
@@ -34,7 +35,8 @@ std::string device_name(const std::string& typed);
 /// The same for the benchmarks, which call the GPU "device".
 std::string place_name(const std::string& typed);
 
-/// Returns the shortest entry of `known` that contains `name`, or else the one that is a slip or two away. Returns "" if there is neither.
+/// Returns the shortest entry of `known` that contains `name`, or else the one that is a slip or two away.
+/// Returns "" if there is neither.
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known);
 
 /// Returns "; did you mean 'x'?" with the nearest name, or "." if none is near.
@@ -50,7 +52,8 @@ struct NameWithArgument {
 };
 NameWithArgument split_argument(std::string_view text);
 
-/// Splits a line of a CSV file at commas, without its comment and blanks. A spreadsheet may add quotes and a byte order mark.
+/// Splits a line of a CSV file at commas, without its comment and blanks.
+/// A spreadsheet may add quotes and a byte order mark.
 std::vector<std::string> csv_fields(std::string line);
 
 /// Parses all of `text` as a finite number. On failure, throws an Error that names `what`.

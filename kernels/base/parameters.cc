@@ -40,8 +40,8 @@ std::string read(const std::string& component, const Parameter& parameter, const
     const auto limit = [&](const std::string& text) {
       return text == "inf" ? std::numeric_limits<double>::infinity() : parse_number(text, what);
     };
-    const double number = parse_number(value, what) + 0.0, low = limit(ends.at(0)),
-                 high = limit(ends.at(1));  // + 0.0: -0 is 0
+    // Adding 0.0 turns -0 into 0.
+    const double number = parse_number(value, what) + 0.0, low = limit(ends.at(0)), high = limit(ends.at(1));
     const bool is_inside =
         (range.front() == '[' ? number >= low : number > low) && (range.back() == ']' ? number <= high : number < high);
     REQUIRE(is_inside, "{} must be in {}, not {}", what, range, value);

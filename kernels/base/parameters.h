@@ -22,8 +22,8 @@ struct Parameter {
 class Parameters {
  public:
   Parameters() = default;
-  /// Parses `text`, the part after the colon, which may be empty. Throws an Error that names the component if a parameter is unknown,
-  /// repeated or out of range.
+  /// Parses `text`, the part after the colon, which may be empty.
+  /// Throws an Error that names the component if a parameter is unknown, repeated or out of range.
   Parameters(std::string_view component, const std::vector<Parameter>& table, std::string_view text);
 
   /// The accessors throw for a name that is not in the table.

@@ -15,8 +15,8 @@ void rename_without_overwriting(const std::string& from, const std::string& to);
 /// Blocks until the file or folder is on disk.
 void sync_to_disk(const std::string& path);
 
-/// A hidden temporary name, FOLDER/.skewbench-PID_SPACE-PID.partial. A process may use one per folder at a time. The constructor removes
-/// files left by dead writers (liveness.h). The destructor removes the file unless it was renamed.
+/// A hidden temporary name, FOLDER/.skewbench-PID_SPACE-PID.partial. A process may use one per folder at a time. The
+/// constructor removes files left by dead writers (liveness.h). The destructor removes the file unless it was renamed.
 class PartialFile {
  public:
   explicit PartialFile(const std::string& folder);

@@ -1,5 +1,5 @@
-// Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11) for host and device, with random access by array
-// element. random.h provides sequential streams.
+// Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11) for host and device,
+// with random access by array element. random.h provides sequential streams.
 //
 // Cheap to include in .cu files. Uses only integers, so every device gives the same bits.
 #pragma once
@@ -39,7 +39,8 @@ enum class Purpose : uint32_t {
   partner = 25,
 };
 
-/// 128 bits as four words. The words are named members because a dynamically indexed array goes to local memory on a GPU.
+/// 128 bits as four words. The words are named members because a dynamically indexed array goes to local memory
+/// on a GPU.
 struct PhiloxBlock {
   uint32_t a, b, c, d;
 
@@ -63,9 +64,9 @@ SKEWBENCH_HOST_DEVICE inline PhiloxBlock philox(PhiloxBlock counter, uint32_t ke
   return counter;
 }
 
-/// One random number per array element, which any thread can compute independently. Stream element i is the i-th bits() of Random(seed,
-/// worker, step, purpose). The array starts at stream element `first`. With `first` set to each tensor's offset, the tensors of a flat
-/// vector use disjoint parts of one stream.
+/// One random number per array element, which any thread can compute independently. Stream element i is
+/// the i-th bits() of Random(seed, worker, step, purpose). The array starts at stream element `first`.
+/// With `first` set to each tensor's offset, the tensors of a flat vector use disjoint parts of one stream.
 struct Draws {
   uint32_t key_low, key_high, purpose, worker, step;
   int64_t first;

@@ -1,4 +1,5 @@
-// Headers that nearly every source includes, precompiled once (jobs/setup/build.mk). Each source still includes what it uses.
+// Headers that nearly every source includes, precompiled once (jobs/setup/build.mk).
+// Each source still includes what it uses.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 

@@ -1,8 +1,9 @@
-// Exits with a clear error if the CPU lacks instructions that the program was compiled for. Every program links this file. The check runs
-// before static initialisation, since any later code could die of an unexplained SIGILL.
+// Exits with a clear error if the CPU lacks instructions that the program was compiled for. Every program links this
+// file. The check runs before static initialisation, since any later code could die of an unexplained SIGILL.
 //
-// The file is compiled with the usual flags to get their feature macros, but its functions target baseline x86-64. It calls only C library
-// functions, because the linker may take an inline C++ function from a file that uses newer instructions.
+// The file is compiled with the usual flags to get their feature macros, but its functions target baseline x86-64.
+// It calls only C library functions, because the linker may take an inline C++ function from a file that
+// uses newer instructions.
 #ifdef __x86_64__
 
 #include <errno.h>
@@ -66,9 +67,8 @@ __attribute__((target("arch=x86-64"), constructor(101))) void check_processor_fe
             "%s: it was built with MARCH=" BUILT_FOR
             " and uses %s, which the processor of %s lacks: build with MARCH=%s\n",
             program_invocation_short_name, missing, host, runs_here);
-  if (getenv("MPI_LOCALRANKID"))
-    raise(
-        SIGTERM);  // MPICH's launcher stops the other ranks after a signal, but leaves them waiting after a plain exit
+  // MPICH's launcher stops the other ranks after a signal, but leaves them waiting after a plain exit.
+  if (getenv("MPI_LOCALRANKID")) raise(SIGTERM);
   _exit(1);
 }
 

@@ -1,8 +1,8 @@
 // Counter-based random numbers: Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11).
 //
-// A Random is a stream keyed by (seed, worker, step, purpose). Streams with different keys are independent. The same key gives the same
-// numbers on every rank, regardless of time or other streams, so no draw depends on the number of ranks. The std:: distributions are
-// avoided because they differ between libraries.
+// A Random is a stream keyed by (seed, worker, step, purpose). Streams with different keys are independent.
+// The same key gives the same numbers on every rank, regardless of time or other streams,
+// so no draw depends on the number of ranks. The std:: distributions are avoided because they differ between libraries.
 #pragma once
 
 #include <array>
@@ -23,7 +23,8 @@ class Random {
   double uniform();            ///< uniform in [0, 1), 53 bits
   uint64_t below(uint64_t n);  ///< uniform in [0, n), n > 0, without bias (rejection)
   double normal();             ///< standard normal (Box-Muller, cosine branch only: one draw, two uniforms)
-  /// Logarithm of a Gamma(shape, 1) draw, shape > 0 (Marsaglia-Tsang). Stays finite for shape << 1, where the draw itself underflows.
+  /// Logarithm of a Gamma(shape, 1) draw, shape > 0 (Marsaglia-Tsang).
+  /// Stays finite for shape << 1, where the draw itself underflows.
   double log_gamma_draw(double shape);
 
  private:

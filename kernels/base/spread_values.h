@@ -21,7 +21,8 @@ class SpreadValues {
   };
 
   SpreadValues() = default;  ///< 0 for all
-  /// Throws for malformed text, a list of the wrong length, or a value out of range. `what` names the option in the message.
+  /// Throws for malformed text, a list of the wrong length, or a value out of range.
+  /// `what` names the option in the message.
   SpreadValues(std::string_view what, const std::string& text, Limits limits, int workers, uint64_t seed,
                Purpose purpose);
 

@@ -6,7 +6,8 @@
 
 namespace skewbench {
 
-/// Reads a file in UTF-8, or in UTF-16 with a byte order mark. Returns UTF-8 without the mark, with "\n" for CRLF and CR.
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark.
+/// Returns UTF-8 without the mark, with "\n" for CRLF and CR.
 /// `what` names the file in errors, as in "the edge list".
 std::string read_text_file(const std::string& path, std::string_view what);
 

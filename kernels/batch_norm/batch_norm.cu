@@ -1,24 +1,27 @@
 // Batch norm with optional residual and ReLU, and its gradients with batch or frozen statistics.
 //
-// v1 two_pass                   A block handles all rows of 32 adjacent channels: first the mean, then the squared deviations, with tree
-//                               reductions in shared memory. One kernel per direction, no workspace, any size. Launches only c / 32 blocks,
-//                               so 64 channels use two of 132 SMs.
-// v2 welford_shuffles           Each block computes the moments of 512 rows in one pass (Welford's update, merged with shuffles by Chan's
-//                               formula). The last block of a tile of channels merges the parts in order, and a second kernel normalises.
+// v1 two_pass                   A block handles all rows of 32 adjacent channels: first the mean, then the squared
+//                               deviations, with tree reductions in shared memory. One kernel per direction,
+//                               no workspace, any size. Launches only c / 32 blocks, so 64 channels use two of 132 SMs.
+// v2 welford_shuffles           Each block computes the moments of 512 rows in one pass
+//                               (Welford's update, merged with shuffles by Chan's formula). The last block of
+//                               a tile of channels merges the parts in order, and a second kernel normalises.
 //                               One division per element. Up to 65535 * 512 rows and 32768 channels.
-// v3 vectorised_persistent      A thread loads four channels per access and updates four means with one division. A grid that just fills
-//                               the GPU strides over the rows, which leaves few parts to merge.
-// v4 channels_in_shared_memory  A block copies all rows of four channels to shared memory with concurrent cp.async, so two passes add no
-//                               traffic. One launch, no merging. Expected to win on small images with many channels, where launch overhead
-//                               should dominate. Up to 6144 rows forward and 3072 backward.
+// v3 vectorised_persistent      A thread loads four channels per access and updates four means with one division.
+//                               A grid that just fills the GPU strides over the rows, which leaves few parts to merge.
+// v4 channels_in_shared_memory  A block copies all rows of four channels to shared memory with concurrent cp.async,
+//                               so two passes add no traffic. One launch, no merging. Expected to win on
+//                               small images with many channels, where launch overhead should dominate.
+//                               Up to 6144 rows forward and 3072 backward.
 // v5 fused_add_relu             v3 with the residual, the ReLU and the masking of dy fused in. Bit-identical to v3.
 //
-// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 8/12 (the minimum), inference 8. Backward with frozen
-//            statistics takes 16 in v1 and one pass of 12 otherwise. The residual, the ReLU and their gradients each add a pass of 8 to 12,
-//            except in v5, which moves 16/32 with both. v4 reads half a sector (16 bytes) per row, and the adjacent block is expected to
-//            find the other half in L2.
-// Numerics   Float, relative to the first row. Threads sum sequentially, then in trees that depend only on the problem. The batch mean is
-//            kept as two floats. The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
+// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 8/12 (the minimum), inference 8.
+//            Backward with frozen statistics takes 16 in v1 and one pass of 12 otherwise. The residual,
+//            the ReLU and their gradients each add a pass of 8 to 12, except in v5, which moves 16/32 with both. v4
+//            reads half a sector (16 bytes) per row, and the adjacent block is expected to find the other half in L2.
+// Numerics   Float, relative to the first row. Threads sum sequentially, then in trees that depend only on the problem.
+//            The batch mean is kept as two floats. The ReLU propagates NaN.
+//            Its gradient is 0 unless y > 0, so also for a NaN.
 // Limits     v3 to v5 need c divisible by 4 and 16-byte aligned arrays. y may alias x, and in v5 also the residual.
 #include "kernels/batch_norm/batch_norm.cuh"
 #include "kernels/device/passes.cuh"
@@ -160,8 +163,8 @@ __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at
   for (int64_t r = begin + at.row; r < end; r += step) visit(at.offset(shape, r));
 }
 
-// Reduces `sums` over all rows: first within the block, then over the parts in the last block of the tile. Returns true in the one thread
-// that holds the total of its channels.
+// Reduces `sums` over all rows: first within the block, then over the parts in the last block of the tile.
+// Returns true in the one thread that holds the total of its channels.
 template <int N, class T, int kTerms>
 __device__ bool reduce_rows(T& sums, const Shape& shape, const Place<N>& at, const Workspace<kTerms>& workspace) {
   __shared__ T slots[kMaxWarps * kMostColumns];
@@ -223,7 +226,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_kernel(Fo
   store_y<version>(a, shape, at, scale_shift_given<kChannels<version>>(a, shape.eps, at.channel));
 }
 
-// Returns dy masked by the ReLU. v5 computes it. Other versions read the output of masked_gradient(), which may alias dx.
+// Returns dy masked by the ReLU. v5 computes it. Other versions read the output of masked_gradient(),
+// which may alias dx.
 template <int version>
 __device__ Pack<kChannels<version>> gradient_at(const Backward& a, const float* g, int64_t i) {
   constexpr int N = kChannels<version>;

@@ -71,8 +71,8 @@ struct ChannelMoments {
   }
 };
 
-/// y = (x - centre) * scale + shift. The batch mean is centre + low, because one float represents a mean of 1e4 only to within 5e-4. The
-/// low part is folded into shift.
+/// y = (x - centre) * scale + shift. The batch mean is centre + low, because one float represents a mean of 1e4 only to
+/// within 5e-4. The low part is folded into shift.
 template <int N>
 struct ScaleShift {
   Pack<N> centre, scale, shift;
@@ -84,8 +84,9 @@ struct ScaleShift {
   }
 };
 
-/// Computes the coefficients from a channel's moments of x - pivot. All versions use the first row as the pivot. It is within sqrt(rows)
-/// standard deviations of the mean (Samuelson's inequality), so the differences stay precise for any mean.
+/// Computes the coefficients from a channel's moments of x - pivot. All versions use the first row as the pivot.
+/// It is within sqrt(rows) standard deviations of the mean (Samuelson's inequality), so the differences stay precise
+/// for any mean.
 __device__ inline ScaleShift<1> scale_shift_from(float pivot, float mean, float variance, float eps, float gamma,
                                                  float beta) {
   const float centre = pivot + mean, low = mean - (centre - pivot), scale = gamma / sqrtf(variance + eps);
@@ -102,7 +103,8 @@ __device__ inline ScaleShift<N> scale_shift_given(const ForwardInference& a, flo
           device::load<N>(a.beta + channel)};
 }
 
-/// dx = factor * g - ((x - mean) * slope + shift): with d = x - mean, gamma * rstd * (g - mean(g) - d * rstd^2 * mean(g * d)).
+/// dx = factor * g - ((x - mean) * slope + shift)
+///    = gamma * rstd * (g - mean(g) - d * rstd^2 * mean(g * d)),  with d = x - mean.
 /// With frozen statistics, slope and shift are zero.
 template <int N>
 struct InputGradient {
@@ -128,7 +130,8 @@ __device__ inline ChannelGradient channel_gradient(const Backward& a, float eps,
   return {factor, factor * rstd * rstd * (sums.of[1] / rows), factor * (sums.of[0] / rows)};
 }
 
-/// Workspace of the versions that split rows over blocks: partial results [parts, kTerms, c], and combined coefficients [3, c].
+/// Workspace of the versions that split rows over blocks: partial results [parts, kTerms, c],
+/// and combined coefficients [3, c].
 template <int kTerms>
 struct Workspace {
   float* terms;
@@ -227,7 +230,8 @@ __device__ inline Pack<N> product(const Pack<N>& a, const Pack<N>& b) {
 
 // Helpers for v4, which keeps all rows of four channels in shared memory.
 
-/// Start and await the copies of this thread's rows. A thread reads only rows that it copied itself, so no barrier is needed.
+/// Start and await the copies of this thread's rows. A thread reads only rows that it copied itself,
+/// so no barrier is needed.
 __device__ inline void start_copying(float4* to, const float* from, int64_t rows, int64_t c) {
 #pragma unroll 1
   for (int64_t r = threadIdx.x; r < rows; r += kBlock) __pipeline_memcpy_async(&to[r], from + r * c, sizeof(float4));

@@ -2,7 +2,8 @@
 //
 //   y = gamma * (x - mean) / sqrt(variance + eps) + beta, per channel; with relu, max of that and 0
 //
-// Training uses the batch's mean and biased variance; inference uses given statistics. The caller maintains the running statistics.
+// Training uses the batch's mean and biased variance; inference uses given statistics.
+// The caller maintains the running statistics.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,8 @@ struct Problem {
   void validate(int64_t rows) const;  ///< throws Error unless c > 0, rows > 0 and eps is finite and positive
 };
 
-/// y = [relu](norm(x) [+ residual]) with the batch's mean and biased variance. y may alias x; in v5 it may also alias the residual.
+/// y = [relu](norm(x) [+ residual]) with the batch's mean and biased variance.
+/// y may alias x; in v5 it may also alias the residual.
 template <class T>
 struct BasicForwardTraining {
   Problem problem;
@@ -88,8 +90,8 @@ inline auto versions_of(const Backward& a) {
 SKEWBENCH_LAUNCHERS(launch, Backward);
 SKEWBENCH_LAUNCHERS(launch_frozen, Backward);
 
-/// Shared memory limit of v4 for its channels' rows. Together with the reductions it stays below the 99 KiB per block that every GPU from
-/// sm_80 on provides.
+/// Shared memory limit of v4 for its channels' rows. Together with the reductions it stays below the 99 KiB per block
+/// that every GPU from sm_80 on provides.
 inline constexpr int64_t kMostSharedBytes = 96 * 1024;
 
 /// cuDNN's versions. The address is null in programs without cuDNN.
@@ -97,12 +99,13 @@ SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardTraining> kCudnnTrain
 SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardInference> kCudnnInference;
 SKEWBENCH_WEAK_ON_HOST extern const device::Version<Backward> kCudnnBackward;
 
-inline constexpr int kBlock =
-    8 * device::kWarp;                  ///< threads; eight such blocks fill an SM, and one may wait at a barrier
+/// Threads per block. Eight such blocks fill an SM, and one may wait at a barrier.
+inline constexpr int kBlock = 8 * device::kWarp;
 inline constexpr int kMostColumns = 8;  ///< adjacent threads; eight packs of four floats fill a 128-byte cache line
 
-/// Maps threads to [rows, c], with channels in packs of N. `columns` adjacent threads (a power of two up to 8) cover packs, and the rest
-/// cover rows, so shuffles can reduce over rows. blockIdx.x selects a tile of packs and blockIdx.y a part of the rows.
+/// Maps threads to [rows, c], with channels in packs of N. `columns` adjacent threads
+/// (a power of two up to 8) cover packs, and the rest cover rows, so shuffles can reduce over rows.
+/// blockIdx.x selects a tile of packs and blockIdx.y a part of the rows.
 struct Shape {
   int64_t rows, c, packs;
   int columns, log2_columns;
@@ -117,8 +120,9 @@ inline Shape shape_of(const Problem& problem, int64_t rows, int n) {
 inline int64_t tiles(const Shape& shape) { return ceil_div(shape.packs, shape.columns); }
 inline int64_t rows_at_once(const Shape& shape) { return kBlock / shape.columns; }
 
-/// The number of partial sums per channel. v2 uses fixed runs of rows. v3 and v5 launch as many blocks as an A100 holds at once (eight
-/// per multiprocessor), but keep at least eight rows per thread. With fewer, merging the parts is expected to cost more than it saves.
+/// The number of partial sums per channel. v2 uses fixed runs of rows. v3 and v5 launch as many blocks
+/// as an A100 holds at once (eight per multiprocessor), but keep at least eight rows per thread.
+/// With fewer, merging the parts is expected to cost more than it saves.
 inline constexpr int64_t kRowsOfAPart = 512;
 inline int64_t parts_of_rows(int version, const Problem& problem, int64_t rows) {
   if (version == 2) return ceil_div(rows, kRowsOfAPart);

@@ -1,4 +1,5 @@
-// Test cases shared by the host and CUDA tests: inputs, reference results in double, and magnitudes for the error bounds.
+// Test cases shared by the host and CUDA tests: inputs, reference results in double,
+// and magnitudes for the error bounds.
 #pragma once
 
 #include "kernels/batch_norm/batch_norm.h"
@@ -43,8 +44,8 @@ struct Expected {
       run_ref(BasicForwardTraining<double>{at.problem(), at.rows, to_double(x).data(), to_double(gamma).data(),
                                            to_double(beta).data(), at.add ? added.data() : nullptr, of_y.data(),
                                            of_mean.data(), of_variance.data()});
-    y = to_float(of_y), mean = to_float(of_mean),
-    variance = to_float(of_variance);  // backward uses these rounded values
+    // Backward uses these rounded values.
+    y = to_float(of_y), mean = to_float(of_mean), variance = to_float(of_variance);
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
     run_ref(BasicBackward<double>{at.problem(), at.rows, to_double(x).data(), to_double(y).data(), to_double(dy).data(),
                                   to_double(mean).data(), to_double(variance).data(), to_double(gamma).data(),
@@ -79,7 +80,8 @@ struct Expected {
   }
 
   void expect_statistics(const Case& at, std::span<const float> got_mean, std::span<const float> got_variance) const {
-    // The mean's error is its own rounding plus a few roundings of the spread. The variance's comes from the sum of squares.
+    // The mean's error is its own rounding plus a few roundings of the spread.
+    // The variance's comes from the sum of squares.
     EXPECT_TRUE(compare(got_mean, mean, 8 * kEpsilon * at.spread, kEpsilon).ok);
     EXPECT_TRUE(compare(got_variance, variance, 0, 16 * kEpsilon).ok);
   }

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the double reference: awkward row and channel counts, ReLU and residual, means much larger than the
-// spread, and in-place calls.
+// Compares every CUDA version with the double reference: awkward row and channel counts, ReLU and residual,
+// means much larger than the spread, and in-place calls.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
 namespace skewbench::batch_norm {
@@ -10,8 +10,8 @@ using namespace cases;
 template <class Arguments>
 using Version = device::Version<Arguments>;
 
-// Channel counts that do and do not fill a thread column or block. Row counts at and next to the boundaries of a lane, warp, block and
-// part.
+// Channel counts that do and do not fill a thread column or block.
+// Row counts at and next to the boundaries of a lane, warp, block and part.
 std::vector<Case> all_cases() {
   std::vector<Case> all;
   int i = 0;

@@ -1,8 +1,9 @@
-// cuDNN's BatchNormalization in spatial mode on [1, rows, 1, c]. The residual and ReLU use AddTensor, ActivationForward and
-// ActivationBackward, because cuDNN fuses them only for half precision.
+// cuDNN's BatchNormalization in spatial mode on [1, rows, 1, c]. The residual and ReLU use AddTensor,
+// ActivationForward and ActivationBackward, because cuDNN fuses them only for half precision.
 //
-// cuDNN returns the unbiased variance, which is rescaled here. Its backward pass recomputes the statistics from x, because it expects the
-// inverse standard deviation and we store the variance. It has no gradient for frozen statistics.
+// cuDNN returns the unbiased variance, which is rescaled here. Its backward pass recomputes the statistics from x,
+// because it expects the inverse standard deviation and we store the variance.
+// It has no gradient for frozen statistics.
 #include "kernels/batch_norm/batch_norm.h"
 #include "kernels/device/choice.h"
 #include "kernels/device/cudnn.h"
@@ -17,7 +18,8 @@ using ActivationDescriptor =
 constexpr cudnnBatchNormMode_t kMode = CUDNN_BATCHNORM_SPATIAL;
 constexpr float kOne = 1, kZero = 0;
 
-// Descriptors for [rows, c] and [c]. All rows form one image, because cuDNN has limited the number of images in the past.
+// Descriptors for [rows, c] and [c]. All rows form one image, because cuDNN has limited the number of images
+// in the past.
 struct Tensors {
   explicit Tensors(const Problem& problem, int64_t rows)
       : whole(device::nhwc_descriptor(1, rows, 1, problem.c)), channels(device::nhwc_descriptor(1, 1, 1, problem.c)) {}
@@ -89,7 +91,8 @@ void forward_inference(const ForwardInference& a, void*, device::Stream stream) 
   add_and_relu(a, tensors, stream);
 }
 
-// cuDNN does not document that dx may alias dy. The masked gradient, or an aliased dy, therefore needs a separate buffer.
+// cuDNN does not document that dx may alias dy. The masked gradient, or an aliased dy,
+// therefore needs a separate buffer.
 bool needs_copy(const Backward& a) { return a.problem.relu || a.dx == a.dy; }
 int64_t backward_bytes(const Backward& a) { return needs_copy(a) ? 4 * a.rows * a.problem.c : 0; }
 

@@ -1,9 +1,10 @@
 // Batch norm on the CPU. Processes one register of channels at a time, over all rows.
 //
-// Numerics: rows are processed in chunks of kChunk. A chunk sums d = x minus its first row in float, and chunks are merged in double (Chan,
-// Golub & LeVeque, 1983). The first row is within sqrt(kChunk - 1) standard deviations of the chunk's mean (Samuelson's inequality). So
-// sum(d^2) - sum(d)^2/kChunk loses at most a factor kChunk of precision for any mean: 1e4 +- 0.01 is as accurate as 0 +- 0.01. The batch
-// mean is kept as a high and a low part, since a float represents 1e4 only to within 5e-4.
+// Numerics: rows are processed in chunks of kChunk.
+// A chunk sums d = x minus its first row in float, and chunks are merged in double (Chan, Golub & LeVeque, 1983).
+// The first row is within sqrt(kChunk - 1) standard deviations of the chunk's mean (Samuelson's inequality).
+// So sum(d^2) - sum(d)^2/kChunk loses at most a factor kChunk of precision for any mean: 1e4 +- 0.01 is as accurate as
+// 0 +- 0.01. The batch mean is kept as a high and a low part, since a float represents 1e4 only to within 5e-4.
 //
 // Traffic: x twice and y once forward; x, dy (and y with relu) twice and dx once backward.
 #include "kernels/base/lanes.h"

@@ -1,5 +1,5 @@
-// Tests batch norm with hand-computed values and central differences. Compares the host version with the reference for full and partial
-// chunks and registers, and for means much larger than the spread.
+// Tests batch norm with hand-computed values and central differences. Compares the host version with the reference for
+// full and partial chunks and registers, and for means much larger than the spread.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
 namespace skewbench::batch_norm {

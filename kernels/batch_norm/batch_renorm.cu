@@ -1,4 +1,5 @@
-// Per-channel corrections of batch renormalisation, one thread per channel. Launch overhead is expected to dominate the cost.
+// Per-channel corrections of batch renormalisation, one thread per channel.
+// Launch overhead is expected to dominate the cost.
 #include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/device/cuda_check.h"
 

@@ -1,11 +1,12 @@
-// Batch renormalisation (Ioffe, NeurIPS 2017): batch norm that trains towards its running statistics, which inference will use.
+// Batch renormalisation (Ioffe, NeurIPS 2017): batch norm that trains towards its running statistics,
+// which inference will use.
 //
 //   y = gamma * (xhat * r + d) + beta,   xhat = (x - mean) / sigma of the batch,   sigma = sqrt(variance + eps)
 //   r = sigma / running sigma            within [1 / limits.r, limits.r]
 //   d = (mean - running mean) / running sigma   within [-limits.d, limits.d]
 //
-// The gradient treats r and d as constants, so this is batch norm with scale gamma * r and shift beta + gamma * d. The operations below
-// compute those. They touch only a few numbers per channel, so the host runs the reference.
+// The gradient treats r and d as constants, so this is batch norm with scale gamma * r and shift beta + gamma * d.
+// The operations below compute those. They touch only a few numbers per channel, so the host runs the reference.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +19,8 @@ struct RenormLimits {
   double r = 1, d = 0;  ///< r >= 1, d >= 0; the defaults give plain batch norm
 };
 
-/// Computes r, d, scale and shift from the batch statistics (biased variance) and the running ones. All arrays are [c]; eps > 0.
+/// Computes r, d, scale and shift from the batch statistics (biased variance) and the running ones.
+/// All arrays are [c]; eps > 0.
 template <class T>
 struct BasicRenormalise {
   int64_t c;

@@ -1,4 +1,5 @@
-// Tests batch renormalisation: hand-computed values, its reduction to batch norm, and its gradients with r and d held constant.
+// Tests batch renormalisation: hand-computed values, its reduction to batch norm, and its gradients with r and
+// d held constant.
 #include "kernels/batch_norm/batch_renorm.h"
 
 #include "kernels/batch_norm/batch_norm.h"
@@ -11,7 +12,8 @@ using test_arrays::normals;
 using Doubles = AlignedVector<double>;
 
 TEST(BatchRenormRef, HandComputed) {
-  // eps 1. Channel 0: sigma 2, running sigma 1: r = 2, d = 3 - 1 = 2. Channel 1: r = 1/4 and d = -5, clipped to 1/3 and -4.
+  // eps 1. Channel 0: sigma 2, running sigma 1: r = 2, d = 3 - 1 = 2.
+  // Channel 1: r = 1/4 and d = -5, clipped to 1/3 and -4.
   const float mean[] = {3, -4}, variance[] = {3, 0}, running_mean[] = {1, 16}, running_variance[] = {0, 15},
               gamma[] = {5, 3}, beta[] = {1, 2};
   float r[2], d[2], scale[2], shift[2], dgamma[2];

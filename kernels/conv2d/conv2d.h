@@ -39,11 +39,12 @@ struct Problem {
   bool operator==(const Problem&) const = default;
 };
 
-/// Caches oneDNN's primitives and the reordered filters between calls of run_host(). A plan belongs to one layer and one thread. It is
-/// optional: without one, every call does that work again. The reference and the CUDA versions ignore it.
+/// Caches oneDNN's primitives and the reordered filters between calls of run_host().
+/// A plan belongs to one layer and one thread. It is optional: without one, every call does that work again.
+/// The reference and the CUDA versions ignore it.
 ///
-/// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders, but the kernels
-/// and the bits of one size never depend on the sizes before it.
+/// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders,
+/// but the kernels and the bits of one size never depend on the sizes before it.
 class HostPlan {
  public:
   HostPlan(const Problem& problem, bool has_bias, bool relu);  ///< calls that use the plan must match these
@@ -118,7 +119,8 @@ const device::Version<Forward>* tf32_vendor_of(const Forward&);
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&);
 const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&);
 
-/// A hand-written CPU convolution. run_host() uses it for the shapes and processors on which it was measured to beat oneDNN.
+/// A hand-written CPU convolution. run_host() uses it for the shapes and processors on which it was measured
+/// to beat oneDNN.
 struct HostKernel {
   const char* name;
   bool (*takes)(const Problem& problem);
@@ -133,7 +135,8 @@ struct HostKernel {
   bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
   double error = 4;             ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
   double saving = 1;            ///< the direct algorithm's products divided by this version's
-  /// Computes dx [n,h,w,c] from dy and the KRSC filter. If null, run_host() uses forward() with the rotated filter, or oneDNN.
+  /// Computes dx [n,h,w,c] from dy and the KRSC filter.
+  /// If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;
 };
 

@@ -1,5 +1,5 @@
-// Kernel parameters and per-block code for the three directions. A block builds its operand views and runs the version's main loop on them.
-// A version is defined by its loop and tile size.
+// Kernel parameters and per-block code for the three directions. A block builds its operand views and runs the
+// version's main loop on them. A version is defined by its loop and tile size.
 #pragma once
 
 #include "kernels/conv2d/conv2d_views.cuh"

@@ -1,4 +1,5 @@
-// Helpers for the hand-written host convolutions: zero-padded images, filters blocked by output channel, and the bias gradient.
+// Helpers for the hand-written host convolutions: zero-padded images, filters blocked by output channel,
+// and the bias gradient.
 #pragma once
 
 #include <algorithm>
@@ -39,11 +40,11 @@ inline Problem rotated_problem(const Problem& problem) {
 inline constexpr int kLanes = lanes::kWidth;
 using Lanes = lanes::Float<kLanes>;
 inline constexpr int kBlock = 2 * kLanes;  // output channels
-inline constexpr int kTile =
-    lanes::kHasAvx512 ? 8 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
+// Outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input).
+inline constexpr int kTile = lanes::kHasAvx512 ? 8 : 6;
 
-/// Computes kTile outputs x kBlock channels. `offsets` locates each output's first input in x. `filter` is [r][s*c][kBlock]. `bias` and `y`
-/// point to the block's first channel.
+/// Computes kTile outputs x kBlock channels. `offsets` locates each output's first input in x.
+/// `filter` is [r][s*c][kBlock]. `bias` and `y` point to the block's first channel.
 inline void forward_block(const Problem& problem, const float* x, const int64_t* offsets, int64_t pitch,
                           const float* filter, const float* bias, bool relu, float* y) {
   const int64_t taps = problem.s * problem.c;
@@ -69,7 +70,8 @@ inline void forward_block(const Problem& problem, const float* x, const int64_t*
   });
 }
 
-/// Accumulates dy times the kTile inputs at x, over `rows` output rows, into gradient [kTile][kBlock]. Skips taps below `begin`.
+/// Accumulates dy times the kTile inputs at x, over `rows` output rows, into gradient [kTile][kBlock].
+/// Skips taps below `begin`.
 inline void gradient_block(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy,
                            int64_t begin, float* gradient) {
   const int64_t q_extent = problem.q(), step = problem.c * problem.stride, k = problem.k;

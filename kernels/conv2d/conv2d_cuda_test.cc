@@ -1,5 +1,5 @@
-// Compares every CUDA version and direction with the reference: edges of images, tiles and splits, strides, and channel counts with and
-// without 16-byte accesses.
+// Compares every CUDA version and direction with the reference: edges of images, tiles and splits, strides,
+// and channel counts with and without 16-byte accesses.
 #include "kernels/conv2d/conv2d_versions.h"
 
 #include "kernels/conv2d/conv2d.h"

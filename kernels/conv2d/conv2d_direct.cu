@@ -1,14 +1,14 @@
 // Direct convolution with one output per thread.
 //
-// Idea       Each thread evaluates the defining sum: over taps (r, s, c) forward, over k and the taps (r, s) that reach its pixel for the
-//            input gradient, and over all output pixels for the filter gradient.
+// Idea       Each thread evaluates the defining sum: over taps (r, s, c) forward, over k and the taps (r, s) that reach
+//            its pixel for the input gradient, and over all output pixels for the filter gradient.
 // Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive channels.
-// Traffic    Both operands are loaded for every product, 8 bytes per multiply-add before caching. The compulsory traffic is x, filter and y
-//            once each.
-// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending index order. Taps outside the image are
-//            skipped. The bias is added last.
-// Limits     Any problem and alignment. Expected to beat the tiled versions only with far fewer outputs than a tile, because threads share
-//            no loads and the filter gradient has only k r s c threads.
+// Traffic    Both operands are loaded for every product, 8 bytes per multiply-add before caching.
+//            The compulsory traffic is x, filter and y once each.
+// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending index order.
+//            Taps outside the image are skipped. The bias is added last.
+// Limits     Any problem and alignment. Expected to beat the tiled versions only with far fewer outputs than a tile,
+//            because threads share no loads and the filter gradient has only k r s c threads.
 #include "kernels/conv2d/conv2d_versions.h"
 #include "kernels/device/cuda_check.h"
 

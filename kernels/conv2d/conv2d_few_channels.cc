@@ -1,13 +1,14 @@
-// Convolution for few input channels, vectorised over output channels. In NHWC the s*c inputs under a filter row are contiguous, so each
-// filter row is one loop that broadcasts an input and multiply-adds it with a register of filter values.
+// Convolution for few input channels, vectorised over output channels.
+// In NHWC the s*c inputs under a filter row are contiguous, so each filter row is one loop that broadcasts an input and
+// multiply-adds it with a register of filter values.
 //
 // Forward: a tile of kTile outputs of one row x 16 or 32 output channels stays in registers over all r*s*c taps.
 // Filter gradient: the s*c taps of one filter row x 16 or 32 output channels stay in registers over a strip of output
 // rows; strips are short enough that their dy stays in the first-level cache for all r filter rows.
 // Both read a zero-padded copy of one image, so the loops need no edge handling.
 //
-// Numerics: forward sums taps in order r, s, c in float; the gradient sums strips of about kStripFloats / k outputs, then
-// the strips in order. Deterministic.
+// Numerics: forward sums taps in order r, s, c in float; the gradient sums strips of about kStripFloats / k outputs,
+// then the strips in order. Deterministic.
 #include "kernels/conv2d/conv2d.h"
 
 #include "kernels/base/aligned.h"
@@ -27,14 +28,15 @@ using lanes::load;
 using lanes::store;
 using Float = lanes::Float<kWidth>;
 
-// Without AVX-512 this version is never used, so instantiate only the smallest templates. The rest would take 20 s to compile.
+// Without AVX-512 this version is never used, so instantiate only the smallest templates.
+// The rest would take 20 s to compile.
 constexpr int kMaxChannels = lanes::kHasAvx512 ? 4 : 1;
-constexpr int kMaxTaps =
-    lanes::kHasAvx512 ? 10 : 1;             // per filter row; 10 x 2 sums + 2 for dy + 1 input fit 32 registers
+// kMaxTaps is per filter row: 10 x 2 sums + 2 for dy + 1 input fit 32 registers.
+constexpr int kMaxTaps = lanes::kHasAvx512 ? 10 : 1;
 constexpr int64_t kStripFloats = 6 * 1024;  // 24 KB of dy, half of a 48 KB L1 cache
 
-/// Computes kTile outputs of one row for kRegisters * 16 output channels. x points to the first output's inputs. filter, bias and y point
-/// to the first of these channels.
+/// Computes kTile outputs of one row for kRegisters * 16 output channels. x points to the first output's inputs.
+/// filter, bias and y point to the first of these channels.
 template <int kChannels, int kTile, int kRegisters>
 void forward_tile(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias,
                   bool relu, float* y) {
@@ -44,8 +46,8 @@ void forward_tile(const Problem& problem, const float* x, int64_t pitch, const f
   lanes::unrolled<kSums>([&](auto at) { sum[at] = bias ? load<Float>(bias + at % kRegisters * kWidth) : Float{}; });
   for (int64_t r = 0; r < problem.r; ++r, x += pitch)
     for (int64_t tap = 0; tap < taps; ++tap, filter += k) {
-      // Adjacent taps read the same inputs. GCC's predictive commoning would keep them in registers and cause spills. Reloading them from
-      // L1 is free.
+      // Adjacent taps read the same inputs. GCC's predictive commoning would keep them in registers and cause spills.
+      // Reloading them from L1 is free.
       asm volatile("" : : : "memory");
       lanes::unrolled<kSums>([&](auto at) {
         const Float value = broadcast<Float>(x[tap + at / kRegisters * kChannels]);
@@ -127,8 +129,9 @@ constexpr std::array<std::array<GradientStrip, kMaxTaps>, 2> gradient_strips(
 }
 constexpr auto kGradientStrips = gradient_strips(std::make_integer_sequence<int, kMaxTaps>());
 
-// Without AVX-512 each sum takes two registers and a tile does not fit into 16. Measured on AVX2 (lenet.conv1, resnet20.stem, vgg11.conv1),
-// this version reached 0.23 of oneDNN's speed, and oneDNN was within 15 % of the core's peak.
+// Without AVX-512 each sum takes two registers and a tile does not fit into 16.
+// Measured on AVX2 (lenet.conv1, resnet20.stem, vgg11.conv1), this version reached 0.23 of oneDNN's speed,
+// and oneDNN was within 15 % of the core's peak.
 bool takes(const Problem& problem) {
   return lanes::kHasAvx512 && problem.stride == 1 && problem.c <= kMaxChannels && problem.k % kWidth == 0;
 }

@@ -1,5 +1,5 @@
-// Convolution on the CPU with oneDNN, using NHWC tensors and oneDNN's preferred filter layout. Hand-written versions replace oneDNN where
-// they were measured to be faster (host_kernel_for()).
+// Convolution on the CPU with oneDNN, using NHWC tensors and oneDNN's preferred filter layout.
+// Hand-written versions replace oneDNN where they were measured to be faster (host_kernel_for()).
 #include "kernels/base/aligned.h"
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/conv2d/conv2d_blocks.h"
@@ -126,8 +126,8 @@ struct HostPlan::State {
   dnnl::memory::dims strides() const { return {problem.stride, problem.stride}; }
   dnnl::memory::dims pads() const { return {problem.pad, problem.pad}; }
 
-  // Every plan chooses its own filter layout. With AVX-512 the choice depends on the batch size, and a layout that was chosen for
-  // another size can leave oneDNN only its reference kernel, which is slow and rounds differently.
+  // Every plan chooses its own filter layout. With AVX-512 the choice depends on the batch size, and a layout that was
+  // chosen for another size can leave oneDNN only its reference kernel, which is slow and rounds differently.
   dnnl::convolution_forward::primitive_desc forward_desc(int64_t n) const {
     return describe<dnnl::convolution_forward>(attributes(relu), dnnl::prop_kind::forward_training, kAlgorithm, x(n),
                                                any_filter(), bias_vector(), y(n), strides(), pads(), pads());

@@ -12,8 +12,8 @@ double Problem::flops_forward(int64_t n) const {
 }
 
 double Problem::least_flops_forward(int64_t n) const {
-  const auto on_image = [this](int64_t outputs, int64_t taps,
-                               int64_t extent) {  // in-bounds (output, tap) pairs on one axis
+  // Counts the in-bounds (output, tap) pairs on one axis.
+  const auto on_image = [this](int64_t outputs, int64_t taps, int64_t extent) {
     int64_t pairs = 0;
     for (int64_t i = 0; i < outputs; ++i) {
       const int64_t first = i * stride - pad;
@@ -43,8 +43,8 @@ void Problem::validate() const {
 
 namespace {
 
-/// Calls tap(output index, filter index, input index) for every product whose input is inside the image, in ascending order of n, p, q, k,
-/// r, s, c.
+/// Calls tap(output index, filter index, input index) for every product whose input is inside the image,
+/// in ascending order of n, p, q, k, r, s, c.
 template <class Tap>
 void for_each_tap(const Problem& problem, int64_t n_extent, Tap tap) {
   const auto [h, w, c, k, r, s, stride, pad] = problem;

@@ -1,13 +1,14 @@
-// Register-blocked convolution. A block is a few outputs x two registers of output channels. For each tap and input channel, it loads two
-// filter registers and multiply-adds them with one broadcast input per output.
+// Register-blocked convolution. A block is a few outputs x two registers of output channels. For each tap and input
+// channel, it loads two filter registers and multiply-adds them with one broadcast input per output.
 //
-// Forward: a block's outputs are consecutive in memory and may span rows. Each has a pointer to its first input. In NHWC the s*c inputs
-// under a filter row are contiguous, so strides and edges cost nothing in the loop.
-// Filter gradient: a block is a few of a filter row's s*c taps x two registers, accumulated over a strip of output rows.
+// Forward: a block's outputs are consecutive in memory and may span rows. Each has a pointer to its first input.
+// In NHWC the s*c inputs under a filter row are contiguous, so strides and edges cost nothing in the loop.
+// Filter gradient: a block is a few of a filter row's s*c taps x two registers, accumulated over a strip
+// of output rows.
 // Both read a zero-padded copy of one image.
 //
-// Numerics: outputs sum taps in order r, s, c in float; the gradient sums strips of about kStripPixels outputs, then the strips in
-// order. Deterministic.
+// Numerics: outputs sum taps in order r, s, c in float; the gradient sums strips of about kStripPixels outputs,
+// then the strips in order. Deterministic.
 #include "kernels/base/aligned.h"
 #include "kernels/base/lanes.h"
 #include "kernels/conv2d/conv2d.h"
@@ -21,9 +22,9 @@ namespace {
 
 constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 
-// Measured on an AMD EPYC 7003 with AVX2 (README.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the
-// filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1, which has little work per stored
-// output. It was not measured with AVX-512, and is not used there.
+// Measured on an AMD EPYC 7003 with AVX2 (README.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to
+// 29 % for the filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1,
+// which has little work per stored output. It was not measured with AVX-512, and is not used there.
 bool takes(const Problem& problem) {
   if (!lanes::kHasAvx2 || lanes::kHasAvx512) return false;
   return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 &&
@@ -46,8 +47,8 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* blo
     image.fill(x + i * problem.x_size(1));
     for (int64_t k = 0; k < problem.k; k += kBlock)
       for (int64_t tile = 0; tile < outputs; tile += kTile) {
-        const int64_t first =
-            std::min(tile, outputs - kTile);  // the last tile overlaps and recomputes identical values
+        // The last tile overlaps and recomputes identical values.
+        const int64_t first = std::min(tile, outputs - kTile);
         forward_block(problem, image.data(), offsets.data() + first, image.pitch(), blocks + k * taps,
                       bias ? bias + k : nullptr, relu, y + first * problem.k + k);
       }

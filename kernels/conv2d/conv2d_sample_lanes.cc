@@ -1,7 +1,8 @@
 // Convolution with too few channels to fill a register, as in LeNet-5. Vectorises over eight samples instead.
 //
-// Images are transposed into that form and back. In between, each direction is a matrix product over pixels, taps and output channels.
-// An input's address in the zero-padded image is a pixel offset plus a tap offset, so the loops need no edge or stride handling.
+// Images are transposed into that form and back. In between, each direction is a matrix product over pixels,
+// taps and output channels. An input's address in the zero-padded image is a pixel offset plus a tap offset,
+// so the loops need no edge or stride handling.
 //
 // Numerics: all sums are in float and in a fixed order. The filter gradient adds its eight lanes last.
 #include "kernels/base/aligned.h"
@@ -102,8 +103,8 @@ template <class B, class Emit>
     if (columns % 2) tile.template operator()<kRows, 1>(i, columns - 1);
   };
   int64_t i = 0;
-  for (; i + 5 <= std::ssize(rows); i += 5)
-    tiles.template operator()<5>(i);  // ten sums hide the latency of two FMA units
+  // Ten sums hide the latency of two FMA units.
+  for (; i + 5 <= std::ssize(rows); i += 5) tiles.template operator()<5>(i);
   for (; i < std::ssize(rows); ++i) tiles.template operator()<1>(i);
 }
 

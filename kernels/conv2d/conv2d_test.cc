@@ -130,7 +130,8 @@ const Case kCases[] = {
     {1, {4, 4, 16, 32, 3, 3, 1, 1}},
     {2, {10, 14, 16, 16, 3, 3, 1, 0}},
     {2, {6, 10, 16, 16, 3, 3, 1, 2}},
-    // 5x5 with 8x8 input patches: LeNet on CIFAR-10 with a strip that ends mid-image, other paddings, and sides that it leaves to oneDNN
+    // 5x5 with 8x8 input patches: LeNet on CIFAR-10 with a strip that ends mid-image, other paddings,
+    // and sides that it leaves to oneDNN
     {2, {16, 16, 32, 32, 5, 5, 1, 2}},
     {7, {8, 8, 32, 64, 5, 5, 1, 2}},
     {1, {12, 16, 16, 32, 5, 5, 1, 0}},
@@ -142,7 +143,8 @@ const Case kCases[] = {
     {1, {2, 6, 32, 64, 3, 3, 1, 1}},
     {1, {4, 4, 64, 32, 3, 3, 1, 1}},
     {1, {8, 8, 32, 32, 5, 5, 1, 4}},
-    // Winograd for wide layers: less and more than a tile of patches, several patches an image, other paddings, and too few channels
+    // Winograd for wide layers: less and more than a tile of patches, several patches an image, other paddings,
+    // and too few channels
     {1, {4, 4, 128, 160, 3, 3, 1, 1}},
     {5, {4, 8, 160, 128, 3, 3, 1, 1}},
     {9, {2, 2, 128, 128, 3, 3, 1, 1}},
@@ -258,7 +260,8 @@ TEST_P(Conv2dHost, ExactOnIntegers) {
   EXPECT_TRUE(right(problem, got.dbias.span(), want.dbias.span()));
 }
 
-/// Gives all taps of a pair of channels their largest magnitude. Winograd's filter gradient computes them from the same sums.
+/// Gives all taps of a pair of channels their largest magnitude.
+/// Winograd's filter gradient computes them from the same sums.
 void share_among_taps(const Problem& problem, float* magnitude) {
   const int64_t taps = problem.r * problem.s;
   for (int64_t k = 0; k < problem.k; ++k)
@@ -324,7 +327,8 @@ TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
   }
 }
 
-// With AVX-512, oneDNN prefers other filter layouts for one sample than for several. Threads meet the sizes in different orders.
+// With AVX-512, oneDNN prefers other filter layouts for one sample than for several.
+// Threads meet the sizes in different orders.
 const Problem kLayersOfOnednn[] = {{14, 14, 32, 32, 5, 5, 1, 2}, {7, 7, 32, 64, 5, 5, 1, 2},
                                    {16, 16, 16, 32, 3, 3, 2, 1}, {8, 8, 32, 64, 1, 1, 2, 0},
                                    {4, 4, 64, 96, 1, 1, 1, 0},   {12, 12, 3, 24, 7, 7, 1, 3}};
@@ -350,8 +354,8 @@ TEST(Conv2dHostUse, EarlierBatchSizesChangeNoBit) {
     for (const std::vector<int64_t>& order : kOrdersOfBatchSizes) {
       HostPlan plan(problem, true, false);
       for (const int64_t n : order) {
-        const auto stream =
-            static_cast<uint32_t>(n);  // a new filter each time, so that a stale copy in any layout shows
+        // A new filter each time, so that a stale copy in any layout shows.
+        const auto stream = static_cast<uint32_t>(n);
         const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), stream),
                         normals<float>(problem.k, 2), normals<float>(problem.y_size(n), 3)};
         const Outputs got = host_outputs(problem, &plan, n, in), alone = host_outputs(problem, nullptr, n, in);

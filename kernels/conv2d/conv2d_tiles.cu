@@ -1,29 +1,33 @@
-// Convolution as an implicit matrix product over tiles in shared memory, v2 to v6. All three directions read their operands in place
-// (conv2d_views.cuh). The versions differ in the main loop (kernels/products/loops.cuh).
+// Convolution as an implicit matrix product over tiles in shared memory, v2 to v6. All three directions read their
+// operands in place (conv2d_views.cuh). The versions differ in the main loop (kernels/products/loops.cuh).
 //
-// v2 shared_tiles    A block of 256 threads computes 16 x 16 outputs, and 16 threads use each loaded element. The left operand is read once
-//                    per 16 columns and the right once per 16 rows: 1/2 byte per multiply-add, 1/16 of v1. Expected to lose to v3 because
-//                    each multiply-add needs two shared loads.
-// v3 register_tiles  128 threads compute 64 x 64 outputs, 16 terms at a time (kernels/products/tile.cuh). A thread keeps 8 x 4 outputs in
-//                    registers and issues 12 loads of 4 values per 128 multiply-adds. 1/8 byte per multiply-add. Expected to lose to v4
-//                    because loads and arithmetic do not overlap.
-// v4 async_copies    cp.async loads the next step, including padding zeros, into a second buffer during the current step. This needs one
-//                    barrier per step instead of two and is expected to hide load latency behind the arithmetic. Layers with at most 16 or
-//                    32 channels get a tile of that width, with 4 x 4 outputs per thread. Bit-identical to v3 if the depth is split alike.
+// v2 shared_tiles    A block of 256 threads computes 16 x 16 outputs, and 16 threads use each loaded element.
+//                    The left operand is read once per 16 columns and the right once per 16 rows: 1/2 byte per
+//                    multiply-add, 1/16 of v1. Expected to lose to v3 because each multiply-add needs two shared loads.
+// v3 register_tiles  128 threads compute 64 x 64 outputs, 16 terms at a time (kernels/products/tile.cuh).
+//                    A thread keeps 8 x 4 outputs in registers and issues 12 loads of 4 values per 128 multiply-adds.
+//                    1/8 byte per multiply-add. Expected to lose to v4 because loads and arithmetic do not overlap.
+// v4 async_copies    cp.async loads the next step, including padding zeros, into a second buffer during the
+//                    current step. This needs one barrier per step instead of two and is expected to hide load
+//                    latency behind the arithmetic. Layers with at most 16 or 32 channels get a tile of that width,
+//                    with 4 x 4 outputs per thread. Bit-identical to v3 if the depth is split alike.
 //                    The default, because it is expected to be faster than v1 to v3.
-// v5 tf32            v4 on tensor cores (kernels/products/tensor_cores.cuh), which truncate operands to 11 significant bits. The error is
-//                    up to 2^-9 x the sum of magnitudes, plus that of the float additions. Loads and addresses take most of its issue slots
-//                    (README.md), so it is not expected to reach the tensor cores' peak. Selected by --precision tf32.
-// v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product: low x high, high x low, high x high. A
-//                    product's relative error is at most 2^-21. Tensor cores sum steps of 16 terms, which are accumulated in float with
-//                    round-to-nearest. An infinity gives NaN. Selected by --precision 3xtf32.
+// v5 tf32            v4 on tensor cores (kernels/products/tensor_cores.cuh), which truncate operands to 11 significant
+//                    bits. The error is up to 2^-9 x the sum of magnitudes, plus that of the float additions.
+//                    Loads and addresses take most of its issue slots (README.md), so it is not expected to reach the
+//                    tensor cores' peak. Selected by --precision tf32.
+// v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product:
+//                    low x high, high x low, high x high. A product's relative error is at most 2^-21.
+//                    Tensor cores sum steps of 16 terms, which are accumulated in float with round-to-nearest.
+//                    An infinity gives NaN. Selected by --precision 3xtf32.
 //
-// Numerics   v2 to v4 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in a
-//            fixed order. Without splits they are bit-identical to v1, except that taps on the padding multiply zero. An infinite or NaN
-//            filter value therefore also reaches border outputs that v1 leaves finite.
-// Limits     Any problem below 2^31 blocks. With few tiles, long sums are split over blocks (kernels/products/plan.h). v3 to v6 use 16-byte
-//            loads if an operand is aligned and its channel count is a multiple of 4. Otherwise, as in first layers with 1 or 3 channels,
-//            they use 4-byte loads that each need a division of the tap index.
+// Numerics   v2 to v4 use one float accumulator per output and split,
+//            with fused multiply-adds in ascending order, then add the splits in a fixed order.
+//            Without splits they are bit-identical to v1, except that taps on the padding multiply zero.
+//            An infinite or NaN filter value therefore also reaches border outputs that v1 leaves finite.
+// Limits     Any problem below 2^31 blocks. With few tiles, long sums are split over blocks (kernels/products/plan.h).
+//            v3 to v6 use 16-byte loads if an operand is aligned and its channel count is a multiple of 4. Otherwise,
+//            as in first layers with 1 or 3 channels, they use 4-byte loads that each need a division of the tap index.
 #include "kernels/conv2d/conv2d_blocks.cuh"
 #include "kernels/products/loops.cuh"
 #include "kernels/products/tensor_cores.cuh"

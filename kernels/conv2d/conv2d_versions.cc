@@ -9,7 +9,8 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
   if (std::string reason = device::error_message_of([&] { problem.validate(); }); !reason.empty()) return reason;
   const auto [h, w, c, k, r, s, stride, pad] = problem;
   if (n < 1) return fmt::format("batch size {} must be positive", n);
-  // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split, which is at most 2^29.
+  // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split,
+  // which is at most 2^29.
   constexpr int64_t kMostExtent = int64_t{1} << 28, kMostInside = int64_t{1} << 29, kMostStride = int64_t{1} << 15;
   if (std::max(h, w) >= kMostExtent || std::max(h * w, problem.p() * problem.q()) >= kMostInside ||
       stride >= kMostStride)

@@ -11,24 +11,24 @@
 
 namespace skewbench::conv2d {
 
-// Each direction is an implicit matrix product C[rows, columns] = sum over depth of A * B. The matrices are never materialised: views
-// (conv2d_views.cuh) read elements directly from the images.
+// Each direction is an implicit matrix product C[rows, columns] = sum over depth of A * B.
+// The matrices are never materialised: views (conv2d_views.cuh) read elements directly from the images.
 //
-//                     C            rows                columns    depth              A               B
-//   forward           y            pixels n,p,q        k          taps r,s,c         x, along depth  filter, along depth
-//   input gradient    dx           pixels n,h,w        c          taps r,s,k         dy, along depth filter, along columns
-//   filter gradient   dfilter      k                   taps r,s,c pixels n,p,q       dy, along rows  x, along columns
+//                    C        rows          columns     depth         A                B
+//   forward          y        pixels n,p,q  k           taps r,s,c    x, along depth   filter, along depth
+//   input gradient   dx       pixels n,h,w  c           taps r,s,k    dy, along depth  filter, along columns
+//   filter gradient  dfilter  k             taps r,s,c  pixels n,p,q  dy, along rows   x, along columns
 //
-// With a stride, tap r contributes to dx at pixel h only if h + pad - r is a multiple of the stride. The input gradient is therefore
-// split into stride^2 parts, one per remainder of (h + pad, w + pad). Each part is a stride-1 input gradient over the taps with the same
-// remainder, so no product is wasted.
+// With a stride, tap r contributes to dx at pixel h only if h + pad - r is a multiple of the stride.
+// The input gradient is therefore split into stride^2 parts, one per remainder of (h + pad, w + pad).
+// Each part is a stride-1 input gradient over the taps with the same remainder, so no product is wasted.
 
 /// The problem in the kernels' form, with int indices and a Divisor for each division in an inner loop.
 struct Shape {
   int h, w, c, k, r, s, stride, pad, p, q;
   Divisor by_c, by_s, by_k, by_q, by_pq;
-  Divisor by_few_taps,
-      by_more_taps;  ///< filter columns per part: floor(s / stride), plus one in the first s % stride parts
+  /// Filter columns per part: floor(s / stride), plus one in the first s % stride parts.
+  Divisor by_few_taps, by_more_taps;
 
   explicit Shape(const Problem& of)
       : h(int(of.h)), w(int(of.w)), c(int(of.c)), k(int(of.k)), r(int(of.r)), s(int(of.s)), stride(int(of.stride)),

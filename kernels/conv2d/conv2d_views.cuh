@@ -1,4 +1,5 @@
-// Views of images and filters as matrix product operands. kernels/products/operands.cuh describes the operand interface.
+// Views of images and filters as matrix product operands.
+// kernels/products/operands.cuh describes the operand interface.
 #pragma once
 
 #include "kernels/conv2d/conv2d_versions.h"
@@ -83,8 +84,10 @@ class PatchColumns : public Patches {
   bool by_four;
 };
 
-/// One of the stride^2 parts of the input gradient: pixels first_row + i * stride, first_column + j * stride, and the taps
-/// row_tap + i * stride, column_tap + j * stride. Pixel (i, j) and tap (i', j') correspond to output (p + i - i', q + j - j').
+/// One of the stride^2 parts of the input gradient:
+///   pixels  first_row + i * stride,  first_column + j * stride
+///   taps    row_tap + i * stride,    column_tap + j * stride
+/// Pixel (i, j) and tap (i', j') correspond to output (p + i - i', q + j - j').
 struct Part {
   int row_tap, column_tap, first_row, first_column;
   int rows, columns;          // pixels of one image; may be 0
@@ -105,8 +108,8 @@ struct Part {
     const int remainder = (tap - shape.pad) % shape.stride;
     return remainder < 0 ? remainder + shape.stride : remainder;
   }
-  __device__ static int count(int first, int extent,
-                              const Shape& shape) {  // counts first, first + stride, ... below extent
+  // Counts first, first + stride, ... below extent.
+  __device__ static int count(int first, int extent, const Shape& shape) {
     return first < extent ? (extent - first - 1) / shape.stride + 1 : 0;
   }
 };

@@ -1,17 +1,21 @@
-// Convolution by Winograd's F(2x2, 3x3), F(4x4, 3x3) and F(4x4, 5x5). With r x r taps, an input patch of side a = m + r - 1 gives m x m
-// outputs with a^2 products per channel pair instead of (m r)^2: 16 instead of 36, 36 instead of 144, or 64 instead of 400.
+// Convolution by Winograd's F(2x2, 3x3), F(4x4, 3x3) and F(4x4, 5x5). With r x r taps,
+// an input patch of side a = m + r - 1 gives m x m outputs with a^2 products per channel pair instead of (m r)^2:
+// 16 instead of 36, 36 instead of 144, or 64 instead of 400.
 //
 //   outputs = A' [(G filter G') * (B' patch B)] A       * element by element, summed over the input channels
 //
-// A strip of patches is transformed into a^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k], and the products
-// are transformed into outputs. The filter gradient is G' [(A dy A') * (B' patch B)] G, summed over patches. The products run as 1x1
-// convolutions on the blocks of register_blocks. A, B and G follow from the Toom-Cook interpolation points.
+// A strip of patches is transformed into a^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k],
+// and the products are transformed into outputs. The filter gradient is G' [(A dy A') * (B' patch B)] G,
+// summed over patches. The products run as 1x1 convolutions on the blocks of register_blocks.
+// A, B and G follow from the Toom-Cook interpolation points.
 //
-// Numerics: the transforms round sums of adjacent inputs. Outputs sum over channels, and the gradient over a strip's patches, then over
-// strips. Deterministic. NaNs and rounding errors spread to all outputs of a patch. A 4-tap output at the edge of a 4x4 image is off by up
-// to 45 epsilons relative to its terms, and interior outputs of larger images by less than 16. With 5x5 taps the tests allow 256.
+// Numerics: the transforms round sums of adjacent inputs. Outputs sum over channels, and the gradient over a
+// strip's patches, then over strips. Deterministic. NaNs and rounding errors spread to all outputs of a patch.
+// A 4-tap output at the edge of a 4x4 image is off by up to 45 epsilons relative to its terms,
+// and interior outputs of larger images by less than 16. With 5x5 taps the tests allow 256.
 // A 4x4 image would exceed that in the filter gradient, and is left to oneDNN.
-// The taps of a filter gradient share their errors too, so with 3x3 taps its bound is relative to the largest tap of a pair of channels.
+// The taps of a filter gradient share their errors too, so with 3x3 taps its bound is relative to the largest tap of a
+// pair of channels.
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>
@@ -32,7 +36,8 @@ class Strips {
         points_(at_least(scratch().patches, kPoints<Form> * apart(most(), problem.c) + kTile * problem.c)) {}
   int64_t most() const { return height_ * columns_; }  ///< maximum patches per strip
 
-  /// Calls visit(points [kPoints][count][c], count, offset) for each strip. offset(patch) locates the patch's first output in y.
+  /// Calls visit(points [kPoints][count][c], count, offset) for each strip.
+  /// offset(patch) locates the patch's first output in y.
   template <class Visit>
   void for_each(const float* x, Visit visit) {
     const int64_t c = problem_.c, pitch = image_.pitch();
@@ -66,9 +71,10 @@ class Strips {
   float* points_;
 };
 
-// Measured on an AMD EPYC 7003 with AVX2 (README.md): TwoByThree is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
-// directions, and gains with the channel count. FourByThree is another 1.2 to 1.6 times as fast. FourByFive is 2 to 4 times as fast as
-// oneDNN in the forward pass of LeNet on CIFAR-10. With AVX-512, on an EPYC 9004, it trains that LeNet 1.8 times as fast.
+// Measured on an AMD EPYC 7003 with AVX2 (README.md): TwoByThree is 1.1 to 2 times as fast as oneDNN and
+// register_blocks in all three directions, and gains with the channel count. FourByThree is another 1.2 to
+// 1.6 times as fast. FourByFive is 2 to 4 times as fast as oneDNN in the forward pass of LeNet on CIFAR-10.
+// With AVX-512, on an EPYC 9004, it trains that LeNet 1.8 times as fast.
 template <class Form>
 bool takes(const Problem& problem) {
   return lanes::kHasAvx2 && fits<Form>(problem) && problem.c % kBlock == 0 && problem.k % kBlock == 0;
@@ -105,7 +111,8 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
     for (int64_t point = 0; point < kPoints<Form>; ++point)
       for (int64_t first_k = 0; first_k < k; first_k += kBlock)
         for (int64_t tile = 0; tile < count; tile += kTile) {
-          // The last block overlaps. A strip shorter than a block spills into the next matrix, which is overwritten later.
+          // The last block overlaps. A strip shorter than a block spills into the next matrix,
+          // which is overwritten later.
           const int64_t first = std::max<int64_t>(0, std::min(tile, count - kTile));
           forward_block(product, patches + point * apart(count, c) + first * c, offsets.data(), 0,
                         filter + point * apart(c, k) + first_k * c, nullptr, false,

@@ -1,4 +1,5 @@
-// The transforms and buffers of Winograd's convolutions. conv2d_winograd.cc explains the algorithm and its matrices A, B and G.
+// The transforms and buffers of Winograd's convolutions.
+// conv2d_winograd.cc explains the algorithm and its matrices A, B and G.
 #pragma once
 
 #include "kernels/conv2d/conv2d_blocks.h"
@@ -152,7 +153,8 @@ bool fits(const Problem& problem) {
   return true;
 }
 
-/// Transforms the rows, then the columns of a square. Reads get(i, j) for i, j < kFrom and calls put(i, j, vector) for i, j < kTo.
+/// Transforms the rows, then the columns of a square.
+/// Reads get(i, j) for i, j < kFrom and calls put(i, j, vector) for i, j < kTo.
 template <int kFrom, int kTo, void (*kAlong)(const Lanes*, Lanes*), class Get, class Put>
 SKEWBENCH_INLINE void transform(Get get, Put put) {
   Lanes between[kTo * kFrom];

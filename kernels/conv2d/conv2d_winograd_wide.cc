@@ -1,11 +1,13 @@
 // Winograd's convolution for many channels and small images, as in the later layers of VGG-11.
 //
-// conv2d_winograd.cc keeps the transformed filter, and passes strips of patches by it. With 512 channels that filter has 38 MB, and the
-// time goes into reading and writing it. Here the roles are swapped. The transformed patches of the whole batch are kept, and the filter
-// is transformed in blocks of 32 x 32 channels, each of which is used while it is in the cache.
+// conv2d_winograd.cc keeps the transformed filter, and passes strips of patches by it.
+// With 512 channels that filter has 38 MB, and the time goes into reading and writing it. Here the roles are swapped.
+// The transformed patches of the whole batch are kept, and the filter is transformed in blocks of 32 x 32 channels,
+// each of which is used while it is in the cache.
 //
 // Numerics: as in conv2d_winograd.cc, but the filter gradient sums all patches in one chain. Deterministic.
-// Where samples repeat, that chain's errors add up and can exceed kError: copies of three samples gave 81 and 25 epsilons, not 64 and 4.
+// Where samples repeat, that chain's errors add up and can exceed kError:
+// copies of three samples gave 81 and 25 epsilons, not 64 and 4.
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>
@@ -47,7 +49,8 @@ class Matrices {
   float* values_;
 };
 
-/// product [rows][kChannels] = a b, or += if `accumulate`. b is [terms][kChannels]. a is [rows][terms], or [terms][rows] if kTransposed.
+/// product [rows][kChannels] = a b, or += if `accumulate`. b is [terms][kChannels].
+/// a is [rows][terms], or [terms][rows] if kTransposed.
 template <bool kTransposed>
 [[gnu::flatten]] void multiply(int64_t rows, int64_t terms, const float* a, const float* b, bool accumulate,
                                float* product) {
@@ -103,7 +106,8 @@ template <class Form>
   return patches;
 }
 
-/// Prefetches one point's share of a block of a KRSC filter. Its 288 short rows are too scattered for the processor to foresee.
+/// Prefetches one point's share of a block of a KRSC filter.
+/// Its 288 short rows are too scattered for the processor to foresee.
 template <class Form>
 void prefetch(const float* block, int64_t c, int64_t point) {
   constexpr int64_t kShare = kChannels * Form::kTaps * Form::kTaps / kPoints<Form>;
@@ -112,7 +116,8 @@ void prefetch(const float* block, int64_t c, int64_t point) {
       __builtin_prefetch(block + row * c + channel, 0, 2);
 }
 
-/// G filter G' for a block of a KRSC filter with c channels. The rows of the result are c, or k if the filter is kRotated for dx.
+/// G filter G' for a block of a KRSC filter with c channels.
+/// The rows of the result are c, or k if the filter is kRotated for dx.
 template <class Form, bool kRotated>
 [[gnu::flatten]] Matrices<Form> transform_filter(const float* block, int64_t c) {
   constexpr int64_t r = Form::kTaps, kTaps = r * r, kApart = apart(kChannels, kChannels);
@@ -156,8 +161,8 @@ void convolve(const Problem& layer, int64_t n, const float* x, const float* filt
               float* y) {
   const Problem problem = kRotated ? rotated_problem(layer) : layer;
   const int64_t count = count_patches<Form>(problem, n), row_size = layer.r * layer.s * layer.c;
-  const int64_t in_step = kRotated ? row_size : 1,
-                out_step = kRotated ? 1 : row_size;  // from channel to channel in the filter
+  // From channel to channel in the filter.
+  const int64_t in_step = kRotated ? row_size : 1, out_step = kRotated ? 1 : row_size;
   const Matrices<Form> patches = transform_patches<Form>(problem, n, x), products(scratch().products, 1, count);
   for (int64_t out = 0; out < problem.k; out += kChannels) {
     for (int64_t in = 0; in < problem.c; in += kChannels) {
@@ -226,7 +231,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
   add_bias_gradient(n * problem.p() * problem.q(), problem.k, dy, dbias);
 }
 
-// From 128 channels on, the transformed filter exceeds a second-level cache. Up to 8x8 pixels, a batch's patches take a few megabytes.
+// From 128 channels on, the transformed filter exceeds a second-level cache.
+// Up to 8x8 pixels, a batch's patches take a few megabytes.
 template <class Form>
 bool takes(const Problem& problem) {
   if (!lanes::kHasAvx2 || !fits<Form>(problem) || problem.h * problem.w > 64) return false;

@@ -1,4 +1,5 @@
-// Checks the stream, math type and blend factor that cuDNN receives. This program replaces cuDNN's functions, so it needs no GPU.
+// Checks the stream, math type and blend factor that cuDNN receives.
+// This program replaces cuDNN's functions, so it needs no GPU.
 #include <deque>
 
 #include "kernels/conv2d/conv2d.h"
@@ -8,7 +9,8 @@ namespace {
 
 using skewbench::device::Stream;
 
-// The stand-ins follow the binary interface of cudnn.h. A handle points to its stream, and a descriptor to its math type.
+// The stand-ins follow the binary interface of cudnn.h. A handle points to its stream,
+// and a descriptor to its math type.
 constexpr int kDefaultMath = 0, kFmaMath = 3;
 struct Offer {
   int algorithm = 1, status = 0;

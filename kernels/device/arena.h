@@ -1,7 +1,8 @@
 // Host memory that other processes of this host may read in place.
 //
-// An arena is an anonymous file (memfd), mapped at its full size from the start. Pages are committed on first write. The file is not in
-// /dev/shm, which many containers limit to 64 MB. It disappears when the last process that has it open exits or is killed.
+// An arena is an anonymous file (memfd), mapped at its full size from the start.
+// Pages are committed on first write. The file is not in /dev/shm, which many containers limit to 64 MB.
+// It disappears when the last process that has it open exits or is killed.
 #pragma once
 
 #include <cstddef>

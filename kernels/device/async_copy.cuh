@@ -3,8 +3,9 @@
 
 namespace skewbench::device {
 
-/// Starts copying kBytes (4 or 16) to shared memory. Both addresses must be aligned to kBytes. If `is_read` is false, writes zeros and
-/// ignores `global`. The copy goes through L1, because neighbouring convolution taps reuse the same inputs.
+/// Starts copying kBytes (4 or 16) to shared memory. Both addresses must be aligned to kBytes.
+/// If `is_read` is false, writes zeros and ignores `global`.
+/// The copy goes through L1, because neighbouring convolution taps reuse the same inputs.
 template <int kBytes>
 __device__ void copy_async(float* shared, const float* global, bool is_read) {
   static_assert(kBytes == 4 || kBytes == 16, "cp.async.ca moves 4, 8 or 16 bytes");

@@ -13,7 +13,8 @@
 
 namespace skewbench::device {
 
-/// Returns the first non-empty reason. Each argument is a string, or a callable that is evaluated only if all earlier ones are empty.
+/// Returns the first non-empty reason. Each argument is a string, or a callable that is evaluated only if all earlier
+/// ones are empty.
 template <class... Reasons>
 std::string first_of(const Reasons&... reasons) {
   std::string reason;
@@ -69,7 +70,8 @@ const Version<Arguments>& find_version(const Versions<Arguments>& versions, std:
   fail("{} has no version '{}'. Known: {}", versions.name(), idea, known);
 }
 
-/// Returns the default: the first preferred version that supports the problem. If none does, returns the last, which will reject it.
+/// Returns the default: the first preferred version that supports the problem.
+/// If none does, returns the last, which will reject it.
 template <class Arguments>
 const Version<Arguments>& preferred_version(const Versions<Arguments>& versions, const Arguments& arguments) {
   const Version<Arguments>* last = nullptr;
@@ -87,8 +89,8 @@ class UnsupportedProblem : public Error {
   using Error::Error;
 };
 
-/// Throws, naming the version, if why_not() gives a reason. Call it first, because workspace_bytes() is defined only for supported
-/// problems.
+/// Throws, naming the version, if why_not() gives a reason.
+/// Call it first, because workspace_bytes() is defined only for supported problems.
 template <class Arguments>
 void require_supported(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
   const std::string reason = version.why_not(arguments);

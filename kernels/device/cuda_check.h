@@ -1,5 +1,5 @@
-// Error checking for CUDA calls. A failure throws a skewbench::Error with the call, file, line and error_context(). Cheap to include in .cu
-// files.
+// Error checking for CUDA calls. A failure throws a skewbench::Error with the call, file, line and error_context().
+// Cheap to include in .cu files.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -19,8 +19,8 @@ namespace skewbench::device {
       ::skewbench::device::cuda_failed(#__VA_ARGS__, cuda_call_error_, __FILE__, __LINE__); \
   } while (0)
 
-/// Use after <<<>>> to detect launch errors (invalid grid, too much shared memory, no code for the device). Errors during execution surface
-/// at the next wait.
+/// Use after <<<>>> to detect launch errors (invalid grid, too much shared memory, no code for the device).
+/// Errors during execution surface at the next wait.
 #define CUDA_LAUNCHED(kernel)                                                                         \
   do {                                                                                                \
     const cudaError_t cuda_launch_error_ = cudaGetLastError();                                        \

@@ -1,7 +1,7 @@
 // cuDNN support for vendor versions: a per-thread handle, checked calls and RAII descriptors.
 //
-// Only *_cudnn.cc files include this, so that operation headers do not need cuDNN. They define version 0, named "cudnn". cuDNN cannot be
-// emulated on the CPU, so their why_not() starts with why_no_cudnn().
+// Only *_cudnn.cc files include this, so that operation headers do not need cuDNN. They define version 0,
+// named "cudnn". cuDNN cannot be emulated on the CPU, so their why_not() starts with why_no_cudnn().
 #pragma once
 
 #include <cudnn.h>
@@ -24,8 +24,8 @@ namespace skewbench::device {
       ::skewbench::device::cudnn_failed(#__VA_ARGS__, cudnn_call_status_, __FILE__, __LINE__); \
   } while (0)
 
-/// Returns the calling thread's handle for its device and `stream`. The handle is created on first use and never destroyed, because a
-/// thread may outlive the driver.
+/// Returns the calling thread's handle for its device and `stream`.
+/// The handle is created on first use and never destroyed, because a thread may outlive the driver.
 cudnnHandle_t cudnn_on(Stream stream);
 
 /// Owns a cuDNN descriptor.

@@ -1,5 +1,5 @@
-// Wrappers for CUDA memory, copies, streams and events. This header needs no CUDA header, so the host compiler can build code that only
-// passes device pointers around.
+// Wrappers for CUDA memory, copies, streams and events. This header needs no CUDA header,
+// so the host compiler can build code that only passes device pointers around.
 //
 // Implemented in device_cuda.cc, which is built only with nvcc. The host must never dereference a device pointer. Under
 // kernels/cuda_on_cpu, doing so crashes.
@@ -33,8 +33,8 @@ std::string why_unusable();
 /// Whether the program is linked with cuDNN.
 bool has_cudnn();
 
-/// Returns why cuDNN cannot run (not built in, no device, kernels run on the CPU, failed initialisation), or "" if it can. Evaluated once
-/// per process.
+/// Returns why cuDNN cannot run (not built in, no device, kernels run on the CPU, failed initialisation),
+/// or "" if it can. Evaluated once per process.
 std::string why_no_cudnn();
 
 /// Selects device `index % count` for the calling thread. Throws if CUDA is unusable.
@@ -97,8 +97,8 @@ class Graph {
   ~Graph();
   Graph(const Graph&) = delete;
   Graph& operator=(const Graph&) = delete;
-  /// Records what work() enqueues on `stream`, without executing it. Replaces the previous recording, except for launches in flight.
-  /// Throws if work() allocates, frees or waits. The stream remains usable.
+  /// Records what work() enqueues on `stream`, without executing it. Replaces the previous recording,
+  /// except for launches in flight. Throws if work() allocates, frees or waits. The stream remains usable.
   void capture(Stream stream, const std::function<void()>& work);
   void launch(Stream stream);  ///< on the stream that captured it (counters.h)
 

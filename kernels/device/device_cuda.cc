@@ -238,8 +238,8 @@ Graph::~Graph() {
 }
 
 void Graph::capture(Stream stream, const std::function<void()>& work) {
-  CUDA_CALL(cudaStreamBeginCapture(
-      stream, cudaStreamCaptureModeThreadLocal));  // threads of NCCL and MPI may call CUDA meanwhile
+  // Threads of NCCL and MPI may call CUDA meanwhile.
+  CUDA_CALL(cudaStreamBeginCapture(stream, cudaStreamCaptureModeThreadLocal));
   cudaGraph_t graph = nullptr;
   try {
     work();

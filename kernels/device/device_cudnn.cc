@@ -41,7 +41,8 @@ std::string why_no_cudnn() {
 }
 
 cudnnHandle_t cudnn_on(Stream stream) {
-  // Streams do not share a handle. Its internal buffers would race, and planning on the default stream would rebind it during a launch.
+  // Streams do not share a handle. Its internal buffers would race, and planning on the default stream would rebind it
+  // during a launch.
   thread_local std::map<std::pair<int, Stream>, cudnnHandle_t> handles;
   int device = 0;
   CUDA_CALL(cudaGetDevice(&device));

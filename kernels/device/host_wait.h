@@ -1,4 +1,5 @@
-// Marks host waits for the device. CUDA busy-waits, so the watchdog cannot distinguish them from computation by CPU time.
+// Marks host waits for the device. CUDA busy-waits, so the watchdog cannot distinguish them from computation
+// by CPU time.
 #pragma once
 
 #include <atomic>

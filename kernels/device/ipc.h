@@ -11,8 +11,8 @@ struct IpcAddress {
   int64_t offset;                  ///< bytes from its start
 };
 
-/// Exports the allocation that contains `pointer`. It then lasts until this process ends, because CUDA forbids freeing memory that another
-/// process has mapped. Throws unless the memory comes from allocate().
+/// Exports the allocation that contains `pointer`. It then lasts until this process ends,
+/// because CUDA forbids freeing memory that another process has mapped. Throws unless the memory comes from allocate().
 IpcAddress export_memory(const void* pointer);
 
 }  // namespace skewbench::device

@@ -1,12 +1,13 @@
-// Lets the block that finishes last add up the partial results of a set of blocks, which saves a second launch. For .cu files.
+// Lets the block that finishes last add up the partial results of a set of blocks, which saves a second launch.
+// For .cu files.
 //
 //   parts[blockIdx.x] = ...;
 //   if (!is_last_block(counter, gridDim.x)) return;
 //   for (i = 0; i < gridDim.x; ++i) sum += load_part(parts + i).of[0];
 //
-// Scheduling decides which block is last, but not the order of the sum, so the result is deterministic. No block waits for another, so
-// the grid need not be resident at once. See "Memory Fence Functions" in the CUDA C++ Programming Guide, and the release and acquire
-// patterns in the PTX ISA's "Memory Consistency Model".
+// Scheduling decides which block is last, but not the order of the sum, so the result is deterministic.
+// No block waits for another, so the grid need not be resident at once. See "Memory Fence Functions" in the CUDA C++
+// Programming Guide, and the release and acquire patterns in the PTX ISA's "Memory Consistency Model".
 #pragma once
 
 #include "kernels/device/counters.h"
@@ -14,8 +15,9 @@
 
 namespace skewbench::device {
 
-/// Returns true in all threads of the last of the `blocks` blocks that share `counter`, one of counters(). That block sees everything that
-/// the others wrote before their call, and leaves the counter at zero. All threads of the block must call it.
+/// Returns true in all threads of the last of the `blocks` blocks that share `counter`, one of counters().
+/// That block sees everything that the others wrote before their call, and leaves the counter at zero.
+/// All threads of the block must call it.
 __device__ inline bool is_last_block(unsigned* counter, unsigned blocks) {
   __syncthreads();  // the block's writes precede thread 0's fence
   bool is_last = false;
@@ -27,8 +29,8 @@ __device__ inline bool is_last_block(unsigned* counter, unsigned blocks) {
   return __syncthreads_or(is_last);
 }
 
-/// Loads N floats that another block of this launch wrote. Assembly keeps the compiler from choosing the read-only cache, which fences do
-/// not keep coherent.
+/// Loads N floats that another block of this launch wrote.
+/// Assembly keeps the compiler from choosing the read-only cache, which fences do not keep coherent.
 template <int N = 1>
 __device__ inline Pack<N> load_part(const float* from) {
   static_assert(N == 1 || N == 4, "one float, or one 16-byte access");
@@ -43,8 +45,9 @@ __device__ inline Pack<N> load_part(const float* from) {
   return value;
 }
 
-/// Ends the backward pass of a per-sample norm. The grid's last block adds `parts` [2, n, c] over the samples, in order, into `first` and
-/// `second` [c], which need no alignment. c is a multiple of N. Does nothing if `parts` is null. All threads of the grid must call it.
+/// Ends the backward pass of a per-sample norm. The grid's last block adds `parts` [2, n, c] over the samples,
+/// in order, into `first` and `second` [c], which need no alignment. c is a multiple of N.
+/// Does nothing if `parts` is null. All threads of the grid must call it.
 template <int N>
 __device__ inline void sum_over_samples(unsigned* counter, const float* parts, int64_t n, int64_t c, float* first,
                                         float* second) {

@@ -17,11 +17,12 @@ inline constexpr int kWarp = 32;
 inline constexpr int64_t kMaxBlocks = 2147483647;  ///< grid limit in x
 inline constexpr int64_t kMaxBlocksY = 65535;      ///< grid limit in y and z
 
-/// Maximum blocks of a grid-stride launch, enough to fill the largest GPU (132 multiprocessors x 16 blocks, rounded up). Tests lower it
-/// (test_arrays::FewBlocks) so that small arrays need several loop iterations.
+/// Maximum blocks of a grid-stride launch, enough to fill the largest GPU (132 multiprocessors x 16 blocks,
+/// rounded up). Tests lower it (test_arrays::FewBlocks) so that small arrays need several loop iterations.
 inline int64_t max_grid_stride_blocks = 4096;
 
-/// Number of blocks for a grid-stride loop over `work` items with `block` threads per block, clamped to [1, max_grid_stride_blocks].
+/// Number of blocks for a grid-stride loop over `work` items with `block` threads per block,
+/// clamped to [1, max_grid_stride_blocks].
 inline unsigned grid_stride_blocks(int64_t work, int64_t block) {
   const int64_t wanted = ceil_div(work, block);
   return static_cast<unsigned>(wanted < 1 ? 1 : wanted > max_grid_stride_blocks ? max_grid_stride_blocks : wanted);

@@ -1,7 +1,7 @@
 // A common interface to host and CUDA device memory, so that the same code runs on both.
 //
-// Device work runs in order on one queue (queue.h) and is asynchronous unless stated otherwise. The host must never dereference a device
-// pointer. Use upload() and download() instead.
+// Device work runs in order on one queue (queue.h) and is asynchronous unless stated otherwise.
+// The host must never dereference a device pointer. Use upload() and download() instead.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,12 @@ class Queue;
 }
 
 /// Location of an array. `compute`: the memory that kernels work in, which may be on a device (parameters, gradients).
-/// `host`: always host memory, for values that host code reads and writes directly (counters, settings, mixing weights).
+/// `host`: always host memory, for values that host code reads and writes directly
+/// (counters, settings, mixing weights).
 enum class Location { compute, host };
 
-/// A cheap, copyable handle to a memory space: host memory, shared host memory (arena.h), or device memory with its queue. The queue or
-/// arena must outlive it.
+/// A cheap, copyable handle to a memory space: host memory, shared host memory (arena.h),
+/// or device memory with its queue. The queue or arena must outlive it.
 class Memory {
  public:
   Memory() = default;

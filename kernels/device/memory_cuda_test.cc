@@ -1,4 +1,5 @@
-// Tests of device memory (asynchronous copies complete in order), of the queue's choice of kernel versions, and of routines.
+// Tests of device memory (asynchronous copies complete in order), of the queue's choice of kernel versions,
+// and of routines.
 #include "kernels/device/memory.h"
 
 #include <numeric>
@@ -83,7 +84,8 @@ TEST(MemoryCuda, AnExportNamesTheAllocationAndKeepsIt) {
   EXPECT_EQ(value, 0);
 }
 
-// Two versions that write their own number. The second rejects odd values, for which its workspace would be impossibly large.
+// Two versions that write their own number. The second rejects odd values, for which its workspace would
+// be impossibly large.
 struct Number {
   int32_t value;
   int32_t* out;

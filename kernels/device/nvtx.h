@@ -1,5 +1,5 @@
-// Named ranges of the calling thread, which Nsight Systems shows above the kernels that they launch. They do nothing without a profiler,
-// or in a program that is linked without CUDA.
+// Named ranges of the calling thread, which Nsight Systems shows above the kernels that they launch.
+// They do nothing without a profiler, or in a program that is linked without CUDA.
 #pragma once
 
 namespace skewbench::device {

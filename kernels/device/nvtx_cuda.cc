@@ -1,4 +1,5 @@
-// NVTX needs only its headers. A profiler supplies the library at run time. Toolkits that are installed in parts may lack the headers.
+// NVTX needs only its headers. A profiler supplies the library at run time.
+// Toolkits that are installed in parts may lack the headers.
 #include "kernels/device/nvtx.h"
 
 #if __has_include(<nvtx3/nvToolsExt.h>)

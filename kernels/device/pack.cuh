@@ -1,5 +1,5 @@
-// N adjacent floats that a thread loads, computes and stores together. N is 1 or 4. A pack of 4 uses 16-byte accesses and must be 16-byte
-// aligned. For .cu files.
+// N adjacent floats that a thread loads, computes and stores together. N is 1 or 4.
+// A pack of 4 uses 16-byte accesses and must be 16-byte aligned. For .cu files.
 #pragma once
 
 namespace skewbench::device {

@@ -38,8 +38,8 @@ inline void add_and_relu(int64_t count, float* y, const float* residual, bool re
   CUDA_LAUNCHED(add_relu_kernel);
 }
 
-/// Returns dy masked by the ReLU (y is null without a ReLU). The result is stored in dresidual if that is not null, and otherwise in dx. If
-/// both y and dresidual are null, returns dy itself.
+/// Returns dy masked by the ReLU (y is null without a ReLU). The result is stored in dresidual if that is not null,
+/// and otherwise in dx. If both y and dresidual are null, returns dy itself.
 inline const float* masked_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx,
                                     Stream stream) {
   if (!y && !dresidual) return dy;

@@ -1,5 +1,6 @@
-// An in-order work queue on a CUDA device. It owns the choice of kernel versions and one or more streams. Each stream has its own scratch
-// memory for kernels, and page-locked staging buffers for uploads. All work goes to stream 0, except inside take_turns().
+// An in-order work queue on a CUDA device. It owns the choice of kernel versions and one or more streams.
+// Each stream has its own scratch memory for kernels, and page-locked staging buffers for uploads.
+// All work goes to stream 0, except inside take_turns().
 #pragma once
 
 #include <array>
@@ -47,9 +48,9 @@ class Queue {
   std::size_t streams() const { return streams_.size(); }
   void add_stream() { streams_.emplace_back(); }
 
-  /// Calls action(i) for i in [first, last), with its work on stream i % streams(). That work follows everything enqueued before this
-  /// call and precedes everything after it. Actions may overlap on the device, so none may write memory that another one uses, except
-  /// scratch memory selected by turn(). A nested call stays on its stream.
+  /// Calls action(i) for i in [first, last), with its work on stream i % streams(). That work follows everything
+  /// enqueued before this call and precedes everything after it. Actions may overlap on the device, so none may write
+  /// memory that another one uses, except scratch memory selected by turn(). A nested call stays on its stream.
   void take_turns(int first, int last, const std::function<void(int)>& action);
 
   void use_graphs(bool uses) { uses_graphs_ = uses; }  ///< for Routines::replay(); on by default
@@ -93,7 +94,8 @@ class Queue {
   /// Operations that fell back from the vendor library to a hand-written version, each with the first reason.
   const std::map<std::string, std::string>& fallbacks() const { return fallbacks_; }
 
-  /// Uploads through a staging buffer, so the caller may reuse `host` immediately. Blocks only if kUploads uploads are in flight.
+  /// Uploads through a staging buffer, so the caller may reuse `host` immediately.
+  /// Blocks only if kUploads uploads are in flight.
   void upload(void* to, const void* host, int64_t bytes);
 
  private:
@@ -101,8 +103,8 @@ class Queue {
   struct Selected {
     const void *table, *version;
   };
-  const void* recall(const void* table,
-                     const char* operation);  // the running routine's next version, or null if it has none yet
+  // The running routine's next version, or null if it has none yet.
+  const void* recall(const void* table, const char* operation);
   void remember(Selected selected);
   void* scratch(int64_t bytes);
 

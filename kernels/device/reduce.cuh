@@ -1,8 +1,8 @@
 // Warp and block reductions with shuffles, in a fixed order. For .cu files.
 //
-// The reduced type T needs an identity T{}, merge(other), and down(offset), which returns the value of lane + offset. Only the lowest lane
-// of each residue class gets the full result. The others hold partial results. Loops with unknown trip counts are not unrolled, as that
-// would only enlarge the code.
+// The reduced type T needs an identity T{}, merge(other), and down(offset), which returns the value of lane + offset.
+// Only the lowest lane of each residue class gets the full result. The others hold partial results.
+// Loops with unknown trip counts are not unrolled, as that would only enlarge the code.
 #pragma once
 
 #include "kernels/device/launch.h"
@@ -27,8 +27,8 @@ struct Sums {
   }
 };
 
-/// Count, mean and sum of squared deviations. add() takes one value (Welford, Technometrics 1962) and merge() takes other moments (Chan,
-/// Golub and LeVeque, 1983). The count is exact up to 2^24 and approximate beyond.
+/// Count, mean and sum of squared deviations. add() takes one value (Welford, Technometrics 1962) and merge() takes
+/// other moments (Chan, Golub and LeVeque, 1983). The count is exact up to 2^24 and approximate beyond.
 struct Moments {
   float count, mean, squares;
   __device__ void add(float value) {
@@ -50,8 +50,8 @@ struct Moments {
   }
 };
 
-/// Reduces the first kLanes lanes of a warp, grouped by lane index modulo kClasses (both powers of two). Lane i gets the result of class i.
-/// All 32 lanes must call it.
+/// Reduces the first kLanes lanes of a warp, grouped by lane index modulo kClasses (both powers of two).
+/// Lane i gets the result of class i. All 32 lanes must call it.
 template <int kLanes = kWarp, int kClasses = 1, class T>
 __device__ inline void reduce_lanes(T& value) {
 #pragma unroll
@@ -60,8 +60,8 @@ __device__ inline void reduce_lanes(T& value) {
 
 inline constexpr int kMaxWarps = 8;  ///< per block in the reductions below (256 threads)
 
-/// Reduces over a block of whole warps into thread 0. All threads must call it. `slots` has one element per warp and may be reused after
-/// the next barrier.
+/// Reduces over a block of whole warps into thread 0. All threads must call it.
+/// `slots` has one element per warp and may be reused after the next barrier.
 template <class T>
 __device__ inline void reduce_block(T& value, T* slots) {
   reduce_lanes(value);
@@ -85,8 +85,8 @@ __device__ inline void reduce_whole_block(T& value, T* slots) {
   }
 }
 
-/// Combines per-warp results, grouped by thread index modulo `classes`. Thread i gets the result of class i. `slots` has `classes` elements
-/// per warp and may be reused after the next barrier.
+/// Combines per-warp results, grouped by thread index modulo `classes`. Thread i gets the result of class i.
+/// `slots` has `classes` elements per warp and may be reused after the next barrier.
 template <class T>
 __device__ inline void reduce_warps(T& value, int classes, int warps, T* slots) {
   const int lane = threadIdx.x % kWarp, warp = threadIdx.x / kWarp;

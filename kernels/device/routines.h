@@ -1,5 +1,6 @@
-// Routines are sequences of operations that recur, such as a network's gradient. Only a routine's first run chooses kernel versions.
-// That run also grows the buffers, loads the kernels and makes cuDNN's plans, so later runs can be captured as a CUDA graph.
+// Routines are sequences of operations that recur, such as a network's gradient.
+// Only a routine's first run chooses kernel versions. That run also grows the buffers,
+// loads the kernels and makes cuDNN's plans, so later runs can be captured as a CUDA graph.
 #pragma once
 
 #include <functional>
@@ -11,11 +12,12 @@
 
 namespace skewbench::device {
 
-/// Everything that may differ between two runs, apart from the contents of memory and the addresses of buffers that have grown.
+/// Everything that may differ between two runs, apart from the contents of memory and the addresses of buffers
+/// that have grown.
 struct RoutineKey {
   std::vector<int64_t> sizes;  ///< whatever decides the operations and their shapes; identifies the routine
-  std::vector<const void*>
-      arrays;  ///< each combination has its own graph; may be null, and must overlap alike in every run
+  /// Each combination has its own graph; may be null, and must overlap alike in every run.
+  std::vector<const void*> arrays;
   std::vector<int64_t> values{};  ///< other kernel arguments; a change captures the graph again
 };
 
@@ -27,9 +29,9 @@ class Routines {
   /// Calls work(), whose operations reuse the versions of the first run with these sizes and equally aligned arrays.
   void run(Queue& queue, const RoutineKey& key, const std::function<void()>& work);
 
-  /// The same, but every run after the first is one graph launch. work() is called only to capture the graph, so it must do nothing but
-  /// enqueue work. Any release of device memory leads to a new capture, because a buffer may have moved. Page-locked memory must be
-  /// covered by the key. Returns whether it launched a graph.
+  /// The same, but every run after the first is one graph launch. work() is called only to capture the graph,
+  /// so it must do nothing but enqueue work. Any release of device memory leads to a new capture, because a buffer may
+  /// have moved. Page-locked memory must be covered by the key. Returns whether it launched a graph.
   bool replay(Queue& queue, const RoutineKey& key, const std::function<void()>& work);
 
  private:
@@ -46,8 +48,8 @@ class Routines {
   Routine& find(const Queue& queue, const RoutineKey& key);
   static void call(Queue& queue, Routine& routine, const std::function<void()>& work, bool is_captured);
 
-  std::map<std::pair<std::vector<int64_t>, std::vector<std::size_t>>, Routine>
-      routines_;  // by sizes, then stream and alignments
+  // By sizes, then stream and alignments.
+  std::map<std::pair<std::vector<int64_t>, std::vector<std::size_t>>, Routine> routines_;
   std::size_t graphs_ = 0;
 };
 

@@ -1,8 +1,9 @@
 // The table of all arrays that outlive a step, each declared once by name, scope, type and length.
 //
-// Algorithms, schemes, codecs and streams declare their arrays here and keep no other state between steps. Allocation, the memory report,
-// checkpoints and the determinism check iterate over this table. A rank allocates arrays for its own workers and their outgoing edges. An
-// array's Location selects the run's memory, which may be on a device, or host memory.
+// Algorithms, schemes, codecs and streams declare their arrays here and keep no other state between steps.
+// Allocation, the memory report, checkpoints and the determinism check iterate over this table.
+// A rank allocates arrays for its own workers and their outgoing edges.
+// An array's Location selects the run's memory, which may be on a device, or host memory.
 #pragma once
 
 #include <cstdint>

@@ -4,8 +4,9 @@
 //   run_host(arguments)     the optimised CPU code, run on the calling thread            <op>_host.cc
 //   versions_of(arguments)  the table of CUDA versions and cuDNN, for device pointers    <op>_versions.cc
 //
-// Layers, tests and benchmarks find all three by the struct's type; device::run() in queue.h picks one. Every implementation is
-// deterministic. The struct's bytes_read() and bytes_written() give the minimum memory traffic in float32.
+// Layers, tests and benchmarks find all three by the struct's type; device::run() in queue.h picks one.
+// Every implementation is deterministic. The struct's bytes_read() and bytes_written() give the minimum memory
+// traffic in float32.
 //
 // .cu files include this header, so it avoids <string> and <span>, which cost nvcc 1 s and 0.5 s.
 #pragma once
@@ -18,8 +19,9 @@
 
 namespace skewbench::device {
 
-/// Declares the launcher template that the .cu files define for each version. The declaration is weak on the host, so the same objects
-/// link with and without CUDA. Without CUDA the launchers are null, and no queue exists that could call them.
+/// Declares the launcher template that the .cu files define for each version.
+/// The declaration is weak on the host, so the same objects link with and without CUDA.
+/// Without CUDA the launchers are null, and no queue exists that could call them.
 #ifdef __CUDACC__
 #define SKEWBENCH_WEAK_ON_HOST
 #else
@@ -52,7 +54,8 @@ template <class Arguments>
 struct Version {
   int number;        ///< printed as v3; 0 is the vendor's
   const char* idea;  ///< the name that selects it, such as "register_tiles"
-  /// Returns why this version rejects the arguments, or "" if it supports them. There is no silent fallback to another version.
+  /// Returns why this version rejects the arguments, or "" if it supports them.
+  /// There is no silent fallback to another version.
   std::string (*why_not)(const Arguments&);
   /// Size of the 256-byte-aligned device scratch memory that launch() needs. Its content is not preserved.
   int64_t (*workspace_bytes)(const Arguments&);

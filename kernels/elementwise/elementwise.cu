@@ -1,16 +1,18 @@
 // ReLU, addition and image conversion. Each input is read once and the output is written once.
 //
-// v1 grid_stride   Grid-stride loop over single elements. A warp's access is one 128-byte line. Any count from 1 to 2^63 / 4, with 4-byte
-//                  alignment.
-// v2 four_at_once  Four adjacent elements per access, for a quarter of v1's memory instructions and address arithmetic. The first threads
-//                  of the grid handle the tail of up to three elements. Pointers must be 16-byte aligned, and images 4-byte aligned.
+// v1 grid_stride   Grid-stride loop over single elements. A warp's access is one 128-byte line.
+//                  Any count from 1 to 2^63 / 4, with 4-byte alignment.
+// v2 four_at_once  Four adjacent elements per access, for a quarter of v1's memory instructions and address arithmetic.
+//                  The first threads of the grid handle the tail of up to three elements.
+//                  Pointers must be 16-byte aligned, and images 4-byte aligned.
 //
-// Images     v2 does not stride, so a thread computes its first channel in 32 bits. Each 4-byte load feeds one 16-byte store. Means and
-//            scales are expected to come from the cache. At most 65,535 channels.
-// Dropout    A thread handles the four elements of a Philox block: 40 multiplications per 16 bytes in and out. blockIdx.x selects the
-//            sample, which may have up to 2^26 elements at any alignment.
+// Images     v2 does not stride, so a thread computes its first channel in 32 bits. Each 4-byte load feeds one 16-byte
+//            store. Means and scales are expected to come from the cache. At most 65,535 channels.
+// Dropout    A thread handles the four elements of a Philox block: 40 multiplications per 16 bytes in and out.
+//            blockIdx.x selects the sample, which may have up to 2^26 elements at any alignment.
 // Channels   One warp per pixel, with lanes on adjacent channels. Many channels give full cache lines. Any strides.
-// Transpose  One block per matrix. Stores are coalesced. Loads are strided, and rely on the cache: a 3x3 filter of 512 channels has 18 KiB.
+// Transpose  One block per matrix. Stores are coalesced. Loads are strided, and rely on the cache:
+//            a 3x3 filter of 512 channels has 18 KiB.
 // Numerics   One rounding per element, as in the reference. The ReLU propagates NaN.
 #include "kernels/device/cuda_check.h"
 #include "kernels/elementwise/elementwise.h"

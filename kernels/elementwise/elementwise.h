@@ -1,4 +1,5 @@
-// ReLU, addition, dropout, channel concatenation, transposition and image conversion. All implementations are bit-identical.
+// ReLU, addition, dropout, channel concatenation, transposition and image conversion.
+// All implementations are bit-identical.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +9,8 @@
 
 namespace skewbench::elementwise {
 
-/// The dropout mask (Srivastava et al., JMLR 2014) of consecutive samples. Kept elements are multiplied by 1 / (1 - probability). The
-/// mask is not stored: the backward pass regenerates the same random numbers.
+/// The dropout mask (Srivastava et al., JMLR 2014) of consecutive samples. Kept elements are multiplied by
+/// 1 / (1 - probability). The mask is not stored: the backward pass regenerates the same random numbers.
 struct Mask {
   int64_t size;      ///< elements of a sample
   double scale;      ///< factor for kept elements
@@ -89,7 +90,8 @@ struct BasicDropout {
 };
 SKEWBENCH_OPERATION(Dropout, dropout_versions);
 
-/// y[p * y_stride + c] = x[p * x_stride + c]. Concatenates activations by channel and splits their gradient. x and y must not overlap.
+/// y[p * y_stride + c] = x[p * x_stride + c].
+/// Concatenates activations by channel and splits their gradient. x and y must not overlap.
 template <class T>
 struct BasicCopyChannels {
   int64_t pixels, channels;
@@ -102,7 +104,8 @@ struct BasicCopyChannels {
 };
 SKEWBENCH_OPERATION(CopyChannels, copy_channels_versions);
 
-/// y[i, c, r] = x[i, r, c] for n matrices of rows x columns. Moves the channels of filters to the front or back. x and y must not overlap.
+/// y[i, c, r] = x[i, r, c] for n matrices of rows x columns.
+/// Moves the channels of filters to the front or back. x and y must not overlap.
 template <class T>
 struct BasicTranspose {
   int64_t n, rows, columns;

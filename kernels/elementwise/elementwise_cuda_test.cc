@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference bit for bit, for counts near quad, warp and block sizes, and unaligned where supported.
-// Repeats with a single block, so that unrolled loops run up to sixteen iterations.
+// Compares every CUDA version with the reference bit for bit, for counts near quad, warp and block sizes,
+// and unaligned where supported. Repeats with a single block, so that unrolled loops run up to sixteen iterations.
 #include "kernels/elementwise/elementwise.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -10,8 +10,8 @@ namespace {
 using namespace test_arrays;
 
 constexpr int64_t kCounts[] = {1, 3, 4, 5, 31, 255, 256, 257, 1023, 1024, 1025, 4099};
-constexpr int64_t kIterations[] = {1, 2, 5, 6,
-                                   7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
+// Iterations of a single block, at 256 or 1,024 elements each.
+constexpr int64_t kIterations[] = {1, 2, 5, 6, 7, 8, 9, 11};
 
 /// Calls check(count, shift) with a normal grid, and with a single block that needs several iterations.
 template <class Check>

@@ -1,4 +1,5 @@
-// Tests ReLU, addition and image conversion: hand-computed values, bitwise agreement of host and reference, and NaN propagation.
+// Tests ReLU, addition and image conversion: hand-computed values, bitwise agreement of host and reference,
+// and NaN propagation.
 #include "kernels/elementwise/elementwise.h"
 
 #include <gtest/gtest.h>

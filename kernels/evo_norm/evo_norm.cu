@@ -1,18 +1,21 @@
 // EvoNorm-S0. Forward makes three passes (mean, squared deviations, y) and backward makes two (sums, dx).
 //
-// v1 two_pass               One block per sample and group covers [pixels, k] in memory order, k = c / groups. With k = 1, as in ResNet-20,
-//                           it uses 4 bytes per 32-byte sector, and adjacent blocks are expected to read the rest from L2. Groups of up to
-//                           2^30 elements.
-// v2 four_channels          One block per slab: four adjacent channels, or one group if that is larger. Small groups share a slab, so every
-//                           access is 16 bytes. Needs c divisible by 4, k a power of two up to 128, and 16-byte aligned arrays.
-// v3 slab_in_shared_memory  v2 with the slab in shared memory, so only the first pass causes traffic. A thread reads only its own data,
-//                           without barriers or bank conflicts. Bit-identical to v2. Slabs of up to 88 KiB (backward: x and dy together).
-//                           ResNet-20 on 32x32 pixels needs 16 KiB.
+// v1 two_pass               One block per sample and group covers [pixels, k] in memory order, k = c / groups.
+//                           With k = 1, as in ResNet-20, it uses 4 bytes per 32-byte sector,
+//                           and adjacent blocks are expected to read the rest from L2. Groups of up to 2^30 elements.
+// v2 four_channels          One block per slab: four adjacent channels, or one group if that is larger.
+//                           Small groups share a slab, so every access is 16 bytes.
+//                           Needs c divisible by 4, k a power of two up to 128, and 16-byte aligned arrays.
+// v3 slab_in_shared_memory  v2 with the slab in shared memory, so only the first pass causes traffic. A thread reads
+//                           only its own data, without barriers or bank conflicts. Bit-identical to v2. Slabs of up to
+//                           88 KiB (backward: x and dy together). ResNet-20 on 32x32 pixels needs 16 KiB.
 //
 // Mapping    Up to 256 threads. A thread keeps the same four channels for all its quads.
-// Traffic    Bytes per element: v1 and v2 16 forward (x three times, y once) and 20 backward (x and dy twice, dx once), v3 8 and 12.
-// Numerics   Float, relative to the group's first element, so a large mean loses no precision. Sums go by thread, warp and block, in v2 per
-//            channel first. The last block adds the parameter gradients in sample order. Deterministic.
+// Traffic    Bytes per element: v1 and v2 16 forward (x three times, y once) and 20 backward (x and dy twice, dx once),
+//            v3 8 and 12.
+// Numerics   Float, relative to the group's first element, so a large mean loses no precision.
+//            Sums go by thread, warp and block, in v2 per channel first.
+//            The last block adds the parameter gradients in sample order. Deterministic.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/last_block.cuh"
 #include "kernels/device/reduce.cuh"
@@ -147,8 +150,8 @@ __global__ void __launch_bounds__(kMaxThreads)
 
 // --- v2 and v3 -----------------------------------------------------------------------------------------------------
 
-// Slab dimensions. k = c / groups is a power of two up to 128. The number of quads per pixel is a power of two up to 32 and equals the
-// number of thread columns, so a thread always handles the same channels.
+// Slab dimensions. k = c / groups is a power of two up to 128. The number of quads per pixel is a power of two up to 32
+// and equals the number of thread columns, so a thread always handles the same channels.
 struct Slab {
   explicit Slab(const Problem& problem) : c(problem.c), eps(problem.eps) {
     const int64_t k = problem.c / problem.groups;
@@ -250,8 +253,8 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   });
 }
 
-// Computes dx of a slab. Unless `partial` [2, n, c] is null, stores the sample's sums for dgamma and dbeta in it. get_x(e) and get_dy(e)
-// are called twice per item.
+// Computes dx of a slab. Unless `partial` [2, n, c] is null, stores the sample's sums for dgamma and dbeta in it.
+// get_x(e) and get_dy(e) are called twice per item.
 template <class GetX, class GetDy>
 __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x,
                               GetDy get_dy) {

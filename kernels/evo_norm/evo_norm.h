@@ -1,11 +1,11 @@
-// EvoNorm-S0 (Liu, Brock, Simonyan and Le, "Evolving Normalization-Activation Layers", NeurIPS 2020): a layer that is activation
-// and normalisation in one.
+// EvoNorm-S0 (Liu, Brock, Simonyan and Le, "Evolving Normalization-Activation Layers", NeurIPS 2020):
+// a layer that is activation and normalisation in one.
 //
 //   y = x * sigmoid(x) * rstd[n,g] * gamma[c] + beta[c],   rstd = 1 / sqrt(var + eps)
 //
-// var is the variance of x over one sample and a group of c / groups consecutive channels, with divisor size - 1. This follows
-// epfml/quasi-global-momentum: eps 1e-5, at most 32 groups, and v1 (the factor inside the sigmoid) fixed to 1. The TensorFlow form
-// divides by size and learns v1 per channel. We do not know which divisor the authors' runs used.
+// var is the variance of x over one sample and a group of c / groups consecutive channels, with divisor size - 1. This
+// follows epfml/quasi-global-momentum: eps 1e-5, at most 32 groups, and v1 (the factor inside the sigmoid) fixed to 1.
+// The TensorFlow form divides by size and learns v1 per channel. We do not know which divisor the authors' runs used.
 #pragma once
 
 #include <cstdint>
@@ -66,8 +66,8 @@ struct BasicBackward {
 };
 SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// Shared memory limit of v3 for a slab. Together with the reductions it stays below the 99 KiB per block that every GPU from sm_80 on
-/// provides.
+/// Shared memory limit of v3 for a slab. Together with the reductions it stays below the 99 KiB per block that every
+/// GPU from sm_80 on provides.
 inline constexpr int64_t kMostSharedBytes = 88 * 1024;
 
 }  // namespace skewbench::evo_norm

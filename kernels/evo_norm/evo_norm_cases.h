@@ -1,4 +1,5 @@
-// Test cases shared by the host and CUDA tests: inputs, reference results in double, and magnitudes for the error bounds.
+// Test cases shared by the host and CUDA tests: inputs, reference results in double,
+// and magnitudes for the error bounds.
 #pragma once
 
 #include "kernels/evo_norm/evo_norm.h"
@@ -8,8 +9,8 @@ namespace skewbench::evo_norm::cases {
 
 using namespace norm_tests;
 
-inline constexpr double kFactor =
-    8;  // bound in epsilon * magnitude: about ten roundings per term, which add up randomly
+// Bound in epsilon * magnitude: about ten roundings per term, which add up randomly.
+inline constexpr double kFactor = 8;
 
 struct Case {
   Problem problem;

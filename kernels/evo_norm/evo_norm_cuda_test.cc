@@ -1,5 +1,5 @@
-// Compares every CUDA version with the double reference: groups of one, two, four and more channels, pixel counts near warp and block
-// sizes, means much larger than the spread, and saturated sigmoids.
+// Compares every CUDA version with the double reference: groups of one, two, four and more channels,
+// pixel counts near warp and block sizes, means much larger than the spread, and saturated sigmoids.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
 namespace skewbench::evo_norm {
@@ -31,9 +31,9 @@ std::vector<Case> all_cases() {
   list.push_back({{49, 8, 2}, 2, 1e3, 1});
   list.push_back({{49, 8, 8}, 2, -20, 1});
   list.push_back({{49, 8, 4}, 2, 0, 40});
-  for (const int64_t groups : {2, 4, 8})
-    list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
-  list.push_back({{64, 8, 2}, 1, 0, 1e-3});              // variance comparable to eps
+  // Each group needs its own pivot.
+  for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});
+  list.push_back({{64, 8, 2}, 1, 0, 1e-3});  // variance comparable to eps
   for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
     Draw draw(drawn);
     const int64_t groups = draw.from(1, 6), k = draw.from(0, 1) ? int64_t{1} << draw.from(0, 5) : draw.from(1, 20);
@@ -91,7 +91,8 @@ TEST_P(EvoNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
     e.compute(at);
     const ForwardOnDevice on(at, e);
     on.run(GetParam());
-    // With up to 400 elements per group, the pivot is 20 standard deviations from the mean, so differences carry 20 roundings.
+    // With up to 400 elements per group, the pivot is 20 standard deviations from the mean,
+    // so differences carry 20 roundings.
     EXPECT_TRUE(compare(on.get(on.a.rstd), e.rstd, 0, 20 * kEpsilon).ok);
     EXPECT_TRUE(within(on.get(on.a.y), e.y, e.y_size, 20));
   }

@@ -1,6 +1,7 @@
-// EvoNorm on the CPU. Processes blocks of 16 channels over all pixels of a sample, with four pixels in flight. Each lane is one channel, so
-// sums over pixels need no shuffles. Channels are combined into groups in double, once per pass. Leftover channels run through the same
-// code one at a time. Backward recomputes the sigmoid in both of its passes.
+// EvoNorm on the CPU. Processes blocks of 16 channels over all pixels of a sample, with four pixels in flight.
+// Each lane is one channel, so sums over pixels need no shuffles. Channels are combined into groups in double,
+// once per pass. Leftover channels run through the same code one at a time.
+// Backward recomputes the sigmoid in both of its passes.
 #include <algorithm>
 #include <vector>
 
@@ -17,8 +18,8 @@ using lanes::store;
 template <int N>
 using Float = lanes::Float<N>;
 
-// e^x with x clamped to [-87, 88]. NaN propagates. Uses range reduction with a two-part ln 2 and a degree-7 series on |r| <= ln(2) / 2,
-// whose remainder is below 1/20 ulp.
+// e^x with x clamped to [-87, 88]. NaN propagates. Uses range reduction with a two-part ln 2 and a degree-7 series on
+// |r| <= ln(2) / 2, whose remainder is below 1/20 ulp.
 template <int N>
 SKEWBENCH_INLINE Float<N> exponential(Float<N> x) {
   const auto all = [](float value) __attribute__((always_inline)) { return broadcast<Float<N>>(value); };
@@ -77,8 +78,8 @@ struct Scratch {
   std::vector<double> groups;
 };
 
-// Sums kTerms terms per channel over a sample's pixels into scratch.sums. In term(width, at, sums, first), `at` is the offset of the
-// pixel's channel `first`.
+// Sums kTerms terms per channel over a sample's pixels into scratch.sums.
+// In term(width, at, sums, first), `at` is the offset of the pixel's channel `first`.
 template <int kTerms, class Term>
 void sum_channels(const Problem& problem, Scratch& scratch, const Term& term) {
   const int64_t c = problem.c;

@@ -1,5 +1,5 @@
-// Tests EvoNorm-S0 with hand-computed values and central differences. Compares the host version with the reference for full and partial
-// registers and large means. Also covers aliasing and invalid arguments.
+// Tests EvoNorm-S0 with hand-computed values and central differences. Compares the host version with the reference for
+// full and partial registers and large means. Also covers aliasing and invalid arguments.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
 namespace skewbench::evo_norm {
@@ -8,7 +8,8 @@ namespace {
 using namespace cases;
 
 TEST(EvoNormRef, HandComputed) {
-  // Two pixels and two groups of one channel. (0, 2) has mean 1 and variance 2 (divisor 1). (ln 3, ln 3) has variance 0.
+  // Two pixels and two groups of one channel. (0, 2) has mean 1 and variance 2 (divisor 1).
+  // (ln 3, ln 3) has variance 0.
   const double log3 = std::log(3.0), x[] = {0, log3, 2, log3}, gamma[] = {3, 1}, beta[] = {0.5, -1};
   double y[4], mean[2], rstd[2];
   run_ref(BasicForward<double>{{.pixels = 2, .c = 2, .groups = 2, .eps = 2}, 1, x, gamma, beta, y, mean, rstd});

@@ -1,28 +1,32 @@
 // Group norm with optional residual and ReLU, and its gradients.
 //
-// v1 two_pass                One block per group computes the mean, then the squared deviations, like the reference. Uses tree reductions
-//                            in shared memory. Expected to be the slowest, with the most traffic and barriers.
-// v2 welford_shuffles        Computes the moments in one pass (Welford's update, merged with shuffles by Chan's formula). Needs one
-//                            division per element, expected to take about 40 cycles that only other warps can hide. Used if c / groups is
-//                            not a multiple of 4.
-// v3 vectorised_persistent   A thread loads four channels per access and updates four means with one division. A grid that just fills the
-//                            GPU strides over samples and groups. Used for groups too large for shared memory. With only a few large
-//                            groups, SMs stay idle.
-// v4 group_in_shared_memory  Copies the whole group to shared memory with concurrent cp.async, so v1's two passes add no traffic. A thread
-//                            reads only data that it copied itself, so no barrier is needed.
-// v5 fused_add_relu          v4 with the residual, the ReLU and the masking of dy fused in, which other versions do in separate passes.
-//                            Bit-identical to v4. Expected to be the fastest if a group fits.
+// v1 two_pass                One block per group computes the mean, then the squared deviations, like the reference.
+//                            Uses tree reductions in shared memory.
+//                            Expected to be the slowest, with the most traffic and barriers.
+// v2 welford_shuffles        Computes the moments in one pass (Welford's update, merged with shuffles by Chan's
+//                            formula). Needs one division per element, expected to take about 40 cycles that only other
+//                            warps can hide. Used if c / groups is not a multiple of 4.
+// v3 vectorised_persistent   A thread loads four channels per access and updates four means with one division.
+//                            A grid that just fills the GPU strides over samples and groups.
+//                            Used for groups too large for shared memory. With only a few large groups, SMs stay idle.
+// v4 group_in_shared_memory  Copies the whole group to shared memory with concurrent cp.async, so v1's two passes add
+//                            no traffic. A thread reads only data that it copied itself, so no barrier is needed.
+// v5 fused_add_relu          v4 with the residual, the ReLU and the masking of dy fused in, which other versions do in
+//                            separate passes. Bit-identical to v4. Expected to be the fastest if a group fits.
 //
-// Mapping    One block per sample and group (v3: several groups). Thread columns cover channels and thread rows cover pixels. A group has
-//            runs of k = c / groups contiguous floats at a stride of c. A warp's access covers several runs, which are whole 32-byte
-//            sectors for k >= 8.
-// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 and v5 8/12 (the minimum). The residual, the ReLU and their
-//            gradients each add 4 in v5 (the minimum), and a pass of 8 to 12 in the others.
-// Numerics   Float, relative to the group's first element. The mean is kept as two floats. Threads sum sequentially, then in trees, for an
-//            error of about sqrt(size / 256) roundings. The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
+// Mapping    One block per sample and group (v3: several groups). Thread columns cover channels and thread
+//            rows cover pixels. A group has runs of k = c / groups contiguous floats at a stride of c.
+//            A warp's access covers several runs, which are whole 32-byte sectors for k >= 8.
+// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 and v5 8/12 (the minimum).
+//            The residual, the ReLU and their gradients each add 4 in v5 (the minimum),
+//            and a pass of 8 to 12 in the others.
+// Numerics   Float, relative to the group's first element. The mean is kept as two floats.
+//            Threads sum sequentially, then in trees, for an error of about sqrt(size / 256) roundings.
+//            The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
 //            The last block adds the parameter gradients in sample order. Deterministic.
-// Limits     2^31 groups in total, and 65535 samples except in v3. v3 to v5 need k divisible by 4 and 16-byte aligned arrays. v4 and v5
-//            need groups of at most 90 KiB (backward: x and g together). y may alias x, and in v5 also the residual.
+// Limits     2^31 groups in total, and 65535 samples except in v3. v3 to v5 need k divisible by 4 and
+//            16-byte aligned arrays. v4 and v5 need groups of at most 90 KiB (backward: x and g together).
+//            y may alias x, and in v5 also the residual.
 #include <limits>
 
 #include "kernels/device/last_block.cuh"

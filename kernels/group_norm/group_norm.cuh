@@ -15,8 +15,8 @@ using device::Moments;
 using device::Pack;
 using device::Sums;
 
-inline constexpr int kMaxThreads =
-    kMaxWarps * kWarp;  // per block; eight blocks fill an SM and are expected to hide each other's barriers
+// Threads per block. Eight blocks fill an SM and are expected to hide each other's barriers.
+inline constexpr int kMaxThreads = kMaxWarps * kWarp;
 
 /// Nulls the pointers that the problem's flags disable, since kernels test only the pointers.
 inline Forward without_unused(Forward a) {
@@ -31,10 +31,11 @@ inline Backward without_unused(Backward a) {
   return a;
 }
 
-/// Dimensions and thread mapping of a group with k = c / groups channels, taken in packs of N. `columns` threads cover the packs and thread
-/// rows cover the pixels. `columns` is a power of two up to 32, so shuffles can reduce over pixels. In NHWC a group has runs of k floats at
-/// a stride of c, and a warp's access covers 32 / columns runs. For k >= 8 these are whole 32-byte sectors. For smaller k, the blocks of
-/// adjacent groups are expected to find the rest of a sector in L2.
+/// Dimensions and thread mapping of a group with k = c / groups channels, taken in packs of N.
+/// `columns` threads cover the packs and thread rows cover the pixels.
+/// `columns` is a power of two up to 32, so shuffles can reduce over pixels. In NHWC a group has runs of k floats
+/// at a stride of c, and a warp's access covers 32 / columns runs. For k >= 8 these are whole 32-byte sectors.
+/// For smaller k, the blocks of adjacent groups are expected to find the rest of a sector in L2.
 struct Shape {
   int64_t pixels, c, packs;  // packs of a group in one pixel
   int columns, log2_columns;
@@ -84,14 +85,16 @@ struct Statistics {
   float centre, low, rstd;
 };
 
-/// Computes the statistics from moments of x - pivot. All versions use the group's first element as the pivot. It is within sqrt(size)
-/// standard deviations of the mean (Samuelson's inequality), so the differences stay precise for any mean.
+/// Computes the statistics from moments of x - pivot. All versions use the group's first element as the pivot.
+/// It is within sqrt(size) standard deviations of the mean (Samuelson's inequality), so the differences stay precise
+/// for any mean.
 __device__ inline Statistics statistics_from(float pivot, float mean, float variance, float eps) {
   const float centre = pivot + mean;
   return {centre, mean - (centre - pivot), 1.0f / sqrtf(variance + eps)};
 }
 
-/// y = (x - centre) * scale + shift for the N channels that start at `channel`. gamma is null without affine parameters.
+/// y = (x - centre) * scale + shift for the N channels that start at `channel`.
+/// gamma is null without affine parameters.
 template <int N>
 struct ScaleShift {
   float centre;
@@ -150,8 +153,8 @@ struct GradientScratch {
   GradientMeans means;
 };
 
-/// Takes pack q's sums of g and g * (x - mean) over all pixels and returns their contribution to the group's sums. Also stores them in
-/// partial [2, n, c], if given, for sum_over_samples().
+/// Takes pack q's sums of g and g * (x - mean) over all pixels and returns their contribution to the group's sums.
+/// Also stores them in partial [2, n, c], if given, for sum_over_samples().
 template <int N>
 __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at, int64_t q, const Sums<2 * N>& sums,
                                           float rstd, float* partial) {
@@ -172,8 +175,8 @@ __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at,
   return group;
 }
 
-/// Computes a group's gradient means for all threads. load(p, q) returns the Element of pixel p and pack q and is called once for each.
-/// Thread columns sum over the pixels, `columns` packs at a time, and are then added up.
+/// Computes a group's gradient means for all threads. load(p, q) returns the Element of pixel p and pack q and is
+/// called once for each. Thread columns sum over the pixels, `columns` packs at a time, and are then added up.
 template <int N, class Load>
 __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const Place<N>& at, float mean,
                                                float rstd, float* partial, GradientScratch<N>& scratch, Load load) {
@@ -227,8 +230,8 @@ struct FourMoments {
   }
 };
 
-/// Index into a group's [pixels, packs] in shared memory, four channels per slot. Each thread copies and reads the elements of its own
-/// Place. Slots are dense, so adjacent threads use adjacent slots.
+/// Index into a group's [pixels, packs] in shared memory, four channels per slot.
+/// Each thread copies and reads the elements of its own Place. Slots are dense, so adjacent threads use adjacent slots.
 __device__ inline int slot_of(const Shape& shape, int64_t p, int64_t q) {
   return static_cast<int>(p * shape.packs + q);
 }

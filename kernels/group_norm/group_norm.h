@@ -3,8 +3,9 @@
 //
 //   y = [relu]( gamma[c] * (x - mean[n,g]) * rstd[n,g] + beta[c] [+ residual] )
 //
-// Mean and biased variance are computed per sample and group of c / groups consecutive channels; rstd = 1 / sqrt(var + eps). Two passes
-// over x (sum, then centred squares) keep the result accurate even if the mean is much larger than the spread.
+// Mean and biased variance are computed per sample and group of c / groups consecutive channels;
+// rstd = 1 / sqrt(var + eps). Two passes over x (sum, then centred squares) keep the result accurate even if the mean
+// is much larger than the spread.
 #pragma once
 
 #include <cstdint>
@@ -72,8 +73,8 @@ struct BasicBackward {
 };
 SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// Shared memory limit of v4 and v5 for a group. Together with 8 KiB for reductions it stays below the 99 KiB per block that every GPU
-/// from sm_80 on provides.
+/// Shared memory limit of v4 and v5 for a group. Together with 8 KiB for reductions it stays below the 99 KiB per block
+/// that every GPU from sm_80 on provides.
 inline constexpr int64_t kMostSharedBytes = 90 * 1024;
 
 }  // namespace skewbench::group_norm

@@ -1,4 +1,5 @@
-// Test cases shared by the host and CUDA tests: inputs, reference results in double, and magnitudes for the error bounds.
+// Test cases shared by the host and CUDA tests: inputs, reference results in double,
+// and magnitudes for the error bounds.
 #pragma once
 
 #include "kernels/group_norm/group_norm.h"
@@ -84,7 +85,8 @@ struct Expected {
   void expect_forward(const Case& at, std::span<const float> got_y, std::span<const float> got_mean,
                       std::span<const float> got_rstd, double roundings = 8) const {
     EXPECT_TRUE(test_arrays::within(got_y, y, y_size, roundings));
-    // The mean's error is its own rounding plus a few roundings of the spread. rstd's comes from the sum of squares and the root.
+    // The mean's error is its own rounding plus a few roundings of the spread.
+    // rstd's comes from the sum of squares and the root.
     EXPECT_TRUE(compare(got_mean, mean, 8 * kEpsilon * at.spread, kEpsilon).ok);
     EXPECT_TRUE(compare(got_rstd, rstd, 0, 8 * kEpsilon).ok);
   }

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the double reference: awkward group sizes, all flags, means much larger than the spread, and in-place
-// calls.
+// Compares every CUDA version with the double reference: awkward group sizes, all flags,
+// means much larger than the spread, and in-place calls.
 #include "kernels/group_norm/group_norm_cases.h"
 
 namespace skewbench::group_norm {
@@ -7,8 +7,8 @@ namespace {
 
 using namespace cases;
 
-// Covers c / groups of 1 and 4 with pixel counts at the boundaries of a lane, warp and thread row; pack counts that are not powers of two;
-// more channels than a warp or block has columns; and more elements than a block has threads.
+// Covers c / groups of 1 and 4 with pixel counts at the boundaries of a lane, warp and thread row; pack counts that are
+// not powers of two; more channels than a warp or block has columns; and more elements than a block has threads.
 std::vector<Case> all_cases() {
   std::vector<Case> all;
   int i = 0;

@@ -1,10 +1,11 @@
-// Group norm on the CPU. A sample is read as rows of lcm(c, 16) floats, or lcm(c, 8) without AVX-512. A row holds whole pixels and whole
-// registers, so each lane keeps one channel and any c is vectorised. A block is one register of a row. Up to four blocks are processed
-// together, with several rows in flight to hide addition latency. The tail after the last whole row is handled element by element. It has
-// fewer pixels than lanes, and is empty if the lane count divides c.
+// Group norm on the CPU. A sample is read as rows of lcm(c, 16) floats, or lcm(c, 8) without AVX-512.
+// A row holds whole pixels and whole registers, so each lane keeps one channel and any c is vectorised.
+// A block is one register of a row. Up to four blocks are processed together, with several rows in
+// flight to hide addition latency. The tail after the last whole row is handled element by element.
+// It has fewer pixels than lanes, and is empty if the lane count divides c.
 //
-// The code uses a * b + c rather than std::fma, because GCC 12 splits some fma loops into 16 scalar operations (three times slower). These
-// passes are bound by L2 rather than arithmetic.
+// The code uses a * b + c rather than std::fma, because GCC 12 splits some fma loops into 16 scalar operations
+// (three times slower). These passes are bound by L2 rather than arithmetic.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -56,8 +57,8 @@ void for_blocks(const Rows& rows, Body body) {
   for (; first < blocks; ++first) body(std::integral_constant<int, 1>(), first);
 }
 
-// Sums kTerms terms per lane over all rows, into out[term * width + lane]. term(offset, k, sums) adds the terms at `offset`, which belong
-// to block first + k, to sums[0 .. kTerms).
+// Sums kTerms terms per lane over all rows, into out[term * width + lane].
+// term(offset, k, sums) adds the terms at `offset`, which belong to block first + k, to sums[0 .. kTerms).
 template <int kTerms, int K, class Term>
 void sum_rows(const Rows& rows, int64_t first, const Term& term, float* out) {
   constexpr int kRows = std::min(4, kSumsInFlight / K);
@@ -122,7 +123,8 @@ void reduce_to_groups(const Rows& rows, int64_t groups, Scratch& scratch, Tail t
   }
 }
 
-// Computes mean and rstd for each group of a sample. The second pass centres on the mean rounded to float and corrects for that rounding.
+// Computes mean and rstd for each group of a sample. The second pass centres on the mean rounded to float and corrects
+// for that rounding.
 void statistics(const Problem& problem, const Rows& rows, Scratch& scratch, const float* x, float* mean, float* rstd) {
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
   for_blocks(rows, [&](auto k, int64_t first) {

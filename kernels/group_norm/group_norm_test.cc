@@ -1,5 +1,5 @@
-// Tests group norm with hand-computed values and central differences. Compares the host version with the reference for full and partial
-// registers, large means and fused forms. Also covers aliasing and determinism.
+// Tests group norm with hand-computed values and central differences. Compares the host version with the reference for
+// full and partial registers, large means and fused forms. Also covers aliasing and determinism.
 #include "kernels/group_norm/group_norm_cases.h"
 
 namespace skewbench::group_norm {
@@ -89,7 +89,8 @@ TEST(GroupNorm, AMeanThatDwarfsTheSpread) {
 }
 
 TEST(GroupNorm, AConstantInputGivesTheShift) {
-  // 1234.567 * 512 needs more bits than a float has. A one-pass float mean would be off by several ulps, amplified by 1 / sqrt(eps) = 316.
+  // 1234.567 * 512 needs more bits than a float has. A one-pass float mean would be off by several ulps,
+  // amplified by 1 / sqrt(eps) = 316.
   const Case at{problem(1024, 32, 2)};
   Expected e(at);
   e.x.assign(e.x.size(), 1234.567f);

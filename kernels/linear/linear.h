@@ -1,7 +1,7 @@
 // Fully connected layer: y[n,k] = bias[k] + sum over c of x[n,c] * weights[k,c].
 //
-// Arrays are row-major. Unlike a convolution, the layer needs no plan: the host reads the weights in place, because at classifier sizes a
-// re-layout per update costs more than it saves.
+// Arrays are row-major. Unlike a convolution, the layer needs no plan: the host reads the weights in place,
+// because at classifier sizes a re-layout per update costs more than it saves.
 #pragma once
 
 #include <cstdint>

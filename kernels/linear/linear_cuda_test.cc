@@ -1,5 +1,5 @@
-// Compares every CUDA version and direction with the reference: sizes near tile edges, split depths, and channel counts with and without
-// 16-byte accesses.
+// Compares every CUDA version and direction with the reference: sizes near tile edges, split depths,
+// and channel counts with and without 16-byte accesses.
 #include "kernels/linear/linear_versions.h"
 
 #include "kernels/testing/product_tests.h"
@@ -13,8 +13,8 @@ struct Case {
   int64_t n, c, k;
   Problem problem{c, k};
 };
-// Each extent is the depth of one direction. The cases cover 1, just below and above one step of 16, and split depths (256 or more). They
-// also cover remainders 1, 2 and 3 mod 4, and n mod 16 > 8.
+// Each extent is the depth of one direction. The cases cover 1, just below and above one step of 16,
+// and split depths (256 or more). They also cover remainders 1, 2 and 3 mod 4, and n mod 16 > 8.
 const Case kCases[] = {{1, 1, 1},    {45, 38, 43}, {5, 3, 7},    {17, 16, 15}, {8, 64, 10},
                        {64, 12, 64}, {68, 20, 65}, {66, 67, 21}, {21, 68, 66}, {4, 260, 8},
                        {4, 8, 260},  {260, 8, 4},  {3, 259, 5},  {5, 3, 259},  {259, 5, 3}};

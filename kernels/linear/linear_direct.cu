@@ -2,11 +2,12 @@
 //
 // Idea       Each thread evaluates the defining sum of its output.
 // Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive outputs of a row.
-// Traffic    Both operands are loaded for every product: 2 n c k floats instead of n c + c k + n k. Caches are expected to absorb most of
-//            this.
-// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending order. The bias is added last.
-// Limits     Any problem and alignment. Expected to beat v2 and v3 only with far fewer outputs than a 64 x 64 tile, because it uses neither
-//            shared memory nor 16-byte accesses.
+// Traffic    Both operands are loaded for every product: 2 n c k floats instead of n c + c k + n k.
+//            Caches are expected to absorb most of this.
+// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending order.
+//            The bias is added last.
+// Limits     Any problem and alignment. Expected to beat v2 and v3 only with far fewer outputs than a 64 x 64 tile,
+//            because it uses neither shared memory nor 16-byte accesses.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/launch.h"
 #include "kernels/linear/linear_versions.h"

@@ -1,19 +1,23 @@
 // Fully connected layer as a matrix product over tiles in shared memory, v2 to v5. The versions differ in the main loop
 // (kernels/products/loops.cuh). See conv2d_tiles.cu for the cost and accuracy of each technique.
 //
-// v2 register_tiles  A block of 128 threads loads 64 x 16 tiles of both operands into shared memory with 16-byte accesses. A thread keeps
-//                    8 x 4 of the 64 x 64 outputs in registers. Expected to beat v1 through reuse, and to lose to v3 because loads and
-//                    arithmetic do not overlap.
-// v3 async_copies    Loads the next step during the current one. Bit-identical to v2. The default: expected to beat v1 and v2.
+// v2 register_tiles  A block of 128 threads loads 64 x 16 tiles of both operands into shared memory
+//                    with 16-byte accesses. A thread keeps 8 x 4 of the 64 x 64 outputs in registers.
+//                    Expected to beat v1 through reuse, and to lose to v3 because loads and arithmetic do not overlap.
+// v3 async_copies    Loads the next step during the current one. Bit-identical to v2.
+//                    The default: expected to beat v1 and v2.
 // v4 3xtf32          v3 on tensor cores with float32 accuracy. Not the default until GPU timings show where it wins.
-// v5 tf32            v3 on tensor cores with 11-bit operands. Never the default, as it gives three decimal digits instead of seven.
+// v5 tf32            v3 on tensor cores with 11-bit operands.
+//                    Never the default, as it gives three decimal digits instead of seven.
 //
-// Traffic    The left operand is read once per 64 columns and the right once per 64 rows: (n c ceil(k/64) + k c ceil(n/64)) x 4 bytes
-//            forward. This is minimal for n, k <= 64. A split product also writes and reads its partial sums.
-// Numerics   v2 and v3 use one float accumulator per output and split, with fused multiply-adds in ascending order, and add the splits in a
-//            fixed order. Without splits they are bit-identical to v1, except that zero padding in the last step turns -0 into 0.
-// Limits     Any problem below 2^31 blocks. Uses 16-byte loads if an array is aligned and its contiguous extent is a multiple of 4, and
-//            4-byte loads otherwise.
+// Traffic    The left operand is read once per 64 columns and the right once per 64 rows:
+//            (n c ceil(k/64) + k c ceil(n/64)) x 4 bytes forward. This is minimal for n, k <= 64.
+//            A split product also writes and reads its partial sums.
+// Numerics   v2 and v3 use one float accumulator per output and split,
+//            with fused multiply-adds in ascending order, and add the splits in a fixed order.
+//            Without splits they are bit-identical to v1, except that zero padding in the last step turns -0 into 0.
+// Limits     Any problem below 2^31 blocks. Uses 16-byte loads if an array is aligned and its contiguous extent is a
+//            multiple of 4, and 4-byte loads otherwise.
 #include "kernels/linear/linear_products.cuh"
 #include "kernels/products/loops.cuh"
 #include "kernels/products/tensor_cores.cuh"

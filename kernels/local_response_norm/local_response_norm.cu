@@ -1,15 +1,17 @@
-// Local response normalisation, within and across channels. Both directions gather over each element's window. The backward pass sums dy *
-// y / scale, so it needs no scatter.
+// Local response normalisation, within and across channels. Both directions gather over each element's window.
+// The backward pass sums dy * y / scale, so it needs no scatter.
 //
 // v1 output_per_thread  One element per thread. Any odd window size.
-// v2 four_channels      16-byte accesses. Within channels, a thread traverses four windows together. Across channels, it loads its own quad
-//                       and both adjacent quads once and forms four overlapping sums. Needs c divisible by 4 and 16-byte aligned arrays.
-//                       Across channels it supports sizes 3 and 5 (reach 1 and 2), as the window must fit into the adjacent quads.
+// v2 four_channels      16-byte accesses. Within channels, a thread traverses four windows together. Across channels,
+//                       it loads its own quad and both adjacent quads once and forms four overlapping sums.
+//                       Needs c divisible by 4 and 16-byte aligned arrays. Across channels it supports sizes 3 and 5
+//                       (reach 1 and 2), as the window must fit into the adjacent quads.
 //
-// Mapping    blockIdx.x selects an image row. Blocks of 128 threads along y cover its (column, channel) in memory order.
-// Traffic    Compulsory. Each element is loaded once per window that contains it (v2 across channels: three times), but L1 is expected to
-//            serve the repeats. The backward pass divides once per element of every window (v2 across channels: 4 + 2 reach times per four
-//            elements).
+// Mapping    blockIdx.x selects an image row. Blocks of 128 threads along y cover its (column, channel)
+//            in memory order.
+// Traffic    Compulsory. Each element is loaded once per window that contains it (v2 across channels: three times),
+//            but L1 is expected to serve the repeats. The backward pass divides once per element of every window
+//            (v2 across channels: 4 + 2 reach times per four elements).
 // Numerics   Float sums in memory order. The power is computed by logarithm and exponential.
 // Limits     Rows of up to 128 * 65535 floats.
 #include "kernels/device/cuda_check.h"
@@ -100,8 +102,8 @@ __device__ Pack<4> sums_across(const Place<4>& at, Value value) {
   return sum;
 }
 
-// s^-beta with two special function unit instructions. For s in [1, 1000] the error is about 4 ulps, mostly from rounding the exponent.
-// Rounding s itself to float can cost as much.
+// s^-beta with two special function unit instructions. For s in [1, 1000] the error is about 4 ulps,
+// mostly from rounding the exponent. Rounding s itself to float can cost as much.
 __device__ float to_minus_beta(float s, float beta) { return exp2f(-beta * __log2f(s)); }
 
 // Computes y and scale for N channels. `sum` is one of the window sums above.

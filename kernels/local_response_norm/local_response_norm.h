@@ -26,7 +26,8 @@ struct Problem {
 /// Throws unless extents are positive and size is odd and positive.
 void check(const Problem& problem);
 
-/// The host computes scale^-0.75 with square roots and other powers with powf. CUDA versions sum in float, in a fixed order.
+/// The host computes scale^-0.75 with square roots and other powers with powf.
+/// CUDA versions sum in float, in a fixed order.
 template <class T>
 struct BasicForward {
   Problem problem;
@@ -40,7 +41,8 @@ struct BasicForward {
 };
 SKEWBENCH_OPERATION(Forward, forward_versions);
 
-/// dx = dy * scale^-beta - 2 beta * a * x * sum over the window of (dy * y / scale), with a = alpha / size or alpha / size^2.
+/// dx = dy * scale^-beta - 2 beta * a * x * sum over the window of (dy * y / scale),
+/// with a = alpha / size or alpha / size^2.
 template <class T>
 struct BasicBackward {
   Problem problem;

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference in both forms: windows that cross every border, and sizes near block and quad boundaries.
-// Scales of integer inputs must be exact, and everything else within the float error bound.
+// Compares every CUDA version with the reference in both forms: windows that cross every border, and sizes near block
+// and quad boundaries. Scales of integer inputs must be exact, and everything else within the float error bound.
 #include "kernels/local_response_norm/local_response_norm.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -47,8 +47,8 @@ std::string text(const Problem& p) {
 constexpr int64_t kBatch = 2;
 int64_t size_of(const Problem& p) { return kBatch * p.h * p.w * p.c; }
 
-// Relative error bound in float epsilons. It covers a sum of size^2 terms, the power (4 ulps from approximate instructions, plus rounding
-// of the exponent) and a few products.
+// Relative error bound in float epsilons. It covers a sum of size^2 terms,
+// the power (4 ulps from approximate instructions, plus rounding of the exponent) and a few products.
 double roundings(const Problem& p) { return 0.5 * static_cast<double>(p.size * p.size) + 16; }
 
 struct Result {

@@ -1,5 +1,5 @@
-// Window sums run over contiguous floats, so every loop is vectorised. Across channels they use a padded copy of a pixel. Within a channel
-// they use a padded row that holds the sum of the window's rows.
+// Window sums run over contiguous floats, so every loop is vectorised. Across channels they use a padded copy of a
+// pixel. Within a channel they use a padded row that holds the sum of the window's rows.
 #include <algorithm>
 #include <cmath>
 

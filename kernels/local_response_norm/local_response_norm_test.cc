@@ -1,4 +1,5 @@
-// Tests both forms of local response normalisation: hand-computed values, central differences, and host against reference.
+// Tests both forms of local response normalisation: hand-computed values, central differences,
+// and host against reference.
 #include "kernels/local_response_norm/local_response_norm.h"
 
 #include "kernels/testing/test_arrays.h"
@@ -61,8 +62,8 @@ void expect_host_matches(const Problem& problem, int64_t n) {
   run_ref(BasicForward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data()});
   run_ref(BasicBackward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(),
                                 want_dx.data()});
-  // The sum of size^2 positive terms, the power and the product each add a few roundings. The gradient subtracts two terms of that size
-  // (|x| < 15, and each ratio in the window is below 15 / scale).
+  // The sum of size^2 positive terms, the power and the product each add a few roundings.
+  // The gradient subtracts two terms of that size (|x| < 15, and each ratio in the window is below 15 / scale).
   const double relative = (static_cast<double>(problem.size * problem.size) + 12) * 0x1p-24;
   const auto expect_close = [&](const Guarded<float>& got, const AlignedVector<double>& want, double absolute,
                                 const char* what) {

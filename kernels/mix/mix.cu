@@ -1,12 +1,12 @@
-// Weighted sum of several vectors in one pass. The sum stays in a register and out is written once. Input addresses, strides and weights
-// are passed as kernel parameters.
+// Weighted sum of several vectors in one pass. The sum stays in a register and out is written once.
+// Input addresses, strides and weights are passed as kernel parameters.
 //
-// v1 strided        One element per thread (4- or 8-byte accesses), for any strides and alignment. Compulsory traffic at stride 1. Stride s
-//                   reads s times as many sectors.
-// v2 sixteen_bytes  Four floats or two doubles per thread, for a quarter or half of the instructions. One extra thread handles the tail.
-//                   Needs stride 1 and 16-byte alignment. The input loop is not unrolled: 2,048 threads with one load each keep 32 KiB in
-//                   flight per multiprocessor. That is twice the amount expected to be needed for 3.35 TB/s with 132 multiprocessors and an
-//                   assumed latency of 600 ns.
+// v1 strided        One element per thread (4- or 8-byte accesses), for any strides and alignment.
+//                   Compulsory traffic at stride 1. Stride s reads s times as many sectors.
+// v2 sixteen_bytes  Four floats or two doubles per thread, for a quarter or half of the instructions. One extra
+//                   thread handles the tail. Needs stride 1 and 16-byte alignment. The input loop is not unrolled:
+//                   2,048 threads with one load each keep 32 KiB in flight per multiprocessor. That is twice the amount
+//                   expected to be needed for 3.35 TB/s with 132 multiprocessors and an assumed latency of 600 ns.
 //
 // Traffic    Each further group of 64 inputs after the first writes and reads the sum once more.
 // Numerics   Follows the order of operations in mix.h. Bit-identical to the reference.

@@ -2,7 +2,8 @@
 //
 // The order of operations is part of the contract, so that every device and every rank count gives the same bits:
 //   acc = w_0 * x_0[i];  acc = fma(w_k, x_k[i], acc) for k = 1, 2, ... in the given order;  out[i] = acc
-// All arithmetic is in T, which is float or double. The reference uses no wider accumulator, so it is bit-identical too.
+// All arithmetic is in T, which is float or double. The reference uses no wider accumulator,
+// so it is bit-identical too.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +27,8 @@ struct Input {
 template <class T>
 void check(std::span<const Input<T>> inputs, int64_t count, int64_t out_stride);
 
-/// out[i * out_stride] = sum over inputs of weight * data[i * stride], for i in [0, count). Elements between the strides are untouched.
+/// out[i * out_stride] = sum over inputs of weight * data[i * stride], for i in [0, count).
+/// Elements between the strides are untouched.
 template <class T>
 struct Mix {
   std::span<const Input<T>> inputs;  ///< always in host memory: CUDA versions pass the list as kernel parameters
@@ -48,9 +50,9 @@ struct Sum {
   bool is_read_again = false;  ///< whether `out` is an input of later sums; its stride must then be 1
 };
 
-/// Computes several sums in cache-sized blocks, so an input that they share is read from memory once. Elements that one sum writes must not
-/// be touched by another, except as `is_read_again` allows. If two consecutive sums fill the even and the odd elements of a vector, it is
-/// written in one pass. Throws like check().
+/// Computes several sums in cache-sized blocks, so an input that they share is read from memory once.
+/// Elements that one sum writes must not be touched by another, except as `is_read_again` allows. If two consecutive
+/// sums fill the even and the odd elements of a vector, it is written in one pass. Throws like check().
 template <class T>
 void mix_host(std::span<const Sum<T>> sums);
 
@@ -83,16 +85,16 @@ class Sums {
   }
 
  private:
-  static constexpr std::size_t kMostInputs =
-      1 << 16;  // caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs
+  // Caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs.
+  static constexpr std::size_t kMostInputs = 1 << 16;
 
   Memory memory_;
   std::vector<Input<T>> inputs_;
   std::vector<Sum<T>> sums_;
 };
 
-/// Longer lists take several launches, with acc kept in scratch memory as T, so the bits equal those of a single pass. 64 covers every
-/// neighbourhood except in a complete graph.
+/// Longer lists take several launches, with acc kept in scratch memory as T, so the bits equal those of a single pass.
+/// 64 covers every neighbourhood except in a complete graph.
 inline constexpr int64_t kInputsPerLaunch = 64;
 
 template <class T>

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference bit for bit: lengths near 16 bytes and the block size, input counts near the unroll factor
-// and the launch limit, strides, unaligned vectors, and in-place sums.
+// Compares every CUDA version with the reference bit for bit: lengths near 16 bytes and the block size,
+// input counts near the unroll factor and the launch limit, strides, unaligned vectors, and in-place sums.
 #include "kernels/mix/mix.h"
 
 #include "kernels/testing/device_arrays.h"

@@ -1,5 +1,5 @@
-// Works in cache-sized blocks. An input block that several sums use stays in L1, so each vector is read from memory once. A few inputs at a
-// time are added in registers.
+// Works in cache-sized blocks. An input block that several sums use stays in L1, so each vector is read from memory
+// once. A few inputs at a time are added in registers.
 #include <algorithm>
 #include <cmath>
 #include <vector>
@@ -17,8 +17,8 @@ namespace skewbench::mix {
 namespace {
 
 constexpr int64_t kBlockBytes = 4096;
-constexpr int64_t kCachedBytes =
-    2 << 20;  // cached output limit; a server core has 2 to 5 MiB of last-level cache, inputs included
+// Cached output limit; a server core has 2 to 5 MiB of last-level cache, inputs included.
+constexpr int64_t kCachedBytes = 2 << 20;
 constexpr std::size_t kGroup = 5;  // inputs added at a time: a worker and four neighbours
 
 template <class T>
@@ -43,7 +43,8 @@ void prefetch(const void* at, std::uintptr_t bytes) {
                      /*second level=*/2);
 }
 
-/// Copies a cache line's worth of values with stores that neither read `to` first nor evict cached data. Both are 16-byte aligned.
+/// Copies a cache line's worth of values with stores that neither read `to` first nor evict cached data.
+/// Both are 16-byte aligned.
 template <class T>
 void stream_line(const T* line, T* to) {
 #ifdef __SSE2__
@@ -54,7 +55,8 @@ void stream_line(const T* line, T* to) {
 #endif
 }
 
-/// Writes the weighted sum of the first N inputs. Sums with a copy are the first to read their inputs, so they request the next block.
+/// Writes the weighted sum of the first N inputs. Sums with a copy are the first to read their inputs,
+/// so they request the next block.
 template <std::size_t N, class T>
 void add(const T* const* inputs, const T* weights, int64_t count, Target<T> target) {
   T* const sum = target.out;
@@ -189,7 +191,8 @@ bool may_bypass_caches(const Mix<T>& a) {
   return is_aligned && a.out != a.inputs.front().data;
 }
 
-/// Computes the block of every sum that starts at element `begin`. `copies` is empty, or has a buffer or null for each sum.
+/// Computes the block of every sum that starts at element `begin`.
+/// `copies` is empty, or has a buffer or null for each sum.
 template <class T>
 void mix_block(std::span<const Sum<T>> sums, std::span<T* const> copies, int64_t begin, bool exceeds_cache) {
   for (std::size_t s = 0; s < sums.size(); ++s) {
@@ -292,8 +295,8 @@ void mix_host(std::span<const Sum<T>> sums) {
       final_bytes += sum.mix.bytes_written();
     has_lanes = has_lanes || sum.mix.out_stride > 1;
   }
-  const bool exceeds_cache =
-      final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;  // the latter gain more from the cache
+  // Bytes that are passed on gain more from the cache than final ones.
+  const bool exceeds_cache = final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;
   const bool repays_rewriting = sums.size() > 1 && longest > 4 * kBlock<T>;
   if (repays_rewriting && (has_lanes || (exceeds_cache && passed_bytes > 0))) {
     mix_buffered(sums, longest, exceeds_cache);

@@ -1,4 +1,5 @@
-// Tests mix: hand-computed values, bitwise agreement of host and reference, in-place sums, strides and invalid arguments.
+// Tests mix: hand-computed values, bitwise agreement of host and reference, in-place sums,
+// strides and invalid arguments.
 #include "kernels/mix/mix.h"
 
 #include <gtest/gtest.h>
@@ -147,12 +148,12 @@ TEST(Mix, LargeBatchedSumsMatchReference) {
   EXPECT_TRUE(compare_bits(got, want).ok);
 }
 
-/// RelaySum on two lanes in small: each worker forms a message for each lane, and the next worker's average reads it. The average is also
-/// updated in place.
+/// RelaySum on two lanes in small: each worker forms a message for each lane, and the next worker's average reads it.
+/// The average is also updated in place.
 template <class T>
 void expect_chained_sums(std::size_t workers, int64_t count) {
-  const std::vector<T> values =
-      draw<T>(count + static_cast<int64_t>(workers), 0);  // worker i's vector starts at element i
+  // Worker i's vector starts at element i.
+  const std::vector<T> values = draw<T>(count + static_cast<int64_t>(workers), 0);
   const auto run = [&](auto add, std::vector<std::vector<T>>& out) {
     const auto message = [&](std::size_t i, int lane) {
       return out[workers + 2 * (i % workers) + static_cast<std::size_t>(lane)].data();
@@ -170,8 +171,8 @@ void expect_chained_sums(std::size_t workers, int64_t count) {
         add(Mix<T>{inputs, (count + 1 - lane) / 2, average, 2}, false);
       }
   };
-  std::vector<std::vector<T>> want(3 * workers, draw<T>(count + 1, 1)),
-      got = want;  // averages, then messages; the last element is a guard
+  // Averages, then messages; the last element is a guard.
+  std::vector<std::vector<T>> want(3 * workers, draw<T>(count + 1, 1)), got = want;
   Sums<T> sums{Memory()};
   run([](const Mix<T>& sum, bool) { run_ref(sum); }, want);
   run([&](const Mix<T>& sum, bool is_read_again) { sums.add(sum, is_read_again); }, got);

@@ -27,7 +27,8 @@ std::string aligned(const Mix<T>& a) {
   return why_not_whole(a.out, a.out_stride);
 }
 
-// Scratch memory for the partial sum between launches. `out` cannot hold it, because it may be an input of a later launch.
+// Scratch memory for the partial sum between launches. `out` cannot hold it, because it may be an input of
+// a later launch.
 template <class T>
 int64_t sum_so_far(const Mix<T>& a) {
   return std::ssize(a.inputs) > kInputsPerLaunch ? static_cast<int64_t>(sizeof(T)) * a.count : 0;

@@ -1,19 +1,23 @@
-// Pooling. Both directions gather. The backward pass visits the windows that contain a pixel, so it needs neither zeroing nor atomics.
+// Pooling. Both directions gather. The backward pass visits the windows that contain a pixel,
+// so it needs neither zeroing nor atomics.
 //
-// v1 output_per_thread  One channel per thread. With overlapping windows it is expected to be bound by memory requests rather than
-//                       bandwidth.
-// v2 four_channels      Four adjacent channels share index, bounds and divisor computations, and one 16-byte load. Needs c divisible by 4,
-//                       16-byte aligned x, y, dy and dx, and a 4-byte aligned workspace. Forward is bit-identical to v1. The gradient of an
-//                       average multiplies by 1 / count instead of dividing.
-// v3 pixels_over_warps  Forward global average. In v1 and v2 one thread sums all pixels, so 32 images of 8x8x64 give only 2,048 threads
-//                       with 64 dependent additions each. Here a block handles 32 channels of one image. Eight warps sum every eighth pixel
-//                       and combine in shared memory.
+// v1 output_per_thread  One channel per thread. With overlapping windows it is expected to be bound by memory requests
+//                       rather than bandwidth.
+// v2 four_channels      Four adjacent channels share index, bounds and divisor computations, and one 16-byte load.
+//                       Needs c divisible by 4, 16-byte aligned x, y, dy and dx, and a 4-byte aligned workspace.
+//                       Forward is bit-identical to v1.
+//                       The gradient of an average multiplies by 1 / count instead of dividing.
+// v3 pixels_over_warps  Forward global average. In v1 and v2 one thread sums all pixels, so 32 images of 8x8x64 give
+//                       only 2,048 threads with 64 dependent additions each. Here a block handles 32 channels of one
+//                       image. Eight warps sum every eighth pixel and combine in shared memory.
 //
-// Mapping    In v1 and v2, blockIdx.x selects an image row (of y forward, of dx backward). Blocks of 128 threads along y cover its (column,
-//            channel) in memory order, so adjacent lanes handle adjacent channels.
-// Traffic    Compulsory. x (or dy and the workspace) is loaded once per overlapping window, but L1 is expected to serve the repeats.
-// Numerics   Maxima and their indices match the reference: strictly greater wins, and NaN beats any number. Averages sum in float per
-//            window row (v3: per warp), add those sums, and divide once. Gradients are summed in window order.
+// Mapping    In v1 and v2, blockIdx.x selects an image row (of y forward, of dx backward). Blocks of 128 threads along
+//            y cover its (column, channel) in memory order, so adjacent lanes handle adjacent channels.
+// Traffic    Compulsory. x (or dy and the workspace) is loaded once per overlapping window,
+//            but L1 is expected to serve the repeats.
+// Numerics   Maxima and their indices match the reference: strictly greater wins, and NaN beats any number.
+//            Averages sum in float per window row (v3: per warp), add those sums, and divide once.
+//            Gradients are summed in window order.
 // Limits     Up to 2^31 - 1 rows of up to 128 * 65535 floats.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
@@ -27,7 +31,8 @@ using device::Pack;
 constexpr int kBlock = 128;  // a row of a small network's image has a few hundred floats
 // Window loops are not unrolled. They usually run two or three times, so only the remainder loop would execute.
 
-// A Problem in ints. Its row lengths w * c and q * c fit into an int. The global average uses one window over the whole image.
+// A Problem in ints. Its row lengths w * c and q * c fit into an int.
+// The global average uses one window over the whole image.
 struct Geometry {
   explicit Geometry(const Problem& problem)
       : h(static_cast<int>(problem.h)), w(static_cast<int>(problem.w)), c(static_cast<int>(problem.c)),
@@ -152,8 +157,8 @@ __global__ void pooling_backward_max_kernel(Geometry g, const float* __restrict_
   const Place<N> at(g, g.h, g.w);
   if (!at.is_inside) return;
   sum_of_windows(g, at, dx, [&](int p, int q, int64_t output) {
-    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad -
-                    q * g.stride;  // the pixel's tap in that window
+    // The pixel's tap in that window.
+    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad - q * g.stride;
     const Taps<N> winner = reinterpret_cast<const Taps<N>*>(winners)[output];
     if (N == 1 && winner.of[0] != tap) return Pack<N>{};
     Pack<N> gradient = device::load<N>(dy + N * output);  // one unconditional load instead of four conditional ones

@@ -1,7 +1,7 @@
 // Pooling over square windows: maximum, average, and the average over the whole image. NHWC float32.
 //
-// Padding is ignored: maxima and averages cover only the elements inside the image. Caffe instead divides by the window clipped to the
-// padded image. The two agree at pad 0, including in ceil mode.
+// Padding is ignored: maxima and averages cover only the elements inside the image.
+// Caffe instead divides by the window clipped to the padded image. The two agree at pad 0, including in ceil mode.
 #pragma once
 
 #include <cstdint>
@@ -33,8 +33,9 @@ struct Problem {
   void validate() const;
 };
 
-/// Ties go to the first maximum in row order. The first NaN beats every number and receives the gradient. Maxima and workspaces are
-/// bit-identical in all implementations. CUDA versions sum averages and gradients in float, in a fixed order.
+/// Ties go to the first maximum in row order. The first NaN beats every number and receives the gradient.
+/// Maxima and workspaces are bit-identical in all implementations.
+/// CUDA versions sum averages and gradients in float, in a fixed order.
 template <class T>
 struct BasicForward {
   Problem problem;

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference. Maxima and workspaces must match byte for byte. Averages and gradients must be exact for
-// integers, and otherwise within the error bound of a float sum.
+// Compares every CUDA version with the reference. Maxima and workspaces must match byte for byte.
+// Averages and gradients must be exact for integers, and otherwise within the error bound of a float sum.
 #include "kernels/pooling/pooling.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -16,8 +16,8 @@ struct Case {
   Problem problem;
 };
 
-// Windows that overlap, touch, leave gaps and cross every border. Rows shorter than, equal to and longer than a block, both in channels and
-// in quads.
+// Windows that overlap, touch, leave gaps and cross every border. Rows shorter than, equal to and longer than a block,
+// both in channels and in quads.
 std::vector<Case> cases() {
   struct Shape {
     int64_t n, h, w, c, window, stride, pad;
@@ -34,6 +34,7 @@ std::vector<Case> cases() {
   struct Image {
     int64_t n, h, w, c;
   };
+  // The window is ignored.
   for (const auto& [n, h, w, c] : {Image{1, 1, 1, 1},
                                    {2, 1, 7, 4},
                                    {1, 2, 4, 31},
@@ -43,7 +44,7 @@ std::vector<Case> cases() {
                                    {1, 8, 8, 1},
                                    {1, 9, 9, 3},
                                    {1, 8, 12, 2}})
-    result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // the window is ignored
+    result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});
   for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
     Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2),

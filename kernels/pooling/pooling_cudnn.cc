@@ -1,5 +1,5 @@
-// Forward average pooling with cuDNN. Max pooling is omitted because cuDNN returns no argmax. The gradient is omitted because cuDNN
-// requires x and y, which an average's gradient does not need and callers do not keep.
+// Forward average pooling with cuDNN. Max pooling is omitted because cuDNN returns no argmax. The gradient is omitted
+// because cuDNN requires x and y, which an average's gradient does not need and callers do not keep.
 #include "kernels/device/choice.h"
 #include "kernels/device/cudnn.h"
 #include "kernels/pooling/pooling.h"

@@ -1,5 +1,6 @@
-// Pooling on the CPU, vectorised over the contiguous NHWC channels. Ties and NaN are resolved per lane as in the reference. Both directions
-// gather, so each output or dx is completed in registers and stored once, without prior zeroing.
+// Pooling on the CPU, vectorised over the contiguous NHWC channels.
+// Ties and NaN are resolved per lane as in the reference.
+// Both directions gather, so each output or dx is completed in registers and stored once, without prior zeroing.
 #include "kernels/base/error.h"
 #include "kernels/base/lanes.h"
 #include "kernels/pooling/pooling.h"
@@ -58,8 +59,8 @@ std::vector<Windows> all_windows(const std::vector<Taps>& taps, int64_t extent) 
   return result;
 }
 
-/// Maximum over a window for a block of N channels. `x` points to the block in the image's first pixel. A non-zero kWindow is the size of a
-/// fully interior window and unrolls the loops. 0 handles any window.
+/// Maximum over a window for a block of N channels. `x` points to the block in the image's first pixel.
+/// A non-zero kWindow is the size of a fully interior window and unrolls the loops. 0 handles any window.
 template <int kWindow, int N>
 SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps rows, Taps columns, float* y,
                                     uint8_t* winner) {
@@ -108,8 +109,8 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   using Float = lanes::Float<N>;
   // Summing per row keeps a global average accurate.
   Float total{};
-  if constexpr (kWindow > 0)
-    rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};  // enables unrolling
+  // Enables unrolling.
+  if constexpr (kWindow > 0) rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};
   for (int64_t r = rows.begin; r < rows.end; ++r) {
     Float sum{};
     for (int64_t s = columns.begin; s < columns.end; ++s)
@@ -119,16 +120,16 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   store(y, total / broadcast<Float>(float(rows.count() * columns.count())));
 }
 
-/// Detects the most common case: 2x2 maxima that tile the image, with at most eight channels or whole blocks of them. The batch can then be
-/// treated as one tall image.
+/// Detects the most common case: 2x2 maxima that tile the image, with at most eight channels or whole blocks of them.
+/// The batch can then be treated as one tall image.
 bool halves(const Problem& problem) {
   return problem.kind == Kind::max && problem.window == 2 && problem.stride == 2 && problem.pad == 0 &&
          problem.h % 2 + problem.w % 2 == 0 && (problem.c < 8 || problem.c % 8 == 0);
 }
 
 /// Calls visit(offset in the output, offset of its window in the input, lanes) for all outputs of `row`, in order.
-/// A block with fewer than eight channels spills into the next pixels, which are overwritten later. At the end of the array there is no
-/// room to spill, so channels are processed singly.
+/// A block with fewer than eight channels spills into the next pixels, which are overwritten later.
+/// At the end of the array there is no room to spill, so channels are processed singly.
 template <class Visit>
 SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent, int64_t c, Visit visit) {
   const int64_t size = q_extent * c;
@@ -208,8 +209,8 @@ void run_host(const Backward& a) {
   const int64_t c = problem.c, q_extent = problem.q();
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, q_extent, problem.w);
   const auto row_windows = all_windows(rows, problem.h), column_windows = all_windows(columns, problem.w);
-  // Contributions to each pixel, computed once for all images. For a maximum, dy[offset] counts if the window's argmax is `tap`. For an
-  // average, it is multiplied by `share`.
+  // Contributions to each pixel, computed once for all images.
+  // For a maximum, dy[offset] counts if the window's argmax is `tap`. For an average, it is multiplied by `share`.
   struct Share {
     int64_t offset;
     int32_t tap;

@@ -13,8 +13,8 @@ int64_t outputs(const Problem& problem, int64_t extent) {
   if (problem.kind == Kind::global_average) return 1;
   const int64_t travel = extent + 2 * problem.pad - problem.window;
   int64_t count = (travel + (problem.ceil ? problem.stride - 1 : 0)) / problem.stride + 1;
-  if ((count - 1) * problem.stride >= extent + problem.pad)
-    --count;  // ceil mode: drop a window that covers only padding
+  // Ceil mode: drop a window that covers only padding.
+  if ((count - 1) * problem.stride >= extent + problem.pad) --count;
   return count;
 }
 

@@ -35,7 +35,8 @@ struct Operands {
                                           size(of.r), size(of.s)));
     CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride),
                                                size(of.stride), 1, 1, CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
-    // CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION, it never converts to half precision.
+    // CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION,
+    // it never converts to half precision.
     CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), of.allows_tf32 ? CUDNN_DEFAULT_MATH : CUDNN_FMA_MATH));
   }
 };
@@ -49,9 +50,10 @@ struct Chosen {
   std::size_t bytes;
 };
 
-/// Picks the first algorithm in cuDNN's ranking that is deterministic, is listed in `sums` and supports the operands. The ranking includes
-/// tensor core variants and their workspace sizes regardless of the math type, so bytes_of(algorithm, bytes) queries the size again. FFT
-/// and Winograd are excluded because they have larger rounding errors and are inexact on integers.
+/// Picks the first algorithm in cuDNN's ranking that is deterministic, is listed in `sums` and supports the operands.
+/// The ranking includes tensor core variants and their workspace sizes regardless of the math type,
+/// so bytes_of(algorithm, bytes) queries the size again.
+/// FFT and Winograd are excluded because they have larger rounding errors and are inexact on integers.
 template <class Algorithm, class Performance, class BytesOf>
 Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums,
                          const std::vector<Performance>& offered, BytesOf&& bytes_of) {

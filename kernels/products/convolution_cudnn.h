@@ -1,5 +1,5 @@
-// cuDNN convolution for conv2d and, with 1x1 images, for linear. Uses NHWC and deterministic algorithms. Plans are cached per thread and
-// shape. Without a GPU, only the order and arguments of the calls are tested.
+// cuDNN convolution for conv2d and, with 1x1 images, for linear. Uses NHWC and deterministic algorithms.
+// Plans are cached per thread and shape. Without a GPU, only the order and arguments of the calls are tested.
 #pragma once
 
 #include <compare>
@@ -28,14 +28,15 @@ struct CudnnConvolution {
   bool relu = false;            ///< forward only
   bool accumulate = false;      ///< input gradient only
 
-  /// Returns why cuDNN cannot run this problem (an array is not 16-byte aligned, a size exceeds int, no suitable algorithm), or "". See
-  /// also why_no_cudnn().
+  /// Returns why cuDNN cannot run this problem (an array is not 16-byte aligned, a size exceeds int,
+  /// no suitable algorithm), or "". See also why_no_cudnn().
   [[gnu::weak]] std::string why_not() const;
   [[gnu::weak]] int64_t workspace_bytes() const;
   [[gnu::weak]] void launch(void* workspace, Stream stream) const;
 };
 
-/// Returns an operation's vendor version (number 0), or null without cuDNN. `general` checks the limits common to all versions.
+/// Returns an operation's vendor version (number 0), or null without cuDNN.
+/// `general` checks the limits common to all versions.
 template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*by_cudnn)(const Arguments&),
           bool allows_tf32 = false>
 const Version<Arguments>* cudnn_version() {

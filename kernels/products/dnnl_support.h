@@ -1,5 +1,5 @@
-// oneDNN support for host kernels: engine, per-thread stream, scratch memory, planning, execution and error translation. All differences
-// between the oneDNN 2 and 3 APIs are handled here.
+// oneDNN support for host kernels: engine, per-thread stream, scratch memory, planning,
+// execution and error translation. All differences between the oneDNN 2 and 3 APIs are handled here.
 //
 // Only *_host.cc files include this, so that operation headers do not need oneDNN.
 #pragma once
@@ -26,12 +26,13 @@ decltype(auto) checked(const char* what, Call&& call) {
   }
 }
 
-/// The CPU engine, shared so that any thread may execute a primitive, and the calling thread's in-order stream. The first call on a thread
-/// limits OpenMP to one thread, so later primitives choose single-threaded blocking.
+/// The CPU engine, shared so that any thread may execute a primitive, and the calling thread's in-order stream.
+/// The first call on a thread limits OpenMP to one thread, so later primitives choose single-threaded blocking.
 const dnnl::engine& engine();
 dnnl::stream& stream();
 
-/// oneDNN 3 plans a primitive from engine, arguments and attributes. oneDNN 2 takes the arguments in an operation descriptor.
+/// oneDNN 3 plans a primitive from engine, arguments and attributes.
+/// oneDNN 2 takes the arguments in an operation descriptor.
 inline constexpr bool kVersion3 = DNNL_VERSION_MAJOR >= 3;
 
 /// Attributes of a primitive that a Plan executes, optionally followed by y = max(0, y).
@@ -77,7 +78,8 @@ auto describe_gradient(const dnnl::primitive_attr& attributes, const Forward& fo
     return Description(typename Primitive::desc(arguments...), attributes, engine(), forward);
 }
 
-/// A primitive with its memory objects, created once and executed with different addresses. A slot is an index returned by bind().
+/// A primitive with its memory objects, created once and executed with different addresses.
+/// A slot is an index returned by bind().
 class Plan {
  public:
   Plan() = default;

@@ -1,6 +1,6 @@
-// Main loops of a matrix product over its depth (the reduction dimension): shared tiles, register tiles and asynchronous copies. Each type
-// defines its tile size and thread count. A multiprocessor has registers for kBlocks such blocks. `depth` is at least 1, so an empty
-// product runs one step of zeros.
+// Main loops of a matrix product over its depth (the reduction dimension): shared tiles,
+// register tiles and asynchronous copies. Each type defines its tile size and thread count. A multiprocessor has
+// registers for kBlocks such blocks. `depth` is at least 1, so an empty product runs one step of zeros.
 #pragma once
 
 #include "kernels/device/async_copy.cuh"
@@ -8,7 +8,8 @@
 
 namespace skewbench::gemm {
 
-/// 16 x 16 outputs per block, one per thread. Each element of A and B is loaded once and read from shared memory by 16 threads.
+/// 16 x 16 outputs per block, one per thread. Each element of A and B is loaded once and read from shared memory
+/// by 16 threads.
 struct SharedTiles {
   static constexpr TileSize kSize = kSmallTileSize;
   static constexpr int kSide = kSize.rows, kRows = kSide, kColumns = kSide, kThreads = kSize.threads, kBlocks = 1;
@@ -82,7 +83,8 @@ struct RegisterTiles {
   }
 };
 
-/// Double buffering: loads the next step while multiplying the current one. Multiplier is RegisterTile or a tile from tensor_cores.cuh.
+/// Double buffering: loads the next step while multiplying the current one.
+/// Multiplier is RegisterTile or a tile from tensor_cores.cuh.
 template <template <class> class Multiplier, class Tile = Tile<64, 64>>
 struct AsyncCopies {
   static constexpr TileSize kSize = Tile::kSize;

@@ -1,11 +1,11 @@
 // The operands of a matrix product C[row, column] = sum over k of A[row, k] * B[column, k].
 //
-// An operand maps (row, k) to an address. A row of B is a column of C. All three directions of a linear layer or convolution run the same
-// loops over different operands. An operand provides:
+// An operand maps (row, k) to an address. A row of B is a column of C. All three directions of a linear layer or
+// convolution run the same loops over different operands. An operand provides:
 //   kAlongDepth      true if k is the contiguous index, false if row is
 //   by_four          true if groups of four contiguous elements are 16-byte aligned, and entirely in or out of bounds
 //   row(i), line(k)  the row-dependent and k-dependent parts of an address, relative to the block's origin
-//   line_of_four(k), or row_of_four(i) if rows are contiguous: the same for a group of four that starts at a multiple of 4
+//   line_of_four(k)  the same for a group of four that starts at a multiple of 4; row_of_four(i) if rows are contiguous
 //   at(row, line)    the element's address and whether it is in bounds; elements out of bounds count as zero
 // An operand is constructed per block, and only its origin needs 64 bits.
 #pragma once

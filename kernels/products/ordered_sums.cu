@@ -1,10 +1,11 @@
 // Sums of matrix columns, in an order that depends only on the problem.
 //
-// Mapping    A block of 32 columns x 8 rows sums a run of rows, then combines its eight sums in shared memory. The last block of these
-//            columns adds the runs.
+// Mapping    A block of 32 columns x 8 rows sums a run of rows, then combines its eight sums in shared memory.
+//            The last block of these columns adds the runs.
 // Traffic    The input is read once. Up to 64 partial sums per column are written and read.
 // Numerics   Float sums: rows y, y + 8, ... of a run, then y = 0 .. 7, then the runs.
-// Limits     Any size >= 1, up to 2^36 columns. More than 2^17 columns fill the device by themselves and form a single run.
+// Limits     Any size >= 1, up to 2^36 columns. More than 2^17 columns fill the device by themselves and form
+//            a single run.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/last_block.cuh"
 #include "kernels/products/ordered_sums.h"

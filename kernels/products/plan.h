@@ -1,5 +1,5 @@
-// Tiling of a matrix product C[rows, columns] = sum over depth of A * B into a grid. This is the host side of tile.cuh. Cheap to include in
-// .cu files.
+// Tiling of a matrix product C[rows, columns] = sum over depth of A * B into a grid. This is the host side of tile.cuh.
+// Cheap to include in .cu files.
 #pragma once
 
 #include <cstdint>
@@ -22,8 +22,8 @@ constexpr TileSize tile_size(int64_t rows, int64_t columns) {
 inline constexpr TileSize kSmallTileSize{16, 16, 256};    ///< for shared_tiles
 inline constexpr TileSize kTileSize = tile_size(64, 64);  ///< 32 multiply-adds per loaded float
 
-/// The kernel's view of a Plan. In blockIdx.x, column tiles vary fastest, so adjacent blocks share rows of A, the larger operand. Then come
-/// row tiles, depth splits, and parts (subproblems of conv2d's input gradient).
+/// The kernel's view of a Plan. In blockIdx.x, column tiles vary fastest, so adjacent blocks share rows of A,
+/// the larger operand. Then come row tiles, depth splits, and parts (subproblems of conv2d's input gradient).
 struct Grid {
   unsigned row_tiles, column_tiles, splits;
   int split_depth;     ///< depth of each split but the last; a multiple of kStep
@@ -44,11 +44,12 @@ struct Plan {
   }
 };
 
-/// Plans one grid for `parts` products of at most these extents. If there are too few tiles to fill a large GPU, splits the depth into
-/// pieces of at least kMinSplitDepth. The plan does not depend on the device, so the summation order is the same everywhere.
+/// Plans one grid for `parts` products of at most these extents.
+/// If there are too few tiles to fill a large GPU, splits the depth into pieces of at least kMinSplitDepth.
+/// The plan does not depend on the device, so the summation order is the same everywhere.
 inline Plan plan(TileSize tile, int64_t rows, int64_t columns, int64_t depth, int64_t parts = 1) {
-  const int64_t wanted_blocks =
-      tile.threads < 128 ? 512 : 256;      // eight warps for each multiprocessor of an A100 or H100
+  // Eight warps for each multiprocessor of an A100 or H100.
+  const int64_t wanted_blocks = tile.threads < 128 ? 512 : 256;
   constexpr int64_t kMinSplitDepth = 128;  // eight steps; smaller splits cost more to store and add than they save
   constexpr int64_t kMaxSplitDepth = int64_t{1} << 29;  // positions inside a split are ints
   Plan result{tile, ceil_div(rows, tile.rows), ceil_div(columns, tile.columns), parts, 1, 0};

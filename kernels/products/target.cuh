@@ -1,7 +1,8 @@
 // The output of a matrix product: adding up a split depth, applying an epilogue, and storing.
 //
-// The splits of a tile are added in a tree, within the product's launch. Of every 16 consecutive splits, the block that finishes last adds
-// the parts in index order and continues with their sum. The order of additions therefore depends only on the number of splits.
+// The splits of a tile are added in a tree, within the product's launch. Of every 16 consecutive splits,
+// the block that finishes last adds the parts in index order and continues with their sum.
+// The order of additions therefore depends only on the number of splits.
 #pragma once
 
 #include "kernels/device/last_block.cuh"
@@ -67,8 +68,8 @@ class Target {
       : output_(output), grid_(grid), rows_(rows), split_(split), first_column_(first_column),
         columns_(left_from(first_column, columns)) {}
 
-  /// Finishes the block's sums, which are staged in shared memory. All threads must call it, after a barrier. Storing directly from
-  /// registers would replicate this code for every output of a thread.
+  /// Finishes the block's sums, which are staged in shared memory. All threads must call it, after a barrier.
+  /// Storing directly from registers would replicate this code for every output of a thread.
   template <class Tile>
   __device__ void store(float4* staged) const {
     if (!add_splits<Tile>(staged)) return;
@@ -98,8 +99,8 @@ class Target {
       visit(row, quad);
   }
 
-  /// Returns true in the one block of a tile that ends up with the total. A group's sum replaces its first member's part. The group uses
-  /// the counter of its second member, which is second in no other group.
+  /// Returns true in the one block of a tile that ends up with the total. A group's sum replaces its first member's
+  /// part. The group uses the counter of its second member, which is second in no other group.
   template <class Tile>
   __device__ bool add_splits(float4* staged) const {
     const auto block_of = [&](unsigned split) {
@@ -139,8 +140,8 @@ class Target {
     write(first + column, output_.finish(sums, first_column_ + column, reinterpret_cast<const Sums*>(first + column)));
   }
   __device__ static void write(float* to, float sum) { *to = sum; }
-  __device__ static void write(float* to,
-                               float4 sums) {  // the compiler would share the first float's store with the other path
+  // The compiler would share the first float's store with the other path.
+  __device__ static void write(float* to, float4 sums) {
     asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(to), "f"(sums.x), "f"(sums.y), "f"(sums.z),
                  "f"(sums.w)
                  : "memory");

@@ -1,13 +1,17 @@
-// Matrix products on tensor cores with tf32 mma.sync m16n8k8: one instruction for tf32 precision, or three for float32 precision.
+// Matrix products on tensor cores with tf32 mma.sync m16n8k8: one instruction for tf32 precision,
+// or three for float32 precision.
 //
-// A warp owns 32 x 32 outputs, 2 x 4 tiles of 16 x 8. Lane 4g + t reads the block of rows 4g .. 4g + 3 and k 4t .. 4t + 3 of A and of B
-// (tile.cuh), 16 bytes at a time. The instruction expects a lane to hold rows g, g + 8 of A and column g of B, each at k = t, t + 4. Rows
-// and k may be permuted freely as long as A and B agree:
-//   row g of row group i (8 rows each, i in [0, 4)) is row 4g + i;  k t and t + 4 of step s in [0, 2) are k 4t + 2s and 4t + 2s + 1
-// A lane's fragments are then exactly its own block. It gets rows 4g .. 4g + 3, columns 8t .. 8t + 7 of C: two 16-byte stores per row.
-// Where a warp has only 16 rows or columns, a lane reads 2g and 2g + 1 instead.
+// A warp owns 32 x 32 outputs, 2 x 4 tiles of 16 x 8.
+// Lane 4g + t reads the block of rows 4g .. 4g + 3 and k 4t .. 4t + 3 of A and of B (tile.cuh), 16 bytes at a time.
+// The instruction expects a lane to hold rows g, g + 8 of A and column g of B, each at k = t, t + 4.
+// Rows and k may be permuted freely as long as A and B agree:
+//   row g of row group i (8 rows each, i in [0, 4))  is   row 4g + i
+//   k t and t + 4 of step s in [0, 2)                are  k 4t + 2s and 4t + 2s + 1
+// A lane's fragments are then exactly its own block. It gets rows 4g .. 4g + 3, columns 8t .. 8t + 7 of C:
+// two 16-byte stores per row. Where a warp has only 16 rows or columns, a lane reads 2g and 2g + 1 instead.
 //
-// Tensor cores ignore the 13 lowest bits of a float. Neither multiplier uses cvt.rna.tf32, which costs three instructions per operand.
+// Tensor cores ignore the 13 lowest bits of a float. Neither multiplier uses cvt.rna.tf32,
+// which costs three instructions per operand.
 #pragma once
 
 #include "kernels/products/tile.cuh"
@@ -46,7 +50,8 @@ class WarpTile {
     return of;
   }
 
-  /// sums += a * b over one step. Products of the truncated operands are exact. The hardware chooses their order and truncates their sum.
+  /// sums += a * b over one step. Products of the truncated operands are exact.
+  /// The hardware chooses their order and truncates their sum.
   __device__ static void add_products(Sums& sums, const float (&a)[kRows][4], const float (&b)[kColumns][4]) {
     const auto bits = [](float value) { return __float_as_uint(value); };
 #pragma unroll
@@ -78,9 +83,10 @@ class Tf32Tile : public WarpTile<Tile> {
   }
 };
 
-/// Splits each operand into two tf32 values with |x - high - low| <= 2^-23 |x|. Omits low * low, which is below 2^-22 of the product. The
-/// tensor cores sum each step of 16 from zero, small products first. Steps are accumulated outside them with round-to-nearest, because
-/// their truncation would drift over a long depth. An infinite operand gives NaN (infinity - infinity).
+/// Splits each operand into two tf32 values with |x - high - low| <= 2^-23 |x|. Omits low * low,
+/// which is below 2^-22 of the product. The tensor cores sum each step of 16 from zero, small products first.
+/// Steps are accumulated outside them with round-to-nearest, because their truncation would drift over a long depth.
+/// An infinite operand gives NaN (infinity - infinity).
 template <class Tile>
 class ThreeTf32Tile : public WarpTile<Tile> {
   using Base = WarpTile<Tile>;
@@ -104,7 +110,8 @@ class ThreeTf32Tile : public WarpTile<Tile> {
   }
 
  private:
-  /// Rounds `values` to the nearest tf32 and leaves the exact remainders. Rounding may turn a NaN into zero, but its remainder is NaN.
+  /// Rounds `values` to the nearest tf32 and leaves the exact remainders.
+  /// Rounding may turn a NaN into zero, but its remainder is NaN.
   template <int kCount>
   __device__ static void take_high(float (&values)[kCount][4], float (&high)[kCount][4]) {
 #pragma unroll

@@ -1,9 +1,11 @@
 // Tiles of a matrix product: their layout in shared memory, and how threads fill and read them.
 //
-// Each step covers a depth of 16 for 16, 32 or 64 rows of A and of B. Shared memory is accessed in 16-byte slots. There is one layout for
-// each choice of contiguous index, so nothing is transposed: a slot holds four consecutive k of one row, or four consecutive rows of one k.
+// Each step covers a depth of 16 for 16, 32 or 64 rows of A and of B. Shared memory is accessed in 16-byte slots.
+// There is one layout for each choice of contiguous index, so nothing is transposed:
+// a slot holds four consecutive k of one row, or four consecutive rows of one k.
 //
-// Eight lanes are served at once. The layouts are swizzled so that their slots are equal or differ mod 8, which avoids bank conflicts:
+// Eight lanes are served at once. The layouts are swizzled so that their slots are equal or differ mod 8,
+// which avoids bank conflicts:
 //   register tiles read rows 4 apart at one k
 //   tensor cores read two rows that are 4 or 2 apart, at k 4 apart
 //   copies write eight adjacent slots, or four each of two consecutive k
@@ -29,8 +31,8 @@ struct Tile {
   __device__ static unsigned first_row_of_warp() { return threadIdx.x / 32 % (rows / kWarpRows) * kWarpRows; }
   __device__ static unsigned first_column_of_warp() { return threadIdx.x / 32 / (rows / kWarpRows) * kWarpColumns; }
 
-  /// The slot that stages four adjacent outputs. Eight lanes write eight quads of one row, or four quads each of two rows: adjacent quads
-  /// if the warp has 16 columns, and otherwise every second.
+  /// The slot that stages four adjacent outputs. Eight lanes write eight quads of one row,
+  /// or four quads each of two rows: adjacent quads if the warp has 16 columns, and otherwise every second.
   __device__ static unsigned output_slot(unsigned row, unsigned quad) {
     return (row * (columns / 4) + quad) ^ (row / (kWarpRows / 8) % 2 * (kWarpColumns == 16 ? 4 : 1));
   }
@@ -51,7 +53,8 @@ struct Staged {
   /// block[i][j] = element (row + i, k + j). `row` is a multiple of kCount, which is 2 or 4, and k is a multiple of 4.
   template <int kCount>
   __device__ void read(unsigned row, unsigned k, float (&block)[kCount][4]) const {
-    // slot() is linear in the bits of its arguments. Above the three swizzled bits, an offset can be a constant of the load instruction.
+    // slot() is linear in the bits of its arguments. Above the three swizzled bits, an offset can be a constant of
+    // the load instruction.
     const auto at = [&](unsigned offset) { return slots + (slot(row, k) ^ (offset % 8)) + offset / 8 * 8; };
 #pragma unroll
     for (int i = 0; i < (kAlongDepth ? kCount : 4); ++i) {
@@ -69,7 +72,8 @@ struct Staged {
   }
 };
 
-/// The slots of an operand that the calling thread fills in every step. They share their k, so a step computes only one line().
+/// The slots of an operand that the calling thread fills in every step.
+/// They share their k, so a step computes only one line().
 template <class Operand, int kRows, int kThreads>
 class Slots {
  public:
@@ -118,16 +122,16 @@ class Slots {
   __device__ static int row(int i) {
     if constexpr (Operand::kAlongDepth)
       return threadIdx.x / kLanes + i * (kThreads / kLanes);
-    else
-      return 4 * (threadIdx.x % kLanes +
-                  (kLanes < 8 && kCount > 1 ? i ^ (k() & 1) : i) * kLanes);  // odd k start in the other banks
+    else  // odd k start in the other banks
+      return 4 * (threadIdx.x % kLanes + (kLanes < 8 && kCount > 1 ? i ^ (k() & 1) : i) * kLanes);
   }
 
   Operand operand_;
   typename Operand::Row rows_[kCount];
 };
 
-/// Computes 8 x 4 outputs per thread, or 4 x 4 in a narrow tile, with one fused multiply-add per product in ascending order of k.
+/// Computes 8 x 4 outputs per thread, or 4 x 4 in a narrow tile, with one fused multiply-add per product in ascending
+/// order of k.
 template <class Tile>
 class RegisterTile {
  public:

@@ -1,7 +1,8 @@
-// Warp- and block-level counterparts of bits.h, with one or four coordinates per thread. For the .cu files in this folder.
+// Warp- and block-level counterparts of bits.h, with one or four coordinates per thread.
+// For the .cu files in this folder.
 //
-// Loops with unknown trip counts, such as those over bit planes, are not unrolled. They are short, so the unrolled code would never be
-// reached or tested.
+// Loops with unknown trip counts, such as those over bit planes, are not unrolled.
+// They are short, so the unrolled code would never be reached or tested.
 #pragma once
 
 #include "kernels/device/launch.h"
@@ -23,7 +24,8 @@ SKEWBENCH_HOST_DEVICE int64_t units_of(int64_t count) {
   return kWidth == 1 ? count : (count + 3) >> 2;
 }
 
-/// Loads a unit, padding with `fill` past x[count - 1]. Requires unit < units_of(count) and, for kWidth = 4, 16-byte aligned x.
+/// Loads a unit, padding with `fill` past x[count - 1]. Requires unit < units_of(count) and, for kWidth = 4,
+/// 16-byte aligned x.
 template <int kWidth>
 __device__ Pack<kWidth> load_unit(const float* x, int64_t unit, int64_t count, float fill = 0) {
   const int64_t i = kWidth * unit;
@@ -62,8 +64,8 @@ __device__ void draw_unit(const Draws& draws, int64_t unit, uint32_t (&draw)[kWi
   }
 }
 
-/// Packs a warp's codes. For kWidth = 1 each bit plane is a ballot. For kWidth = 4, eight lanes combine their nibbles. `words` points to
-/// the lane's group. For groups past the last code, `is_inside` is false and nothing is stored.
+/// Packs a warp's codes. For kWidth = 1 each bit plane is a ballot. For kWidth = 4, eight lanes combine their nibbles.
+/// `words` points to the lane's group. For groups past the last code, `is_inside` is false and nothing is stored.
 template <int kWidth>
 __device__ void store_codes(const uint32_t (&code)[kWidth], int bits, uint32_t* words, bool is_inside) {
   const int lane = static_cast<int>(threadIdx.x) % (device::kWarp / kWidth);  // among the lanes that share a group
@@ -129,8 +131,8 @@ __device__ T tree_of_warp(T value, Combine combine) {
   return value;
 }
 
-/// Reduces a block of whole warps in a balanced pairwise tree, counting missing warps as 0. Thread 0 gets the result. Reusing `of_warps`
-/// requires a barrier.
+/// Reduces a block of whole warps in a balanced pairwise tree, counting missing warps as 0. Thread 0 gets the result.
+/// Reusing `of_warps` requires a barrier.
 template <class T, class Combine>
 __device__ T tree_of_block(T value, T (&of_warps)[kWarpsPerBlock], Combine combine) {
   value = tree_of_warp(value, combine);

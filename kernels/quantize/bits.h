@@ -1,5 +1,5 @@
-// The rules that determine a message's bits: code packing, summation order and rounding. For host and device. bits.cuh implements them with
-// warps and thread blocks, and bits_host.h with vector registers.
+// The rules that determine a message's bits: code packing, summation order and rounding. For host and device.
+// bits.cuh implements them with warps and thread blocks, and bits_host.h with vector registers.
 //
 // BIT PLANES. Each code has `bits` bits. A group of 32 consecutive codes is stored as `bits` 32-bit words:
 //
@@ -7,12 +7,14 @@
 //
 // Bits past the last code are 0. A group has no padding at any width, and each word corresponds to one warp ballot.
 //
-// ORDERED SUMS, which plain loops, vector registers and thread blocks can all follow. Every term and every partial sum is double.
+// ORDERED SUMS, which plain loops, vector registers and thread blocks can all follow.
+// Every term and every partial sum is double.
 //
-//   lane_sum(t_0 .. t_n-1)     256 lanes; lane e starts at 0 and adds t_e, t_e+256, t_e+512 ... in this order. Then neighbours are
-//                              added: 128 sums of lanes 2e and 2e + 1, 64 sums of those, ... until one is left.
-//   ordered_sum(t_0 .. t_n-1)  lane_sum of the chunks' sums; chunk c has the terms 2048 c .. 2048 c + 2047 (the last one may be
-//                              shorter), and its sum is their lane_sum.
+//   lane_sum(t_0 .. t_n-1)     256 lanes; lane e starts at 0 and adds t_e, t_e+256, t_e+512 ... in this order.
+//                              Then neighbours are added: 128 sums of lanes 2e and 2e + 1,
+//                              64 sums of those, ... until one is left.
+//   ordered_sum(t_0 .. t_n-1)  lane_sum of the chunks' sums; chunk c has the terms 2048 c .. 2048 c + 2047
+//                              (the last one may be shorter), and its sum is their lane_sum.
 //
 // Unused lanes are 0 and do not change the sum, so implementations may skip them.
 //
@@ -51,8 +53,8 @@ double ordered_sum_ref(int64_t count, Term term) {
   });
 }
 
-/// The scale stored if the input contains a NaN or an infinity, or its norm overflows. It is a fixed NaN, since devices generate different
-/// NaN patterns. Everything decoded with it is NaN.
+/// The scale stored if the input contains a NaN or an infinity, or its norm overflows.
+/// It is a fixed NaN, since devices generate different NaN patterns. Everything decoded with it is NaN.
 inline constexpr uint32_t kNoScale = 0x7FC00000u;
 
 SKEWBENCH_HOST_DEVICE inline bool is_finite(float value) { return fabsf(value) <= FLT_MAX; }  // false for NaN
@@ -62,8 +64,8 @@ SKEWBENCH_HOST_DEVICE inline uint32_t scale_bits(float scale) {
   return is_finite(scale) ? __builtin_bit_cast(uint32_t, scale) : kNoScale;
 }
 
-/// Stochastically rounds y = magnitude / scale * levels to a level in [0, levels] with expected value y. Rounds up if draw / 2^32 is below
-/// the fractional part. Requires 0 <= magnitude <= scale and scale > 0.
+/// Stochastically rounds y = magnitude / scale * levels to a level in [0, levels] with expected value y.
+/// Rounds up if draw / 2^32 is below the fractional part. Requires 0 <= magnitude <= scale and scale > 0.
 SKEWBENCH_HOST_DEVICE inline uint32_t stochastic_level(float magnitude, float scale, float levels, uint32_t draw) {
   const float y = magnitude / scale * levels;
   const uint32_t below = static_cast<uint32_t>(y);

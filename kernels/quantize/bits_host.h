@@ -10,7 +10,8 @@
 
 namespace skewbench::quantize {
 
-/// Packs codes[32] into words[bits], one byte of each code at a time. The top bits form a word, and doubling moves up the next plane.
+/// Packs codes[32] into words[bits], one byte of each code at a time.
+/// The top bits form a word, and doubling moves up the next plane.
 inline void pack_group(const uint32_t* __restrict codes, int bits, uint32_t* __restrict words) {
   for (int first = 0; first < bits; first += 8) {
     alignas(32) uint8_t lower[kGroup];
@@ -42,7 +43,8 @@ SKEWBENCH_INLINE lanes::Int<lanes::kWidth> are_set(uint32_t word, int first) {
   return (bit & static_cast<int32_t>(word)) == bit;
 }
 
-/// Writes or adds to out [count] what decode(g, values) stores in values[32] for each group g. The last group may be partial.
+/// Writes or adds to out [count] what decode(g, values) stores in values[32] for each group g.
+/// The last group may be partial.
 template <class Decode>
 SKEWBENCH_INLINE void write_groups(int64_t count, float* out, bool add, Decode decode) {
   int64_t i = 0;
@@ -66,15 +68,15 @@ SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide f
 #endif
 }
 
-/// out[i] = draws.of(begin + i) for i in [0, kGroup), with `begin` a multiple of 4. In loops, pass a local copy of the Draws. No store can
-/// alias it, so the compiler computes the ten round keys only once.
+/// out[i] = draws.of(begin + i) for i in [0, kGroup), with `begin` a multiple of 4. In loops,
+/// pass a local copy of the Draws. No store can alias it, so the compiler computes the ten round keys only once.
 SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __restrict out) {
-  constexpr uint64_t kMultiplier0 = 0xD2511F53u, kMultiplier1 = 0xCD9E8D57u, kWeyl0 = 0x9E3779B9u,
-                     kWeyl1 = 0xBB67AE85u;  // as in philox.h
-  using Words = lanes::Wide;                // one Philox word in the low half of each lane; the high half is ignored
+  // As in philox.h.
+  constexpr uint64_t kMultiplier0 = 0xD2511F53u, kMultiplier1 = 0xCD9E8D57u, kWeyl0 = 0x9E3779B9u, kWeyl1 = 0xBB67AE85u;
+  using Words = lanes::Wide;  // one Philox word in the low half of each lane; the high half is ignored
   constexpr int kBlocks = sizeof(Words) / 8, kRegisters = kGroup / 4 / kBlocks;
-  Words lane,
-      pairs;  // lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle
+  // Lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle.
+  Words lane, pairs;
   for (int i = 0; i < kBlocks; ++i)
     lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2),
     pairs[i] = static_cast<uint64_t>(i / 2 * 2 + i % 2 * kBlocks);
@@ -101,8 +103,8 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
   }
 }
 
-/// Encodes the first min(count, 32) values of x into words[bits] like signed_code and stochastic_level, using the draws that start at
-/// `begin`. Magnitudes are clipped to `most`. Requires 0 <= most <= scale and scale > 0.
+/// Encodes the first min(count, 32) values of x into words[bits] like signed_code and stochastic_level,
+/// using the draws that start at `begin`. Magnitudes are clipped to `most`. Requires 0 <= most <= scale and scale > 0.
 SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, float scale, float levels,
                                    const Draws& draws, int64_t begin, int bits, uint32_t* __restrict words) {
   alignas(64) float last[kGroup];  // padded copy of a partial group
@@ -110,8 +112,9 @@ SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, fl
   const float* const v = count < kGroup ? last : x;
   alignas(64) uint32_t of_group[kGroup], codes[kGroup];
   draw_group(draws, begin, of_group);
-  // Before AVX-512, vector conversions support only signed integers, so draw < rest * 2^32 compares the upper 24 bits, then the lower 8. A
-  // positive difference is exact, as it is a multiple of the product's ulp and no larger than the product.
+  // Before AVX-512, vector conversions support only signed integers, so draw < rest * 2^32 compares the upper 24 bits,
+  // then the lower 8. A positive difference is exact, as it is a multiple of the product's ulp and no larger
+  // than the product.
 #pragma omp simd
   for (int i = 0; i < kGroup; ++i) {
     const float magnitude = std::fabs(v[i]), y = (magnitude < most ? magnitude : most) / scale * levels;
@@ -134,7 +137,8 @@ inline double add_neighbours(double* lanes, int64_t width) {
   return lanes[0];
 }
 
-/// Like lane_sum_ref(). It requests `count` floats at `ahead`, if given, so that the next chunk arrives while this one is summed.
+/// Like lane_sum_ref(). It requests `count` floats at `ahead`, if given, so that the next chunk arrives while this
+/// one is summed.
 template <class Term>
 double lane_sum(int64_t count, Term term, const float* ahead = nullptr) {
   constexpr int64_t kLine = 16;  // floats

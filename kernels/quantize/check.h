@@ -30,7 +30,8 @@ std::string why_invalid(const Arguments& a) {
   return reason;
 }
 
-/// Throws for invalid arguments. Indices may come from the network, so it also checks that they ascend and are in range.
+/// Throws for invalid arguments. Indices may come from the network, so it also checks that they ascend and
+/// are in range.
 template <class Arguments>
 void require_valid(const Arguments& a) {
   const std::string reason = why_invalid(a);

@@ -1,5 +1,5 @@
-// Compares every CUDA version of QSGD, TernGrad, scaled sign and image levels with the reference bit for bit: counts near quad, group,
-// block and chunk sizes, adversarial vectors, and more chunks than a block has lanes.
+// Compares every CUDA version of QSGD, TernGrad, scaled sign and image levels with the reference bit for bit:
+// counts near quad, group, block and chunk sizes, adversarial vectors, and more chunks than a block has lanes.
 #include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
@@ -270,7 +270,8 @@ Bytes images_of(int64_t count) {
   return images;
 }
 
-// All lengths up to 48 with cycling bit widths, lengths near one block, and several blocks. The range clamps at both ends or not at all.
+// All lengths up to 48 with cycling bit widths, lengths near one block, and several blocks.
+// The range clamps at both ends or not at all.
 std::vector<ImageLevels> image_problems(Rounding rounding) {
   std::vector<ImageLevels> result;
   for (int64_t count = 1; count <= 300; count += count < 50 ? 1 : 51)

@@ -1,12 +1,14 @@
 // Encoding and decoding of quantised images.
 //
-// v1 byte_per_thread          One byte per thread. A warp covers a group of 32 levels, and each ballot is a message word. Any problem.
+// v1 byte_per_thread          One byte per thread.
+//                             A warp covers a group of 32 levels, and each ballot is a message word. Any problem.
 //                             Every byte costs integer divisions by run-time values and a Philox block.
-// v2 tables_in_shared_memory  A block fills a 256-entry table with one division per thread, then each thread looks up sixteen bytes. These
-//                             share one 16-byte access and four Philox blocks, and stay packed four to a register. A multiplication gathers
-//                             or spreads the four bits of a plane, and two lanes assemble a message word. Images must be 16-byte aligned. A
-//                             block takes 4096 bytes, so fewer than about half a million bytes are not expected to fill a GPU. v1 has more
-//                             blocks.
+// v2 tables_in_shared_memory  A block fills a 256-entry table with one division per thread, then each thread looks up
+//                             sixteen bytes. These share one 16-byte access and four Philox blocks, and stay packed
+//                             four to a register. A multiplication gathers or spreads the four bits of a plane,
+//                             and two lanes assemble a message word. Images must be 16-byte aligned. A block takes
+//                             4096 bytes, so fewer than about half a million bytes are not expected to fill a GPU.
+//                             v1 has more blocks.
 //
 // Mapping    256 threads per block.
 // Traffic    Compulsory.
@@ -42,7 +44,8 @@ __global__ void __launch_bounds__(kBlock)
   images[i] = value_of<T>(problem, level[0]);
 }
 
-// Gathers bits 0, 8, 16, 24 into bits 0 .. 3. Other bits must be 0. The partial products land on bits 24 .. 27 without carries.
+// Gathers bits 0, 8, 16, 24 into bits 0 .. 3. Other bits must be 0.
+// The partial products land on bits 24 .. 27 without carries.
 __device__ uint32_t collected(uint32_t bytes) { return bytes * 0x01020408u >> 24; }
 // Inverse of collected(). `nibble` must be below 16.
 __device__ uint32_t spread(uint32_t nibble) { return nibble * 0x00204081u & 0x01010101u; }

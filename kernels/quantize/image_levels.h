@@ -1,20 +1,22 @@
 // Image quantisation: rounds each byte to one of 2^q uniform levels on [lo, hi], to nearest or stochastically.
 //
-// It serves learning from quantised samples (Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv
-// 2012.07913). Only the abstract was available, so the uniform quantiser is our own. Neither rounding gives an unbiased gradient, because
-// the gradient is not linear in the sample.
+// It serves learning from quantised samples (Hanna, Ezzeldin, Fragouli, Diggavi,
+// "Quantizing data for distributed learning", arXiv 2012.07913). Only the abstract was available, so the uniform
+// quantiser is our own. Neither rounding gives an unbiased gradient, because the gradient is not linear in the sample.
 //
 // A problem is a run of bytes: pixels times channels of any number of images.
 //
 // ARITHMETIC in integers, the same on every device. With D = hi - lo, L = 2^q - 1 and x clamped to [lo, hi]:
 //   nearest      level = floor((2 (x - lo) L + D) / 2D): the nearest level, with ties rounded up
-//   stochastic   level = floor((x - lo) L / D), and one more if draw * D < rest * 2^32, rest = (x - lo) L mod D: its expected value is
-//                (x - lo) L / D to 2^-32. The draw of byte i is draws.of(i).
+//   stochastic   level = floor((x - lo) L / D), and one more if draw * D < rest * 2^32, rest = (x - lo) L mod D:
+//                its expected value is (x - lo) L / D to 2^-32. The draw of byte i is draws.of(i).
 //   as byte      lo + floor((2 level D + L) / 2L), the nearest byte to the level
 //   as float     float(lo) + float(level D) / float(L), in float
-// The error is at most D / 2L for nearest and below D / L for stochastic. Decoding to bytes adds 1/2. [0, 255] in 8 bits is exact.
+// The error is at most D / 2L for nearest and below D / L for stochastic. Decoding to bytes adds 1/2.
+// [0, 255] in 8 bits is exact.
 //
-// MESSAGE: q bit planes of the levels (bits.h), ceil(n / 32) q words. Bytes are never NaN, and bounds are part of the problem.
+// MESSAGE: q bit planes of the levels (bits.h), ceil(n / 32) q words.
+// Bytes are never NaN, and bounds are part of the problem.
 #pragma once
 
 #include <cstdint>
@@ -71,8 +73,8 @@ struct LevelOfByte {
   uint32_t level, threshold;
 };
 
-/// Nearest rounding has threshold 0. Otherwise the threshold is ceil(rest * 2^32 / D), which fits 32 bits because rest < D. It is
-/// computed by long division in two 16-bit digits.
+/// Nearest rounding has threshold 0. Otherwise the threshold is ceil(rest * 2^32 / D),
+/// which fits 32 bits because rest < D. It is computed by long division in two 16-bit digits.
 SKEWBENCH_HOST_DEVICE inline LevelOfByte level_of_byte(const ImageLevels& problem, int32_t byte) {
   const int32_t below_hi = byte < problem.hi ? byte : problem.hi, x = below_hi > problem.lo ? below_hi : problem.lo;
   const uint32_t range = static_cast<uint32_t>(problem.hi - problem.lo), steps = (1u << problem.bits) - 1;

@@ -1,4 +1,5 @@
-// Tests image quantisation: hand-computed values, error bounds, unbiasedness, exactness at 8 bits, and host against reference.
+// Tests image quantisation: hand-computed values, error bounds, unbiasedness, exactness at 8 bits,
+// and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {

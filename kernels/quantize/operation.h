@@ -1,4 +1,5 @@
-// The interface of kernels/device/versions.h, declared once for all codec operations. Their implementations are bit-identical.
+// The interface of kernels/device/versions.h, declared once for all codec operations.
+// Their implementations are bit-identical.
 #pragma once
 
 #include "kernels/device/versions.h"

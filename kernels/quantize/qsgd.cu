@@ -1,18 +1,20 @@
 // QSGD encoding and decoding.
 //
-// v1 coordinate_per_thread  Three kernels compute partial norms per chunk of 2048 coordinates, the scale per bucket, and the levels. A warp
-//                           covers a group of 32 codes, and each ballot is a message word. Any problem. Each thread uses only one of the
-//                           four numbers in its Philox block.
-// v2 four_at_once           Four adjacent coordinates per thread share one 16-byte access and one Philox block, which is expected to be the
-//                           main arithmetic cost. x and out must be 16-byte aligned. Up to 2^33 coordinates, as quad indices have 32 bits.
-// v3 warp_per_bucket        For buckets of up to 2048 coordinates (one chunk). One warp computes the norm with shuffles and then the
-//                           levels, in one kernel without barriers or a workspace. x must be 16-byte aligned. Buckets smaller than 128
-//                           leave lanes idle.
+// v1 coordinate_per_thread  Three kernels compute partial norms per chunk of 2048 coordinates, the scale per bucket,
+//                           and the levels. A warp covers a group of 32 codes, and each ballot is a message word.
+//                           Any problem. Each thread uses only one of the four numbers in its Philox block.
+// v2 four_at_once           Four adjacent coordinates per thread share one 16-byte access and one Philox block,
+//                           which is expected to be the main arithmetic cost. x and out must be 16-byte aligned.
+//                           Up to 2^33 coordinates, as quad indices have 32 bits.
+// v3 warp_per_bucket        For buckets of up to 2048 coordinates (one chunk). One warp computes the norm with shuffles
+//                           and then the levels, in one kernel without barriers or a workspace. x must be 16-byte
+//                           aligned. Buckets smaller than 128 leave lanes idle.
 //
-// Mapping    v1, v2: one block per chunk, then per bucket, with one or four bits.h lanes per thread. Levels and decoding use 256 threads.
-//            v3: eight warps per block. A thread takes four adjacent coordinates out of every 128, or eight bits.h lanes.
-// Traffic    Encoding reads x twice. In v3 the second read is expected to hit L1 if a multiprocessor's buckets fit (64 buckets of 512 do),
-//            and L2 otherwise. Decoding has only compulsory traffic.
+// Mapping    v1, v2: one block per chunk, then per bucket, with one or four bits.h lanes per thread.
+//            Levels and decoding use 256 threads. v3: eight warps per block.
+//            A thread of v3 takes four adjacent coordinates out of every 128, or eight bits.h lanes.
+// Traffic    Encoding reads x twice. In v3 the second read is expected to hit L1 if a multiprocessor's buckets fit
+//            (64 buckets of 512 do), and L2 otherwise. Decoding has only compulsory traffic.
 // Numerics   Bit-exact as specified in qsgd.h and bits.h.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
@@ -69,7 +71,8 @@ __device__ void add_shares(const Buckets& of, const float* x, int64_t unit, doub
     lane[c] = combine(lane[c], of.is_maximum ? fabs(double(v.of[c])) : double(v.of[c]) * double(v.of[c]));
 }
 
-// Invokes `call` with the norm's reduction operator. The branch is uniform, and expected to be cheaper than two kernels.
+// Invokes `call` with the norm's reduction operator. The branch is uniform, and expected to be cheaper
+// than two kernels.
 template <class Call>
 __device__ double with_norm(bool is_maximum, Call call) {
   return is_maximum ? call(Larger()) : call(Plus());

@@ -1,29 +1,35 @@
 // QSGD: unbiased stochastic rounding of each coordinate to one of s levels of its bucket's norm.
 //
-// Alistarh, Grubic, Li, Tomioka, Vojnovic, "QSGD: communication-efficient SGD via gradient quantization and encoding", NIPS 2017,
-// section 3.1:  Q_s(v_i) = ||v|| * sign(v_i) * xi_i,  xi_i = l / s or (l + 1) / s,  l = floor(s |v_i| / ||v||), the upper one with
-// probability s |v_i| / ||v|| - l. Unbiased; with the 2-norm and buckets of n, E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2.
-// Buckets are runs of consecutive coordinates, as in the paper's experiments (section 5: maximum norm, buckets of 128 and 512).
+// Alistarh, Grubic, Li, Tomioka, Vojnovic, "QSGD: communication-efficient SGD via gradient quantization and encoding",
+// NIPS 2017, section 3.1:
+//   Q_s(v_i) = ||v|| * sign(v_i) * xi_i
+//   xi_i     = (l + 1) / s with probability s |v_i| / ||v|| - l, and otherwise l / s
+//   l        = floor(s |v_i| / ||v||)
+// It is unbiased. With the 2-norm and buckets of n,
+//   E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2
+// Buckets are runs of consecutive coordinates, as in the paper's experiments
+// (section 5: maximum norm, buckets of 128 and 512).
 // The paper sends Elias codes; this codec uses the fixed widths quoted in its experiments.
 //
 // A problem is one tensor of n contiguous coordinates, so it never includes the gaps of a flat vector.
 //
 // MESSAGE, in words of 32 bits, buckets = ceil(n / bucket):
 //   word b, b < buckets           the bits of bucket b's scale, a float >= 0, or kNoScale
-//   the remaining words           the codes of all coordinates as bit planes (bits.h), bits() = 1 + ceil(log2(s + 1)) each:
-//                                 bit 0 of a code is the sign (1: negative), the bits above are the level in [0, s]
+//   the remaining words           the codes of all coordinates as bit planes (bits.h),
+//                                 bits() = 1 + ceil(log2(s + 1)) each: bit 0 of a code is the sign (1: negative),
+//                                 the bits above are the level in [0, s]
 // A code of level 0 has sign bit 0. Size: buckets + ceil(n / 32) * bits() words, exactly.
 //
 // ARITHMETIC, bit-identical on every device:
 //   2-norm         float(sqrt(ordered_sum(double(v) * double(v)))) over the bucket (bits.h); never below max |v|
 //   maximum norm   max |v|
-//   level          y = (|v| / scale) * float(s) in float; l = floor(y); l + 1 if draw / 2^32 < y - l. The draw of coordinate i is
-//                  draws.of(i) (philox.h), whatever the bucket.
+//   level          y = (|v| / scale) * float(s) in float; l = floor(y); l + 1 if draw / 2^32 < y - l.
+//                  The draw of coordinate i is draws.of(i) (philox.h), whatever the bucket.
 //   decoded        (float(level) / float(s)) * scale, negated for sign bit 1
 // Hence |decoded - v| <= scale / s up to rounding. Zeros stay zero, and a bucket of zeros has scale 0.
 //
-// A bucket that contains NaN or infinity, or whose 2-norm overflows float, gets scale kNoScale and codes 0. It decodes to all NaN; other
-// buckets are unaffected. Denormals need no special treatment.
+// A bucket that contains NaN or infinity, or whose 2-norm overflows float, gets scale kNoScale and codes 0.
+// It decodes to all NaN; other buckets are unaffected. Denormals need no special treatment.
 #pragma once
 
 #include <bit>

@@ -1,5 +1,5 @@
-// QSGD on the CPU. Computes each bucket's norm, then encodes groups of 32 coordinates with vectorised random numbers, levels and bit
-// planes.
+// QSGD on the CPU. Computes each bucket's norm, then encodes groups of 32 coordinates with vectorised random numbers,
+// levels and bit planes.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
 #include "kernels/quantize/qsgd.h"

@@ -1,5 +1,5 @@
-// Tests QSGD: hand-computed messages, the error bound, the paper's unbiasedness and variance, adversarial vectors, and host against
-// reference.
+// Tests QSGD: hand-computed messages, the error bound, the paper's unbiasedness and variance, adversarial vectors,
+// and host against reference.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/quantize_cases.h"
 
@@ -25,8 +25,8 @@ INSTANTIATE_TEST_SUITE_P(Versions, QsgdVersions, kBoth, name_of);
 TEST_P(QsgdVersions, MessageByHand) {
   Values x(33);
   x[0] = 2, x[1] = -1, x[31] = -0.5f, x[32] = 4;
-  const Qsgd problem{33, 32, 4,
-                     Norm::maximum};  // 1 + 3 bits; levels of the first bucket: 4, 2, 0 ..., 1; of the second: 4
+  // 1 + 3 bits; levels of the first bucket: 4, 2, 0 ..., 1; of the second: 4.
+  const Qsgd problem{33, 32, 4, Norm::maximum};
   const Message message = encoded(GetParam(), problem, x);
   EXPECT_TRUE(same_words(message, Message{std::bit_cast<uint32_t>(2.0f), std::bit_cast<uint32_t>(4.0f),  //
                                           0x80000002, 0x80000000, 0x00000002, 0x00000001,                //
@@ -45,8 +45,8 @@ TEST(Qsgd, SizeOfAMessage) {
   EXPECT_EQ((Qsgd{1, 32, 4, Norm::two}.bits()), 4);
   EXPECT_EQ((Qsgd{1, 32, 65535, Norm::two}.bits()), 17);
   EXPECT_EQ((Qsgd{1, 32, 1, Norm::two}.message_words()), 1 + 2);
-  EXPECT_EQ((Qsgd{1024, 512, 7, Norm::two}.message_words()),
-            2 + 32 * 4);  // n (1 + ceil(log2(s + 1))) + 32 per bucket, in bits
+  // n (1 + ceil(log2(s + 1))) + 32 per bucket, in bits.
+  EXPECT_EQ((Qsgd{1024, 512, 7, Norm::two}.message_words()), 2 + 32 * 4);
   EXPECT_EQ((Qsgd{1025, 512, 7, Norm::two}.message_words()), 3 + 33 * 4);
   EXPECT_EQ((Qsgd{100, INT64_MAX / 32 * 32, 1, Norm::two}.message_words()), 1 + 4 * 2);  // the whole tensor
 }
@@ -113,7 +113,8 @@ TEST_P(QsgdVersions, RoundingIsUnbiased) {
     }
 }
 
-// Section 3.1: E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2, over 400 draws. The bound is nearly tight for one level.
+// Section 3.1: E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2, over 400 draws.
+// The bound is nearly tight for one level.
 TEST_P(QsgdVersions, VarianceIsBelowThePapersBound) {
   constexpr int64_t kCount = 128;
   const Values x = test_arrays::normals<float>(kCount, 5);

@@ -89,8 +89,9 @@ inline ::testing::AssertionResult same_floats(std::span<const float> got, std::s
   return ::testing::AssertionSuccess();
 }
 
-/// Values on either side of the stochastic rounding threshold. Elements whose draw is below 2^24, so that draw / 2^32 is an exact float,
-/// alternate between (draw + 1) / 2^32 and draw / 2^32. At scale 1 these round to 1 and 0. Every 32nd element is 1, and the rest are 0.
+/// Values on either side of the stochastic rounding threshold. Elements whose draw is below 2^24,
+/// so that draw / 2^32 is an exact float, alternate between (draw + 1) / 2^32 and draw / 2^32.
+/// At scale 1 these round to 1 and 0. Every 32nd element is 1, and the rest are 0.
 inline Values at_rounding_thresholds(int64_t count, const Draws& draws) {
   Values values(static_cast<std::size_t>(count));
   bool up = false;
@@ -104,8 +105,8 @@ inline Values at_rounding_thresholds(int64_t count, const Draws& draws) {
   return values;
 }
 
-/// A draw of Draws(3, 1, step) on a byte's rounding threshold, found by search. With one bit on [0, range], `byte` rounds up if draw <
-/// ceil(byte * 2^32 / range). The draw of `element` equals that threshold or is one less.
+/// A draw of Draws(3, 1, step) on a byte's rounding threshold, found by search. With one bit on [0, range],
+/// `byte` rounds up if draw < ceil(byte * 2^32 / range). The draw of `element` equals that threshold or is one less.
 struct DrawAtByte {
   uint32_t step;
   int64_t element;
@@ -125,8 +126,8 @@ inline constexpr DrawAtByte kDrawsAtBytes[] = {
     {64, 108, 239, 125, true},    {79, 3349, 241, 38, true},  {54, 3094, 241, 218, true},  {51, 1647, 196, 125, true},
 };
 
-/// Small normals for which a skipped or extra element changes every norm. The first element of each group, and the very last element,
-/// exceed all earlier ones.
+/// Small normals for which a skipped or extra element changes every norm.
+/// The first element of each group, and the very last element, exceed all earlier ones.
 inline Values climbing(int64_t count, uint32_t stream) {
   Values values = test_arrays::normals<float>(count, stream);
   for (std::size_t i = 0; i < values.size(); ++i)
@@ -141,8 +142,8 @@ inline double z_score(std::span<const float> draws, double expected, double vari
   return sum / std::sqrt(variance * double(draws.size()));
 }
 
-/// The arrays of one call. Outputs start as poison between guards. On a device, initialised arrays end exactly at the end of their
-/// allocation, so cuda_on_cpu detects any read past the end.
+/// The arrays of one call. Outputs start as poison between guards. On a device, initialised arrays end exactly at the
+/// end of their allocation, so cuda_on_cpu detects any read past the end.
 class Arrays {
  public:
   explicit Arrays(Memory memory) : memory_(memory) {}
@@ -186,7 +187,8 @@ class Arrays {
     return ::testing::AssertionSuccess();
   }
 
-  /// Compares the outputs bitwise. With `any_nan`, all float NaNs are equal, since devices generate different NaN patterns.
+  /// Compares the outputs bitwise. With `any_nan`, all float NaNs are equal, since devices generate
+  /// different NaN patterns.
   ::testing::AssertionResult same(const Arrays& want, bool any_nan) const {
     for (std::size_t i = 0; i < outputs_.size(); ++i) {
       const bool are_words = outputs_[i].bytes % 4 == 0;

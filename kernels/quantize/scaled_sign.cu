@@ -1,11 +1,12 @@
 // Scaled sign encoding and decoding with error feedback.
 //
 // v1 coordinate_per_thread  Each warp ballot is a message word. Any problem, with 4-byte accesses.
-// v2 four_at_once           Four adjacent coordinates per thread in one access. x, memory and out must be 16-byte aligned.
+// v2 four_at_once           Four adjacent coordinates per thread in one access.
+//                           x, memory and out must be 16-byte aligned.
 //
 // Idea       Three kernels compute each chunk's signs and sum of magnitudes, then the scale, then the residual.
-// Mapping    Signs: one block per chunk of 2048, with one or four bits.h lanes per thread. Scale: one block. Residual and decoding: 256
-//            threads per block.
+// Mapping    Signs: one block per chunk of 2048, with one or four bits.h lanes per thread. Scale: one block.
+//            Residual and decoding: 256 threads per block.
 // Traffic    x and the error memory are read twice, 8n bytes above the minimum. The second read may hit L2.
 // Numerics   Bit-exact as specified in scaled_sign.h and bits.h.
 #include "kernels/device/cuda_check.h"

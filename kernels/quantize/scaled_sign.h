@@ -1,9 +1,11 @@
-// Scaled sign with error feedback: sends one bit per coordinate and the mean magnitude. The error is added to the next input.
+// Scaled sign with error feedback: sends one bit per coordinate and the mean magnitude.
+// The error is added to the next input.
 //
-// Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes", ICML 2019, algorithm 1:
+// Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes",
+// ICML 2019, algorithm 1:
 //   p = x + e,   C(p) = (||p||_1 / n) sign(p),   e <- p - C(p)
-// x is the update including the learning rate, so changing the rate does not rescale the error. C is contractive: ||p - C(p)||^2 =
-// ||p||^2 - ||p||_1^2 / n. sign(0) = +1, so one bit is enough.
+// x is the update including the learning rate, so changing the rate does not rescale the error.
+// C is contractive: ||p - C(p)||^2 = ||p||^2 - ||p||_1^2 / n. sign(0) = +1, so one bit is enough.
 //
 // A problem is one tensor: n contiguous coordinates, n in [1, Draws::kLongest].
 //
@@ -14,11 +16,11 @@
 // ARITHMETIC, bit-identical on every device:
 //   p_i      x_i + e_i in float; x_i without a memory
 //   scale    float(ordered_sum(double(|p_i|)) / double(n))  (bits.h)
-//   e_i      p_i - C(p)_i in float, so C(p)_i + e_i = p_i to half a unit in the last place of e_i, and exactly where e_i needs no
-//            more bits than a float has
+//   e_i      p_i - C(p)_i in float, so C(p)_i + e_i = p_i to half a unit in the last place of e_i,
+//            and exactly where e_i needs no more bits than a float has
 //
-// If p contains NaN or infinity, the scale is kNoScale, and the decoded values and the error are all NaN, which exposes a diverged
-// worker. The sign bits are still those of p (NaN is not < 0).
+// If p contains NaN or infinity, the scale is kNoScale, and the decoded values and the error are all NaN,
+// which exposes a diverged worker. The sign bits are still those of p (NaN is not < 0).
 #pragma once
 
 #include <cstdint>
@@ -37,7 +39,8 @@ struct ScaledSign {
 /// Returns why the problem is invalid, or "".
 std::string why_not(const ScaledSign& problem);
 
-/// Encodes x [count] into message [message_words()] and updates the error in memory [count]. A null memory disables error feedback.
+/// Encodes x [count] into message [message_words()] and updates the error in memory [count].
+/// A null memory disables error feedback.
 struct ScaledSignEncode {
   ScaledSign problem;
   const float* x;

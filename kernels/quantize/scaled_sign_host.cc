@@ -1,4 +1,5 @@
-// Two passes. The first sums a chunk's magnitudes and packs its signs while it is in L1. The second computes the residual.
+// Two passes. The first sums a chunk's magnitudes and packs its signs while it is in L1.
+// The second computes the residual.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
 #include "kernels/quantize/ranges.h"

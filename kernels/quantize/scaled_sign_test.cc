@@ -1,5 +1,5 @@
-// Tests scaled sign: hand-computed messages, the contraction formula, sent + residual = input, adversarial vectors, and host against
-// reference.
+// Tests scaled sign: hand-computed messages, the contraction formula, sent + residual = input, adversarial vectors,
+// and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {

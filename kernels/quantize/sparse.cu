@@ -1,23 +1,26 @@
 // Sparsification: selecting coordinates of a tensor and moving their values.
 //
-// TopK, RandomK  Radix select of the k largest keys, most significant digit first. Each pass builds a histogram of the keys that match the
-//                prefix so far and finds the digit of the k-th largest. Each chunk of 2048 keys then counts the keys above and at the
-//                threshold. A prefix sum gives the chunks' output offsets, so the result has a fixed length and order without sorting. Only
-//                histograms use atomics. They add integers, so the order does not matter.
-//   v1 byte_digits        Four histograms of 256 bins, one key per thread at a time. Any problem. Reads the keys six times: 24n bytes
-//                         against a minimum of 4n.
-//   v2 eleven_bit_digits  Three histograms of 2048 bins, with 16-byte accesses. A block takes 16384 keys, so flushing its bins is expected
-//                         to be an eighth of its work. Eight adjacent keys per thread need one prefix sum per chunk instead of eight. Reads
-//                         the keys five times. x must be 16-byte aligned. Unlike v1, it is expected to underuse a GPU below about two
-//                         million keys.
-//   RandomK               Stores its random keys first, one Philox block per 16-byte store. Regenerating them in each pass is expected to
-//                         take longer than reading them.
-// Significant    v1 ballots: reads v and w once and stores the ballots as a bit mask 1/64 their size. Prefix sums over chunks of 8192 give
-//                the offsets for the indices. Each thread writes consecutive indices, so stores touch up to 8 times the necessary sectors
-//                if most coordinates are significant. Any problem, 4-byte alignment.
+// TopK, RandomK  Radix select of the k largest keys, most significant digit first. Each pass builds a
+//                histogram of the keys that match the prefix so far and finds the digit of the k-th largest.
+//                Each chunk of 2048 keys then counts the keys above and at the threshold. A prefix sum gives
+//                the chunks' output offsets, so the result has a fixed length and order without sorting.
+//                Only histograms use atomics. They add integers, so the order does not matter.
+//   v1 byte_digits        Four histograms of 256 bins, one key per thread at a time. Any problem.
+//                         Reads the keys six times: 24n bytes against a minimum of 4n.
+//   v2 eleven_bit_digits  Three histograms of 2048 bins, with 16-byte accesses. A block takes 16384 keys, so flushing
+//                         its bins is expected to be an eighth of its work. Eight adjacent keys per thread need one
+//                         prefix sum per chunk instead of eight. Reads the keys five times. x must be 16-byte aligned.
+//                         Unlike v1, it is expected to underuse a GPU below about two million keys.
+//   RandomK               Stores its random keys first, one Philox block per 16-byte store.
+//                         Regenerating them in each pass is expected to take longer than reading them.
+// Significant    v1 ballots: reads v and w once and stores the ballots as a bit mask 1/64 their size.
+//                Prefix sums over chunks of 8192 give the offsets for the indices. Each thread writes consecutive
+//                indices, so stores touch up to 8 times the necessary sectors if most coordinates are significant.
+//                Any problem, 4-byte alignment.
 // Gather, Take, Scatter
-//                v1 value_per_thread: consecutive lanes take consecutive indices, so accesses coalesce if k is near n. An isolated value
-//                costs a 32-byte sector. A memset writes the zeros, which no kernel is expected to beat. 4-byte alignment.
+//                v1 value_per_thread: consecutive lanes take consecutive indices, so accesses coalesce if k is near n.
+//                An isolated value costs a 32-byte sector.
+//                A memset writes the zeros, which no kernel is expected to beat. 4-byte alignment.
 //
 // Mapping    One block of 256 threads per chunk. A single block finds digits and prefix sums.
 // Numerics   Integer arithmetic, copies and one product in double. Bit-identical to the reference.
@@ -63,7 +66,8 @@ struct Selected {
   uint32_t left;    // number of keys with this prefix among the k largest, at least one
 };
 
-// Exclusive prefix sum over a block, with the total in `all`. Contains one barrier. Reusing `of_warps` requires another.
+// Exclusive prefix sum over a block, with the total in `all`. Contains one barrier.
+// Reusing `of_warps` requires another.
 __device__ uint64_t scan_of_block(uint64_t value, uint64_t (&of_warps)[kWarps], uint64_t& all) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
   uint64_t sum = value;
@@ -120,8 +124,8 @@ __global__ void __launch_bounds__(kBlock)
   }
 }
 
-// Finds the next digit of the k-th largest key with one block. Threads search the bins in descending order for the one that contains the
-// last key still needed.
+// Finds the next digit of the k-th largest key with one block.
+// Threads search the bins in descending order for the one that contains the last key still needed.
 template <int kBins>
 __global__ void __launch_bounds__(kBlock)
     select_digit_kernel(int bits, bool is_first, uint32_t k, const uint32_t* histogram, Selected* selected) {
@@ -170,7 +174,8 @@ __global__ void __launch_bounds__(kBlock)
   if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
 }
 
-// In-place prefix sum of counts [chunks] with one block. On entry counts[0] is 0 and counts[c + 1] is the count of chunk c.
+// In-place prefix sum of counts [chunks] with one block.
+// On entry counts[0] is 0 and counts[c + 1] is the count of chunk c.
 __global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, uint64_t* counts) {
   __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each tile needs one barrier
   uint64_t before = 0;

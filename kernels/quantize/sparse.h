@@ -1,23 +1,28 @@
 // Sparsification: selects coordinates of a tensor, and gathers and scatters their values.
 //
-// MESSAGE of k coordinates: k floats. Top-k appends k ascending int32 indices, for 64 bits per coordinate. Random-k draws the same
-// indices on all workers and sends only values, for 32 bits.
+// MESSAGE of k coordinates: k floats. Top-k appends k ascending int32 indices, for 64 bits per coordinate.
+// Random-k draws the same indices on all workers and sends only values, for 32 bits.
 //
-// SELECTION. Stich, Cordonnier, Jaggi, "Sparsified SGD with memory", NIPS 2018, definition 2.2. It is contractive: the squared norm of
-// the remainder is at most (1 - k / n) ||x||^2. Indices ascend and are identical in all implementations.
-//   TopK         exactly k coordinates of largest magnitude, ordered by their bits without the sign. -0 equals 0, and NaN ranks above
-//                infinity (by payload), so a diverged coordinate is sent first. Ties go to the lowest index.
-//   RandomK      k without replacement: every coordinate draws 32 bits, and TopK selects among the draws. All subsets are equally likely
-//                except for ties (one pair in 2^32). It parallelises freely and costs one pass over n. If indices are not sent, all
-//                workers must use the stream of worker 0. Each tensor starts at its own offset in the stream.
-//   Significant  Gaia's filter (Hsieh et al., NSDI 2017; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp, send_mirror_updates).
-//                An accumulated update v_i is significant if |v_i / w_i| > threshold: never if v_i is 0, otherwise always if w_i is 0.
-//                The test is !(|v_i| <= threshold * |w_i|) in double, where the product of two floats is exact. Unlike in that code, a
-//                NaN in v or w is significant, so a diverged coordinate is sent.
+// SELECTION. Stich, Cordonnier, Jaggi, "Sparsified SGD with memory", NIPS 2018, definition 2.2.
+// It is contractive: the squared norm of the remainder is at most (1 - k / n) ||x||^2.
+// Indices ascend and are identical in all implementations.
+//   TopK         exactly k coordinates of largest magnitude, ordered by their bits without the sign.
+//                -0 equals 0, and NaN ranks above infinity (by payload), so a diverged coordinate is sent first.
+//                Ties go to the lowest index.
+//   RandomK      k without replacement: every coordinate draws 32 bits, and TopK selects among the draws.
+//                All subsets are equally likely except for ties (one pair in 2^32). It parallelises freely and
+//                costs one pass over n. If indices are not sent, all workers must use the stream of worker 0.
+//                Each tensor starts at its own offset in the stream.
+//   Significant  Gaia's filter (Hsieh et al., NSDI 2017; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp,
+//                send_mirror_updates). An accumulated update v_i is significant if |v_i / w_i| > threshold:
+//                never if v_i is 0, otherwise always if w_i is 0.
+//                The test is !(|v_i| <= threshold * |w_i|) in double, where the product of two floats is exact.
+//                Unlike in that code, a NaN in v or w is significant, so a diverged coordinate is sent.
 //
-// Error feedback (algorithm 1 of Stich et al.) adds the update to a memory, selects from the memory and removes the values with Take. The
-// remainder is the next step's memory, and sent + kept = given, bit for bit. Without error feedback, a factor n / k makes random-k
-// unbiased. With it the factor is omitted, because it would break the contraction.
+// Error feedback (algorithm 1 of Stich et al.) adds the update to a memory, selects from the memory and
+// removes the values with Take. The remainder is the next step's memory, and sent + kept = given, bit for bit.
+// Without error feedback, a factor n / k makes random-k unbiased.
+// With it the factor is omitted, because it would break the contraction.
 //
 // Values are only copied, so NaN, infinity and denormals arrive unchanged. T is float, or double on the host.
 #pragma once
@@ -60,7 +65,8 @@ struct Significance {
 };
 std::string why_not(const Significance& problem);
 
-/// Counts the significant coordinates of v [count] in *found and lists them, ascending, in indices [count]. The rest is undefined.
+/// Counts the significant coordinates of v [count] in *found and lists them, ascending, in indices [count].
+/// The rest is undefined.
 template <class T>
 struct Significant {
   Significance problem;
@@ -119,7 +125,8 @@ SKEWBENCH_LAUNCHERS(launch, Scatter<float>);
 inline constexpr int64_t kSelectChunk = 2048;  ///< keys that a block compares with the threshold
 inline constexpr int64_t kMaskChunk = 8192;    ///< coordinates whose bits a block writes
 
-/// The zero-initialised part of a selection's scratch memory: histograms, the selection so far, and the first chunk's count.
+/// The zero-initialised part of a selection's scratch memory: histograms, the selection so far,
+/// and the first chunk's count.
 template <int version>
 inline constexpr int64_t kSelectZeros = (version == 1 ? 4 * 256 : 3 * 2048) * 4 + 16;
 

@@ -1,5 +1,6 @@
-// Compares every CUDA version of selection, gather and scatter with the reference bit for bit. Covers counts near quad, word, row, chunk
-// and histogram block sizes, k from 1 to n, ties, adversarial vectors, and more chunks than a block has threads.
+// Compares every CUDA version of selection, gather and scatter with the reference bit for bit.
+// Covers counts near quad, word, row, chunk and histogram block sizes, k from 1 to n, ties, adversarial vectors,
+// and more chunks than a block has threads.
 #include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {

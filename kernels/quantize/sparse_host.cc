@@ -1,5 +1,5 @@
-// Top-k selection estimates a threshold from a sample, collects the candidates above it in one pass, and selects among those. Indices are
-// validated up front, so the loops that move values need no checks.
+// Top-k selection estimates a threshold from a sample, collects the candidates above it in one pass,
+// and selects among those. Indices are validated up front, so the loops that move values need no checks.
 #include <functional>
 #include <limits>
 #include <vector>
@@ -35,8 +35,8 @@ uint32_t likely_floor(const Keys& keys, int64_t k) {
   std::vector<uint32_t> sample;
   for (int64_t i = 0; i < keys.count; i += step) sample.push_back(keys[i]);
   const double expected = double(k) / double(step);
-  const auto rank =
-      static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);  // margin of three standard deviations
+  // Margin of three standard deviations.
+  const auto rank = static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);
   if (rank >= std::ssize(sample)) return 0;
   std::nth_element(sample.begin(), sample.begin() + rank, sample.end(), std::greater());
   return sample[static_cast<std::size_t>(rank)];
@@ -64,8 +64,8 @@ std::vector<Candidate> candidates_from(uint32_t floor, const Keys& keys, int64_t
   return found;
 }
 
-// Writes the ascending indices [k] of the k largest keys. Ties go to the lowest index. Key i is the i-th 32-bit word of `words` [count],
-// ANDed with `mask`.
+// Writes the ascending indices [k] of the k largest keys. Ties go to the lowest index.
+// Key i is the i-th 32-bit word of `words` [count], ANDed with `mask`.
 void select(const void* words, uint32_t mask, int64_t count, int64_t k, int32_t* indices) {
   const Keys keys{words, mask, count};
   std::vector<Candidate> candidates = candidates_from(likely_floor(keys, k), keys, k);

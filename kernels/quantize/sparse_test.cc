@@ -1,4 +1,5 @@
-// Tests top-k, random-k and significance selection, exact gather and scatter, validation of received indices, and host against reference.
+// Tests top-k, random-k and significance selection, exact gather and scatter, validation of received indices,
+// and host against reference.
 
 #include "kernels/quantize/quantize_cases.h"
 

@@ -1,12 +1,13 @@
 // TernGrad: computes a worker's scale and encodes with the shared scale.
 //
-// v1 coordinate_per_thread  A warp covers a group of 32 codes, and its two ballots are the group's words. Any problem. One Philox block per
-//                           coordinate.
-// v2 four_at_once           Four adjacent coordinates per thread share one access and one Philox block. x must be 16-byte aligned.
+// v1 coordinate_per_thread  A warp covers a group of 32 codes, and its two ballots are the group's words. Any problem.
+//                           One Philox block per coordinate.
+// v2 four_at_once           Four adjacent coordinates per thread share one access and one Philox block. x must
+//                           be 16-byte aligned.
 //
 // Idea       Sums deviations from the first coordinate and their squares, which gives the variance in one pass over x.
-// Mapping    Scale: one block per chunk of 2048, with one or four bits.h lanes per thread, then one block over all chunks. Encoding: 256
-//            threads per block.
+// Mapping    Scale: one block per chunk of 2048, with one or four bits.h lanes per thread,
+//            then one block over all chunks. Encoding: 256 threads per block.
 // Traffic    Compulsory, plus 16 bytes per chunk for the scale.
 // Numerics   Bit-exact as specified in ternary.h and bits.h.
 #include "kernels/device/cuda_check.h"
@@ -18,7 +19,8 @@ namespace {
 
 constexpr int kBlock = 256;
 
-// partials [2][chunks] gets the sums of deviations and of their squares if clipping, and the largest magnitudes otherwise.
+// partials [2][chunks] gets the sums of deviations and of their squares if clipping,
+// and the largest magnitudes otherwise.
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth)
     ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {

@@ -1,30 +1,34 @@
-// TernGrad: stochastic rounding of a tensor to {-1, 0, +1} times one scale. The expected value is the clipped coordinate.
+// TernGrad: stochastic rounding of a tensor to {-1, 0, +1} times one scale.
+// The expected value is the clipped coordinate.
 //
-// Wen, Xu, Yan, Wu, Wang, Chen, Li, "TernGrad: ternary gradients to reduce communication in distributed deep learning", NIPS 2017:
+// Wen, Xu, Yan, Wu, Wang, Chen, Li, "TernGrad: ternary gradients to reduce communication in distributed deep learning",
+// NIPS 2017:
 //   g~_k = s * sign(g_k) * b_k,  P(b_k = 1) = |g_k| / s
-// after clipping g_k to [-c sigma, c sigma], where sigma is the tensor's standard deviation. In the authors' code c = 2.5, s is c sigma
-// with clipping and max |g| without, and all workers use the largest s. Only the clipping introduces bias.
+// after clipping g_k to [-c sigma, c sigma], where sigma is the tensor's standard deviation.
+// In the authors' code c = 2.5, s is c sigma with clipping and max |g| without, and all workers use the largest s.
+// Only the clipping introduces bias.
 //
 // Encoding takes two operations, because the workers agree on a scale in between:
 //   TernaryScale     this worker's s, which is its clipping limit too
 //   TernaryEncode    with the limit and the agreed scale (equal if there is no agreement step)
 // A problem is one tensor: n contiguous coordinates.
 //
-// MESSAGE: a QSGD message (qsgd.h) with one level and one bucket; QsgdDecode decodes it with the problem message(). One word holds the
-// scale, followed by 2 bits per coordinate as bit planes: 1 + 2 ceil(n / 32) words.
+// MESSAGE: a QSGD message (qsgd.h) with one level and one bucket; QsgdDecode decodes it with the problem message().
+// One word holds the scale, followed by 2 bits per coordinate as bit planes: 1 + 2 ceil(n / 32) words.
 //
 // ARITHMETIC, bit-identical on every device:
 //   scale     without clipping, and for n = 1:  max |x|
 //             with:  float(double(c) * sqrt(variance)), with d_i = double(x_i) - double(x_0), S1 = ordered_sum(d_i),
-//             S2 = ordered_sum(d_i * d_i), variance = (S2 - S1 * S1 / n) / n: one pass, and exactly 0 for equal coordinates. Since
-//             d_0 = 0, S1 * S1 <= (n - 1) S2: the difference is at least S2 / n; it costs at most log2 n of a double's 53 bits, and
-//             rounding does not make it negative.
-//   encode    a = the least of |x|, limit and scale; one if draw / 2^32 < a / scale, in float, or a = scale; else zero. The draw of
-//             coordinate i is draws.of(i). A scale of 0 gives zeros. Equal coordinates have sigma 0: with clipping they vanish.
+//             S2 = ordered_sum(d_i * d_i), variance = (S2 - S1 * S1 / n) / n: one pass, and exactly 0 for
+//             equal coordinates. Since d_0 = 0, S1 * S1 <= (n - 1) S2: the difference is at least S2 / n;
+//             it costs at most log2 n of a double's 53 bits, and rounding does not make it negative.
+//   encode    a = the least of |x|, limit and scale; one if draw / 2^32 < a / scale, in float, or a = scale; else zero.
+//             The draw of coordinate i is draws.of(i). A scale of 0 gives zeros.
+//             Equal coordinates have sigma 0: with clipping they vanish.
 //
-// If x contains NaN or infinity, or c sigma overflows, the scale is kNoScale (bits.h). A non-finite or negative limit or scale gives a
-// message with scale kNoScale and codes 0, which decodes to NaN. The maximum over workers must therefore propagate NaN. The limit must be
-// computed from the same x.
+// If x contains NaN or infinity, or c sigma overflows, the scale is kNoScale (bits.h).
+// A non-finite or negative limit or scale gives a message with scale kNoScale and codes 0, which decodes to NaN.
+// The maximum over workers must therefore propagate NaN. The limit must be computed from the same x.
 #pragma once
 
 #include <cstdint>
@@ -56,7 +60,8 @@ struct TernaryScale {
   int64_t bytes_written() const { return 4; }
 };
 
-/// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the agreed one; they may alias.
+/// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the agreed one;
+/// they may alias.
 struct TernaryEncode {
   Ternary problem;
   Draws draws;

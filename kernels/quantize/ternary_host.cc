@@ -1,4 +1,5 @@
-// TernGrad on the CPU. One pass computes both sums for the scale, chunk by chunk. Another encodes groups of 32 coordinates.
+// TernGrad on the CPU. One pass computes both sums for the scale, chunk by chunk.
+// Another encodes groups of 32 coordinates.
 #include <vector>
 
 #include "kernels/quantize/bits_host.h"

@@ -1,4 +1,5 @@
-// Tests TernGrad: hand-computed messages and scales, unbiasedness, clipping, adversarial vectors, and host against reference.
+// Tests TernGrad: hand-computed messages and scales, unbiasedness, clipping, adversarial vectors,
+// and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
@@ -55,7 +56,8 @@ TEST_P(TernaryVersions, ScaleByHand) {
   EXPECT_EQ(scale_by(GetParam(), {5000, 2.5f}, equal), 0.0f);
 }
 
-// The mean is 10^4 standard deviations and the first coordinate is an outlier. Compares with a two-pass variance in long double.
+// The mean is 10^4 standard deviations and the first coordinate is an outlier.
+// Compares with a two-pass variance in long double.
 TEST_P(TernaryVersions, VarianceSurvivesALargeMean) {
   for (const float first : {0.0f, 1e6f}) {
     Values x = test_arrays::normals<float>(5000, 3);

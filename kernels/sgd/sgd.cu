@@ -1,11 +1,12 @@
-// Optimiser step for all tensors in one launch. Follows the order of operations in sgd.h and is bit-identical to the reference.
+// Optimiser step for all tensors in one launch. Follows the order of operations in sgd.h and is bit-identical
+// to the reference.
 //
-// v1 search  One thread per element of the flat vector, gaps included. Each finds its tensor by binary search in the ranges, which fit into
-//            L1. Compulsory traffic with 4-byte accesses. Any layout.
-// v2 chunks  A block of 256 threads handles up to 1,024 elements of one tensor and the gap after it. It looks up its tensor once (64 bytes,
-//            0.3 % of a full block's traffic). Tensors start at multiples of 64 bytes, so all accesses are 16 bytes except next to a gap.
-//            Vectors must be 16-byte aligned. Each tiny tensor costs a nearly empty block, but such blocks are few compared with those of
-//            large tensors.
+// v1 search  One thread per element of the flat vector, gaps included. Each finds its tensor by binary search in the
+//            ranges, which fit into L1. Compulsory traffic with 4-byte accesses. Any layout.
+// v2 chunks  A block of 256 threads handles up to 1,024 elements of one tensor and the gap after it.
+//            It looks up its tensor once (64 bytes, 0.3 % of a full block's traffic). Tensors start at multiples
+//            of 64 bytes, so all accesses are 16 bytes except next to a gap. Vectors must be 16-byte aligned.
+//            Each tiny tensor costs a nearly empty block, but such blocks are few compared with those of large tensors.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/sgd/sgd.h"

@@ -1,4 +1,5 @@
-// Stochastic gradient descent with heavy-ball or Nesterov momentum, and Adam; weight decay and multipliers per tensor, on the flat vector.
+// Stochastic gradient descent with heavy-ball or Nesterov momentum, and Adam; weight decay and multipliers per tensor,
+// on the flat vector.
 //
 // Each element of a trainable tensor is updated in T in exactly this order, so all implementations are bit-identical:
 //   g  = fma(decay, x, gradient)          decay = T(weight_decay * decay_multiplier)
@@ -7,13 +8,14 @@
 //   x_out = fma(-rate, d, x)              rate = T(lr * lr_multiplier)
 // Without momentum (no buffer, or momentum == 0) d = g. Source: epfml/relaysgd, algorithms/base_optimizers.py (SGD).
 //
-// A second moment v selects Adam (Kingma and Ba, ICLR 2015). It follows torch.optim.Adam, with weight decay added to the gradient:
+// A second moment v selects Adam (Kingma and Ba, ICLR 2015).
+// It follows torch.optim.Adam, with weight decay added to the gradient:
 //   m' = fma(momentum, m, share * g)
 //   v' = fma(second_momentum, v, (second_share * g) * g)
 //   d  = m' / fma(sqrt(v'), scale, epsilon)      both moments' corrections are in scale and epsilon: AdamFactors below
 //   x_out = fma(-rate, fma(outside, x, d), x)    outside = 0
-// decoupled_decay selects AdamW (Loshchilov and Hutter, ICLR 2019; torch.optim.AdamW): outside = decay, and g takes a decay of 0. PyTorch
-// multiplies x by 1 - rate * decay instead, which is 1 in float if the product is below 3e-8.
+// decoupled_decay selects AdamW (Loshchilov and Hutter, ICLR 2019; torch.optim.AdamW): outside = decay, and g takes a
+// decay of 0. PyTorch multiplies x by 1 - rate * decay instead, which is 1 in float if the product is below 3e-8.
 #pragma once
 
 #include <cmath>
@@ -98,12 +100,12 @@ struct Table {
 
 /// One step on flat vectors of layout.size() elements. A device handles all tensors in one launch.
 /// - Gaps between tensors are zeroed in x_out and untouched in the other vectors.
-/// - m' is stored only if update_momentum: quasi-global momentum uses m' for this step but keeps m. SGD does not touch the buffer
-///   if options.momentum == 0.
-/// - second_moment selects Adam, which also needs `momentum`. v' is stored only if update_second_moment. With lr = 0 only the moments
-///   change; quasi-global Adam uses this to fold in the step as it is after the exchange.
-/// - For a running statistic, `gradient` holds the batch statistic s, and x_out = fma(statistic_momentum, s - x, x), or x if
-///   frozen_statistics. Its momentum is untouched.
+/// - m' is stored only if update_momentum: quasi-global momentum uses m' for this step but keeps m.
+///   SGD does not touch the buffer if options.momentum == 0.
+/// - second_moment selects Adam, which also needs `momentum`. v' is stored only if update_second_moment.
+///   With lr = 0 only the moments change; quasi-global Adam uses this to fold in the step as it is after the exchange.
+/// - For a running statistic, `gradient` holds the batch statistic s, and x_out = fma(statistic_momentum, s - x, x),
+///   or x if frozen_statistics. Its momentum is untouched.
 template <class T>
 struct BasicStep {
   Table table;
@@ -115,8 +117,8 @@ struct BasicStep {
   bool update_momentum;
   T* second_moment = nullptr;  ///< non-null selects Adam
   bool update_second_moment = true;
-  const Scalars* uploaded =
-      nullptr;  ///< device memory that replaces `options`, so that one CUDA graph serves every learning rate
+  /// Device memory that replaces `options`, so that one CUDA graph serves every learning rate.
+  const Scalars* uploaded = nullptr;
 
   bool uses_momentum() const { return second_moment || (momentum && static_cast<float>(options.momentum) != 0); }
   int64_t bytes_read() const {

@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference bit for bit, for all options and tensor sizes near quad, alignment and chunk boundaries.
-// Gaps must not affect the result, and only those of the output may be written.
+// Compares every CUDA version with the reference bit for bit, for all options and tensor sizes near quad,
+// alignment and chunk boundaries. Gaps must not affect the result, and only those of the output may be written.
 #include "kernels/sgd/device_layout.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -42,8 +42,8 @@ Inputs draw(const Layout& layout) {
   const auto poison = [&](int64_t end) {
     for (; next < end; ++next) {
       in.x[static_cast<std::size_t>(next)] = in.gradient[static_cast<std::size_t>(next)] = std::nanf("");
-      in.momentum[static_cast<std::size_t>(next)] = in.second[static_cast<std::size_t>(next)] =
-          7;  // differs from the result of a step on NaN
+      // Differs from the result of a step on NaN.
+      in.momentum[static_cast<std::size_t>(next)] = in.second[static_cast<std::size_t>(next)] = 7;
     }
   };
   for (const Tensor& tensor : layout.tensors()) {

@@ -1,4 +1,5 @@
-// Optimiser step on the CPU. Each kind of step has its own branch-free, vectorised loop that passes over each array once.
+// Optimiser step on the CPU. Each kind of step has its own branch-free, vectorised loop that passes over
+// each array once.
 #include <algorithm>
 #include <cmath>
 

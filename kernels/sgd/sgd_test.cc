@@ -74,8 +74,8 @@ One adam_one(Version<double> step, const Options& options, One at, double gradie
 TEST_P(Sgd, AdamByHand) {
   Options options{.lr = 0.5, .momentum = 0.5, .weight_decay = 0.25, .second_momentum = 0.75, .epsilon = 4};
   options.correct_moments(0);
-  // g = 2 + 0.25 * 4 = 3. m' = 0.5 * 2 + 0.5 * 3 = 2.5, corrected by 1 - 0.5 to 5. v' = 0.75 * 9 + 0.25 * 9 = 9, corrected by 1 - 0.75 to
-  // 36. x = 4 - 0.5 * 5 / (6 + 4).
+  // g = 2 + 0.25 * 4 = 3. m' = 0.5 * 2 + 0.5 * 3 = 2.5, corrected by 1 - 0.5 to 5.
+  // v' = 0.75 * 9 + 0.25 * 9 = 9, corrected by 1 - 0.75 to 36. x = 4 - 0.5 * 5 / (6 + 4).
   const One one = adam_one(GetParam(), options, {4, 2, 9}, 2);
   EXPECT_EQ(one.x, 3.75);
   EXPECT_EQ(one.momentum, 2.5);

@@ -1,14 +1,17 @@
 // Softmax and cross-entropy. Like the reference, makes three passes over a row: maximum, sum of exponentials, gradient.
 //
-// v1 thread_per_sample  Reads the row three times, twice from cache. Lanes are a row apart and use 4 bytes of each 32-byte sector. Expected
-//                       to lose to v2 except with two or three classes.
-// v2 warp_per_sample    Lanes take adjacent classes and reduce with shuffles, without shared memory or barriers. 32 logits are one access.
-//                       Ten classes leave two thirds of the lanes idle, which is expected to be negligible for a few hundred logits.
-// v3 row_in_registers   A lane loads up to eight quads once and keeps them in registers, so traffic is minimal. Needs 16-byte aligned
-//                       logits and dlogits, and a multiple of 4 classes up to 1,024, as in CIFAR-100 (100) and ImageNet (1,000).
+// v1 thread_per_sample  Reads the row three times, twice from cache. Lanes are a row apart and use 4 bytes of each
+//                       32-byte sector. Expected to lose to v2 except with two or three classes.
+// v2 warp_per_sample    Lanes take adjacent classes and reduce with shuffles, without shared memory or barriers.
+//                       32 logits are one access. Ten classes leave two thirds of the lanes idle,
+//                       which is expected to be negligible for a few hundred logits.
+// v3 row_in_registers   A lane loads up to eight quads once and keeps them in registers, so traffic is minimal.
+//                       Needs 16-byte aligned logits and dlogits, and a multiple of 4 classes up to 1,024,
+//                       as in CIFAR-100 (100) and ImageNet (1,000).
 //
 // Numerics   Float. Each lane sums its classes in order (v3: four at a time), then lanes are added pairwise.
-// Totals     The last block adds the per-sample results in double, in a fixed order. 10,000 samples take about 80 rounds of loads.
+// Totals     The last block adds the per-sample results in double, in a fixed order.
+//            10,000 samples take about 80 rounds of loads.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/last_block.cuh"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
@@ -20,8 +23,8 @@ using device::kWarp;
 
 constexpr int kBlock = 128, kWarps = kBlock / kWarp;
 
-// e^difference for difference = logit - largest <= 0, with one multiplication and one exp2. The relative error is 2^-22 plus half an ulp of
-// the product per unit of the exponent, comparable to that of rounding the difference.
+// e^difference for difference = logit - largest <= 0, with one multiplication and one exp2. The relative error is 2^-22
+// plus half an ulp of the product per unit of the exponent, comparable to that of rounding the difference.
 __device__ float exponential(float difference) { return exp2f(difference * 1.44269504f); }  // log2(e)
 
 // log(sum) + largest - own. sum is in [1, classes] or NaN. The logarithm's relative or absolute error is within 2^-22.
@@ -39,7 +42,8 @@ struct Own {
   float logit;
 };
 
-// Returns 1 if class c ranks ahead of the label, else 0. The lower class wins a tie. A NaN counts as 5, which fails top-5.
+// Returns 1 if class c ranks ahead of the label, else 0. The lower class wins a tie.
+// A NaN counts as 5, which fails top-5.
 __device__ int places(const Own& own, int c, float logit) {
   if (isnan(logit) || isnan(own.logit)) return kTop;
   return (c < own.label ? logit >= own.logit : logit > own.logit) ? 1 : 0;
@@ -57,8 +61,8 @@ __device__ T sum_of_lanes(T value) {
   return value;
 }
 
-// A row of logits shared by kLanes threads and reread in every pass. Loops are not unrolled: ten classes need few iterations, and v3
-// handles large rows.
+// A row of logits shared by kLanes threads and reread in every pass.
+// Loops are not unrolled: ten classes need few iterations, and v3 handles large rows.
 template <int version>
 struct Row {
   static constexpr int kLanes = version == 1 ? 1 : kWarp, kRows = kBlock / kLanes;  // threads per row, rows per block
@@ -93,8 +97,8 @@ struct Row {
   int classes;
 };
 
-// A row in registers. A lane's quad[k] is quad 32 k + lane of the row. Padding is minus infinity, which contributes nothing. All loops are
-// unrolled to keep the array out of local memory.
+// A row in registers. A lane's quad[k] is quad 32 k + lane of the row.
+// Padding is minus infinity, which contributes nothing. All loops are unrolled to keep the array out of local memory.
 template <>
 struct Row<3> {
   static constexpr int kLanes = kWarp, kRows = kWarps, kQuads = kMostClassesInRegisters / 4 / kWarp;

@@ -13,7 +13,8 @@ namespace skewbench::softmax_cross_entropy {
 /// Throws if a label is outside [0, classes), n < 0 or classes < 1. The reference and the host call it.
 void check(int64_t n, int64_t classes, const int32_t* labels);
 
-/// Sums over samples. Classes are ranked by logit, and ties go to the lower class. A sample with a NaN logit counts as misclassified.
+/// Sums over samples. Classes are ranked by logit, and ties go to the lower class.
+/// A sample with a NaN logit counts as misclassified.
 struct Evaluation {
   double loss_sum = 0;       ///< NaN if any logit is NaN
   int64_t correct = 0;       ///< top-1 hits
@@ -26,8 +27,8 @@ struct Evaluation {
 };
 inline constexpr int kTop = 5;
 
-/// A NaN logit makes its row NaN. CUDA kernels cannot throw, so call check() before uploading labels. A kernel never indexes with an
-/// invalid label: that sample gets a NaN loss and gradient and counts as misclassified.
+/// A NaN logit makes its row NaN. CUDA kernels cannot throw, so call check() before uploading labels.
+/// A kernel never indexes with an invalid label: that sample gets a NaN loss and gradient and counts as misclassified.
 template <class T>
 struct BasicLossAndGradient {
   int64_t n, classes;

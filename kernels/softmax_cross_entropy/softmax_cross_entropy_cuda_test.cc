@@ -1,5 +1,5 @@
-// Compares every CUDA version with the reference: rows shorter and longer than a warp, exact cases, ties, NaN, infinities, invalid labels,
-// and in-place gradients.
+// Compares every CUDA version with the reference: rows shorter and longer than a warp, exact cases, ties, NaN,
+// infinities, invalid labels, and in-place gradients.
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 #include <bit>
@@ -19,8 +19,8 @@ struct Shape {
   int64_t n, classes;
 };
 
-// Class counts near the warp size, near each register boundary of v3, and larger. Sample counts near the block sizes, and large enough for
-// several rounds of the summing block.
+// Class counts near the warp size, near each register boundary of v3, and larger.
+// Sample counts near the block sizes, and large enough for several rounds of the summing block.
 std::vector<Shape> shapes() {
   std::vector<Shape> result = {{1, 1},   {3, 2},  {4, 10}, {5, 33},  {127, 3}, {128, 4},  {129, 1},   {701, 6},
                                {701, 5}, {3, 31}, {2, 32}, {1, 100}, {2, 999}, {1, 1000}, {32, 1024}, {1, 1028}};
@@ -41,7 +41,8 @@ struct Inputs {
   Labels labels;
 };
 
-// Labels include the last class and spread over the rest. With 32 samples of 1,024 classes they hit every register position.
+// Labels include the last class and spread over the rest.
+// With 32 samples of 1,024 classes they hit every register position.
 Labels labels_of(Shape shape) {
   Labels labels;
   for (int64_t i = 0; i < shape.n; ++i)
@@ -118,8 +119,8 @@ bool run(const device::Version<Evaluate>& version, const Inputs& in, Evaluation&
   return true;
 }
 
-// Error scales of a row. An exponential's error grows with its exponent, and a loss's with its terms. A sum of C positive terms makes C
-// random roundings of half an ulp, so its error grows with sqrt(C).
+// Error scales of a row. An exponential's error grows with its exponent, and a loss's with its terms.
+// A sum of C positive terms makes C random roundings of half an ulp, so its error grows with sqrt(C).
 struct Magnitudes {
   Floats losses, dlogits;
 };

@@ -1,4 +1,5 @@
-// Float arithmetic with one exponential per logit. Not tuned, since a batch's few hundred logits take 0.1 % of a training step.
+// Float arithmetic with one exponential per logit. Not tuned, since a batch's few hundred logits take 0.1 % of
+// a training step.
 #include <cmath>
 
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"

@@ -1,4 +1,5 @@
-// Tests softmax cross-entropy: hand-computed values, central differences, host against reference, ties, NaN and invalid arguments.
+// Tests softmax cross-entropy: hand-computed values, central differences, host against reference, ties,
+// NaN and invalid arguments.
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 #include <gtest/gtest.h>
@@ -98,7 +99,8 @@ TEST(SoftmaxCrossEntropy, HostAgainstReference) {
                                             want_losses.data(), want_gradient.data(), nullptr});
         const double got = total_loss<float>(kHost, {n, classes, c.logits.data(), c.labels.data(), c.weights.data(), 32,
                                                      losses.data(), gradient.data(), nullptr});
-        // Errors come from rounding the difference from the maximum (2^-24 of at most 10 spreads) and from summing `classes` terms.
+        // Errors come from rounding the difference from the maximum (2^-24 of at most 10 spreads) and from
+        // summing `classes` terms.
         const double relative = (static_cast<double>(classes) + 4) * 0x1p-23, absolute = relative;
         const std::vector<double> losses_d(losses.begin(), losses.end()), gradient_d(gradient.begin(), gradient.end());
         EXPECT_TRUE(compare(losses_d, want_losses, absolute, relative).ok)

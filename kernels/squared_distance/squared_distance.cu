@@ -1,10 +1,11 @@
 // Squared distance between two vectors, as a two-level reduction.
 //
 // Idea       Each block writes a partial sum without waiting for the others. A second, single-block kernel adds them.
-// Mapping    Grid-stride loop with 256 threads per block. Both kernels reduce warps with shuffles and blocks through shared memory.
+// Mapping    Grid-stride loop with 256 threads per block.
+//            Both kernels reduce warps with shuffles and blocks through shared memory.
 // Traffic    Compulsory, plus 16 bytes per block for its sum.
-// Numerics   All arithmetic is in double, in an order that depends only on count. The relative error is at most (terms per thread + 30) *
-//            2^-53.
+// Numerics   All arithmetic is in double, in an order that depends only on count.
+//            The relative error is at most (terms per thread + 30) * 2^-53.
 // Limits     Any count >= 1, with 4-byte accesses. It runs once per evaluation and worker, so one version is enough.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/reduce.cuh"

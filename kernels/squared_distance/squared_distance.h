@@ -6,11 +6,11 @@
 namespace skewbench::squared_distance {
 
 inline constexpr int kBlock = 256;  ///< threads
-inline constexpr int64_t kTerms =
-    8;  ///< per thread until the grid is full; amortises the ten shuffles of the reduction
+/// Terms per thread until the grid is full. They amortise the ten shuffles of the reduction.
+inline constexpr int64_t kTerms = 8;
 
-/// The result is 0 only for equal vectors, and non-finite if any element is. The host runs the reference, which sums by ascending i.
-/// The CUDA version sums in another order, which depends only on `count`.
+/// The result is 0 only for equal vectors, and non-finite if any element is. The host runs the reference,
+/// which sums by ascending i. The CUDA version sums in another order, which depends only on `count`.
 template <class T>
 struct BasicDistance {
   int64_t count;

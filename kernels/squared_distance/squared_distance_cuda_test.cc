@@ -1,4 +1,5 @@
-// Compares every CUDA version with the reference: bit for bit if all sums are exact, and otherwise within the documented bound.
+// Compares every CUDA version with the reference: bit for bit if all sums are exact,
+// and otherwise within the documented bound.
 #include <cmath>
 
 #include "kernels/squared_distance/squared_distance.h"

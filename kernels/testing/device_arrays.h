@@ -26,8 +26,8 @@ std::vector<T> to_host(const device::Array<T>& array) {
   return values;
 }
 
-/// A device array between two guards of kGuard elements. `shift` offsets it from 256-byte alignment by that many elements. An output starts
-/// filled with poison, and an input with the given values.
+/// A device array between two guards of kGuard elements. `shift` offsets it from 256-byte alignment by that many
+/// elements. An output starts filled with poison, and an input with the given values.
 template <class T>
 class DeviceArray {
  public:
@@ -93,8 +93,8 @@ class VersionTest : public ::testing::TestWithParam<Version> {
   using suite = test_arrays::VersionTest<std::remove_cvref_t<decltype((versions)[0])>>; \
   INSTANTIATE_TEST_SUITE_P(Versions, suite, ::testing::ValuesIn(versions), test_arrays::version_name)
 
-/// An input that exactly fills its allocation, so that kernels/cuda_on_cpu and compute-sanitizer detect out-of-bounds reads. Reads of a
-/// DeviceArray's guards go unnoticed.
+/// An input that exactly fills its allocation, so that kernels/cuda_on_cpu and compute-sanitizer detect out-of-bounds
+/// reads. Reads of a DeviceArray's guards go unnoticed.
 template <class T>
 class ExactInput {
  public:
@@ -111,8 +111,8 @@ class ExactInput {
   device::Array<T> memory_;
 };
 
-/// Limits grid-stride launches to `blocks` within its scope, so that small arrays need several iterations. Covering all code of an unrolled
-/// loop takes more than twice the unroll factor (usually 4).
+/// Limits grid-stride launches to `blocks` within its scope, so that small arrays need several iterations.
+/// Covering all code of an unrolled loop takes more than twice the unroll factor (usually 4).
 class FewBlocks {
  public:
   explicit FewBlocks(int64_t blocks) : before_(device::max_grid_stride_blocks) {

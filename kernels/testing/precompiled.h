@@ -1,4 +1,5 @@
-// Headers that nearly every test includes, precompiled once (jobs/setup/build.mk). Each test still includes what it uses.
+// Headers that nearly every test includes, precompiled once (jobs/setup/build.mk).
+// Each test still includes what it uses.
 #include <gtest/gtest.h>
 
 #include "kernels/base/precompiled.h"

@@ -110,12 +110,13 @@ bool is_tf32(const Version<Arguments>& version) {
   return std::string_view(version.idea) == "tf32";
 }
 
-/// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product and 2^-23 of each
-/// operand, which adds 4. tf32 truncates both operands by up to 2^-10, which adds 2^-9, or 16384.
+/// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product
+/// and 2^-23 of each operand, which adds 4. tf32 truncates both operands by up to 2^-10, which adds 2^-9, or 16384.
 ///
-/// Tensor cores also truncate their sums (Fasi, Higham, Mikaitis and Pranesh, "Numerical behavior of NVIDIA tensor cores", 2021). With one
-/// guard bit, an mma loses up to 1/2 for each of 8 aligned terms and 1 for each of two normalisations. A step of 3xtf32 has two mma with
-/// large terms. The emulator rounds to nearest, so only a GPU can confirm this part.
+/// Tensor cores also truncate their sums (Fasi, Higham, Mikaitis and Pranesh,
+/// "Numerical behavior of NVIDIA tensor cores", 2021).
+/// With one guard bit, an mma loses up to 1/2 for each of 8 aligned terms and 1 for each of two normalisations.
+/// A step of 3xtf32 has two mma with large terms. The emulator rounds to nearest, so only a GPU can confirm this part.
 constexpr double kFloat = 4, kTruncatedSums = 2 * 6, kThreeTf32 = kFloat + 4 + kTruncatedSums,
                  kTf32 = kFloat + 16384 + kTruncatedSums;
 template <class Arguments>
@@ -195,16 +196,16 @@ void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::ve
   EXPECT_GT(taken, 0);
 }
 
-/// NaN must appear exactly where the reference has it, so a sum must not read past its end, even to multiply by zero. Use unpadded shapes,
-/// since taps on the padding do multiply by zero.
+/// NaN must appear exactly where the reference has it, so a sum must not read past its end, even to multiply by zero.
+/// Use unpadded shapes, since taps on the padding do multiply by zero.
 template <class Arguments, class Case>
 void nan_propagates(const Version<Arguments>& version, const Case& at, Array Inputs::* operand) {
   const Inputs clean = integers(sizes(at));
   for (std::size_t position = 0; position < (clean.*operand).size(); position += 9) {
     SCOPED_TRACE(fmt::format("NaN at {}", position));
     Inputs in = clean;
-    (in.*operand)[position] =
-        std::bit_cast<float>(0x7FFFFFFF);  // a GPU's own NaN, which overflows if it is rounded as an integer
+    // A GPU's own NaN, which overflows if it is rounded as an integer.
+    (in.*operand)[position] = std::bit_cast<float>(0x7FFFFFFF);
     const auto got = run(version, at, in, {false, true});
     const Array want = reference<Arguments>(at, in, {false, true});
     for (std::size_t i = 0; i < want.size(); ++i)
@@ -225,15 +226,16 @@ void same_sums(const Version<Arguments>& one, const Version<Arguments>& other, c
 template <class Case>
 struct Shapes {
   std::vector<Case> all;  ///< for small integers, where every version is exact
-  std::vector<Case> random,
-      extra;                   ///< one split sum per direction and one unsplit; `extra` is a smaller set for all Extras
+  /// One split sum per direction and one unsplit; `extra` is a smaller set for all Extras.
+  std::vector<Case> random, extra;
   std::vector<Case> unpadded;  ///< sums that end inside a step, for NaN
   Case quads;                  ///< extents that allow 16-byte accesses
   Case turns;                  ///< more outputs than a block has threads
 };
 
-/// Registers the tests of one direction: per version, between versions, and for the vendor. NaNs go into the first operand for every
-/// unpadded shape, and into the others for the first shape only. Call it from a static initialiser, as TEST does.
+/// Registers the tests of one direction: per version, between versions, and for the vendor.
+/// NaNs go into the first operand for every unpadded shape, and into the others for the first shape only.
+/// Call it from a static initialiser, as TEST does.
 template <class Arguments, class Case>
 bool add_tests(const std::string& suite, const device::Versions<Arguments>& versions, const Shapes<Case>& shapes,
                const std::vector<Array Inputs::*>& operands) {

@@ -1,5 +1,5 @@
-// Helpers for kernel tests: guarded NaN-filled outputs, inputs with known properties, per-element error bounds, and gradient checks by
-// central differences.
+// Helpers for kernel tests: guarded NaN-filled outputs, inputs with known properties, per-element error bounds,
+// and gradient checks by central differences.
 #pragma once
 
 #include "kernels/base/aligned.h"
@@ -19,8 +19,8 @@
 
 namespace skewbench::test_arrays {
 
-/// Number of random cases to run: `whole` under `make test-full`, which sets SKEWBENCH_TEST_FULL, and otherwise `sample`. Case i depends
-/// only on its index, so the sample is a prefix of the full set.
+/// Number of random cases to run: `whole` under `make test-full`, which sets SKEWBENCH_TEST_FULL,
+/// and otherwise `sample`. Case i depends only on its index, so the sample is a prefix of the full set.
 inline int64_t random_case_count(int64_t sample, int64_t whole) {
   const char* full = std::getenv("SKEWBENCH_TEST_FULL");
   return full && *full ? whole : sample;
@@ -42,8 +42,8 @@ class Draw {
 template <class T>
 inline constexpr T kPoison = std::numeric_limits<T>::has_quiet_NaN ? std::numeric_limits<T>::quiet_NaN() : T(0xEE);
 
-/// An output array filled with poison, with guard elements on both sides. `shift` offsets it from cache-line alignment by that many
-/// elements.
+/// An output array filled with poison, with guard elements on both sides.
+/// `shift` offsets it from cache-line alignment by that many elements.
 template <class T>
 class Guarded {
  public:
@@ -75,8 +75,8 @@ AlignedVector<T> normals(int64_t size, uint32_t stream) {
   return values;
 }
 
-/// Integers in [-limit, limit]: sums of products of them are exact in float below 2^24, so any order of summation and any
-/// use of fused multiply-adds must give the same bits.
+/// Integers in [-limit, limit]: sums of products of them are exact in float below 2^24,
+/// so any order of summation and any use of fused multiply-adds must give the same bits.
 template <class T>
 AlignedVector<T> small_integers(int64_t size, int limit, uint32_t stream) {
   AlignedVector<T> values(static_cast<std::size_t>(size));
@@ -92,9 +92,10 @@ AlignedVector<T> magnitudes(const AlignedVector<T>& values) {
   return result;
 }
 
-/// Passes iff |got[i] - want[i]| <= factor * epsilon(float) * magnitude[i] for all i, NaN failing. With magnitude = the sum of
-/// the absolute terms, factor 4 is about ten times the expected error. Summing L terms of random sign has a rounding error of about
-/// epsilon/2 * sqrt(L/2) times a typical partial sum, which is about magnitude / sqrt(L).
+/// Passes iff |got[i] - want[i]| <= factor * epsilon(float) * magnitude[i] for all i, NaN failing.
+/// With magnitude = the sum of the absolute terms, factor 4 is about ten times the expected error.
+/// Summing L terms of random sign has a rounding error of about epsilon/2 * sqrt(L/2) times a typical partial sum,
+/// which is about magnitude / sqrt(L).
 inline ::testing::AssertionResult within(std::span<const float> got, std::span<const float> want,
                                          std::span<const float> magnitude, double factor = 4) {
   if (got.size() != want.size() || got.size() != magnitude.size())
@@ -119,8 +120,9 @@ inline ::testing::AssertionResult same_numbers(std::span<const float> got, std::
   return (result.ok ? ::testing::AssertionSuccess() : ::testing::AssertionFailure()) << result.summary;
 }
 
-/// Checks `gradient` of the scalar function loss() with respect to `values`, which loss() reads, by central differences in
-/// double. A step of 1e-5 leaves about 1e-10 of truncation and 1e-11 of rounding error relative to values of order 1.
+/// Checks `gradient` of the scalar function loss() with respect to `values`, which loss() reads,
+/// by central differences in double. A step of 1e-5 leaves about 1e-10 of truncation and 1e-11 of rounding error
+/// relative to values of order 1.
 template <class Loss>
 ::testing::AssertionResult gradient_matches(Loss loss, std::span<double> values, std::span<const double> gradient,
                                             double tolerance = 1e-7) {

@@ -51,7 +51,8 @@ inline int32_t clamped(int64_t value) {
   return value < INT32_MIN ? INT32_MIN : value > INT32_MAX ? INT32_MAX : int32_t(value);
 }
 
-/// Returns the low half of an unsigned product, with wraparound. Plain 16-bit operands would be promoted to int and overflow.
+/// Returns the low half of an unsigned product, with wraparound.
+/// Plain 16-bit operands would be promoted to int and overflow.
 template <class T>
 inline T product(T a, T b) {
   if constexpr (sizeof(T) < 4) return T(uint32_t(a) * uint32_t(b));
@@ -166,7 +167,8 @@ inline uint32_t reversed(uint32_t value) {
 }
 inline uint64_t reversed(uint64_t value) { return joined(reversed(uint32_t(value)), reversed(uint32_t(value >> 32))); }
 
-/// Finds the |n|-th set bit from `base`: upwards if n > 0, downwards if n < 0, `base` itself if n == 0. Returns all ones if none.
+/// Finds the |n|-th set bit from `base`: upwards if n > 0, downwards if n < 0, `base` itself if n == 0.
+/// Returns all ones if none.
 inline uint32_t nth_set_bit(uint32_t mask, uint32_t base, int32_t n) {
   const int step = n < 0 ? -1 : 1;
   int wanted = n == 0 ? 1 : n < 0 ? -n : n;
@@ -200,7 +202,8 @@ inline T with_field(T field, T into, uint32_t position, uint32_t length) {
   return T((into & ~mask) | (T(field << position) & mask));
 }
 
-/// prmt: each nibble of `selector` selects a byte of `bytes`. If the nibble's high bit is set, that byte's sign is replicated.
+/// prmt: each nibble of `selector` selects a byte of `bytes`.
+/// If the nibble's high bit is set, that byte's sign is replicated.
 inline uint32_t chosen_bytes(uint64_t bytes, uint32_t selector) {
   uint32_t result = 0;
   for (int i = 0; i < 4; ++i) {

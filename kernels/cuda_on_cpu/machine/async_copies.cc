@@ -1,5 +1,5 @@
-// cp.async: asynchronous copies from global to shared memory. A copy executes when it is waited for, so an early read sees poison, and any
-// earlier access to its destination is an error. Without checks, copies execute immediately.
+// cp.async: asynchronous copies from global to shared memory. A copy executes when it is waited for, so an early read
+// sees poison, and any earlier access to its destination is an error. Without checks, copies execute immediately.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,7 +19,8 @@ void inspect_source(Inspected what, uint32_t bytes) {
     inspect_global({what.block, what.me, what.address + i, 1, what.access, what.place});
 }
 
-/// Checks the read and the write of a copy. Called at both issue and completion, since a GPU may copy at any time in between.
+/// Checks the read and the write of a copy. Called at both issue and completion, since a GPU may copy at any
+/// time in between.
 void inspect_copy(Block& block, MachineThread& me, const AsyncCopy& copy) {
   inspect_shared({block, me, copy.shared_address, copy.bytes, Access::write, copy.place});
   inspect_source({block, me, copy.global_address, copy.bytes, Access::read, copy.place}, copy.source_bytes);

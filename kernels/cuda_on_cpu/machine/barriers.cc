@@ -10,8 +10,8 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Orders accesses before the barrier ahead of the waiting threads' later ones. `last` is the thread that completes the barrier, if it is
-/// one of those that wait.
+/// Orders accesses before the barrier ahead of the waiting threads' later ones.
+/// `last` is the thread that completes the barrier, if it is one of those that wait.
 void order_members(Block& block, Barrier& barrier, const MachineThread* last) {
   if (!barrier.has_arrivals && barrier.arrived == block.live) return block.checks.order.whole_block();
   std::vector<uint16_t>& members = block.woken;
@@ -118,7 +118,8 @@ void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* plac
 }
 
 void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) {
-  // A warp arrives as a unit. A lane that does not wait must not reach its next arrival before the others reach this one.
+  // A warp arrives as a unit. A lane that does not wait must not reach its next arrival before the others
+  // reach this one.
   if (is_aligned(place)) warp_barrier(thread, ~0u, place);
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);

@@ -1,7 +1,7 @@
 // A running block of CUDA threads on one OS thread: its fibres and their scheduling state.
 //
-// A thread runs until it waits. The most recently woken thread then resumes, or a new one starts. This keeps a warp that exchanges values
-// in the cache until it reaches a block barrier. settings.h controls the start and wake order.
+// A thread runs until it waits. The most recently woken thread then resumes, or a new one starts. This keeps a warp
+// that exchanges values in the cache until it reaches a block barrier. settings.h controls the start and wake order.
 #pragma once
 
 #include <array>
@@ -102,8 +102,8 @@ struct Barrier {
   std::vector<uint32_t> passed_on;  ///< HappensBefore clocks of the threads that did not wait
 };
 
-/// State of a warp's collectives with one mask. Values are double-buffered. A lane reads one collective's values until it arrives at the
-/// next, which cannot complete before all lanes have arrived.
+/// State of a warp's collectives with one mask. Values are double-buffered. A lane reads one collective's values until
+/// it arrives at the next, which cannot complete before all lanes have arrived.
 struct Collective {
   uint32_t mask = 0;
   uint32_t arrived = 0;
@@ -191,8 +191,8 @@ struct Block {
 Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place,
                 void (*complete)(Block& block, Warp& warp, const uint64_t* values) = nullptr);
 
-/// Runs every block with the configured order and number of OS threads. Returns when all are done or a finding aborts the launch. Only one
-/// launch runs at a time.
+/// Runs every block with the configured order and number of OS threads.
+/// Returns when all are done or a finding aborts the launch. Only one launch runs at a time.
 void run_grid(Launch& launch);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -26,8 +26,8 @@ inline double integral_rzi(double x) { return __builtin_trunc(x); }
 inline double integral_rmi(double x) { return __builtin_floor(x); }
 inline double integral_rpi(double x) { return __builtin_ceil(x); }
 
-/// Converts an integral floating-point value, saturating at the type's limits. NaN gives 0, or only the highest bit set if the source is
-/// f64 or the result has 64 bits.
+/// Converts an integral floating-point value, saturating at the type's limits.
+/// NaN gives 0, or only the highest bit set if the source is f64 or the result has 64 bits.
 template <class To, class From>
 inline To to_integer(From x) {
   constexpr From kBeyond = From(Natural<To>(1) << (kBits<To> - 1)) * (kSigned<To> ? 1 : 2);  // the maximum plus one

@@ -20,8 +20,8 @@ namespace {
 
 constexpr uint32_t kLaunchBits = (1u << 28) - 1;
 
-/// Tracks the device bytes that a launch accessed. Each four bytes have a word with a 28-bit launch number and one bit per byte, so nothing
-/// needs clearing between launches.
+/// Tracks the device bytes that a launch accessed. Each four bytes have a word with a 28-bit launch number and one bit
+/// per byte, so nothing needs clearing between launches.
 class TouchedBytes {
  public:
   TouchedBytes() {

@@ -30,8 +30,8 @@ bool Fibre::has_guard_at(const void* address) const { return address >= memory_ 
 
 #if defined(__x86_64__)
 
-// A suspended stack holds the System V callee-saved registers followed by the return address. MXCSR and the x87 control word are the same
-// in all fibres.
+// A suspended stack holds the System V callee-saved registers followed by the return address.
+// MXCSR and the x87 control word are the same in all fibres.
 asm(R"(
 .text
 .p2align 4

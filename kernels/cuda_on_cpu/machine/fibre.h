@@ -25,7 +25,8 @@ void switch_context(Context& from, const Context& to);
 /// A stack with a guard page below it. Must not be moved, because its address identifies it.
 class Fibre {
  public:
-  /// `number` offsets the top of the stack by a few cache lines, so identical frames do not compete for the same cache sets.
+  /// `number` offsets the top of the stack by a few cache lines, so identical frames do not compete for the
+  /// same cache sets.
   explicit Fibre(uint32_t number);
   ~Fibre();
   Fibre(const Fibre&) = delete;

@@ -1,5 +1,5 @@
-// A finding is an error detected in a kernel. It aborts the launch, is printed to stderr and becomes a sticky error of the CUDA runtime, as
-// on a GPU.
+// A finding is an error detected in a kernel. It aborts the launch, is printed to stderr and becomes a sticky error of
+// the CUDA runtime, as on a GPU.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -15,7 +15,7 @@ struct Finding {
   std::string text;    ///< the whole report, as printed
 };
 
-// --- for tests -----------------------------------------------------------------------------------------------------------
+// --- for tests -------------------------------------------------------------------------------------------------------
 
 /// Returns the findings since the last call and clears the sticky error.
 std::vector<Finding> take_findings();

@@ -1,4 +1,5 @@
-// Semantics of PTX instructions on f16, bf16 and their pairs. Values are bit patterns: uint16_t, or uint32_t for a pair.
+// Semantics of PTX instructions on f16, bf16 and their pairs. Values are bit patterns:
+// uint16_t, or uint32_t for a pair.
 //
 // Every operation is exact (or rounded to odd) in double and then rounded once.
 #pragma once
@@ -36,8 +37,8 @@ inline uint16_t to_f16(double x) {
                      : rounding == Rounding::rp ? back < x
                                                 : false;
   if (!wrong) return nearest;
-  if ((nearest & 0x7fff) == 0)
-    return rounding == Rounding::rm ? 0x8001 : 0x0001;  // from zero to the smallest subnormal
+  // From zero to the smallest subnormal.
+  if ((nearest & 0x7fff) == 0) return rounding == Rounding::rm ? 0x8001 : 0x0001;
   return uint16_t(away ? nearest - 1 : nearest + 1);
 }
 

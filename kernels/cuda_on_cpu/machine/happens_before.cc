@@ -106,7 +106,8 @@ void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore&
     releases = true;
   }
   if (releases) released_.emplace(place, block);
-  // The block's own release counts too. With several OS threads, the first block to get here may be the last to update the value.
+  // The block's own release counts too. With several OS threads, the first block to get here may be the last to
+  // update the value.
   if (const auto released = released_.lower_bound({place, 0});
       reads && released != released_.end() && released->first == place) {
     mine.last_acquired = {place, thread};

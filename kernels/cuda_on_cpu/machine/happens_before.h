@@ -1,12 +1,13 @@
-// The happens-before relation. Within a block, only barriers and warp collectives order accesses. Between blocks, fences and atomic
-// operations do.
+// The happens-before relation. Within a block, only barriers and warp collectives order accesses.
+// Between blocks, fences and atomic operations do.
 //
-// One clock counts the synchronisations of a block, and each access is stamped with its value. All threads of a block run on one OS thread,
-// so an access with a stamp below a synchronisation's number preceded it. Therefore
-//     u's access at `stamp` happens before t's current access  <=>  stamp < the number of the last synchronisation from u to t.
-// That number is the maximum of three: the last full-block barrier, the last full-warp collective if u and t are in one warp, and
-// known[t][u], which tracks partial masks and named barriers. A thread has a row in `known` only if it used those since the last full-block
-// barrier, which makes all rows obsolete.
+// One clock counts the synchronisations of a block, and each access is stamped with its value. All threads of a block
+// run on one OS thread, so an access with a stamp below a synchronisation's number preceded it. Therefore
+//     u's access at `stamp` happens before t's current access
+//       <=>  stamp < the number of the last synchronisation from u to t.
+// That number is the maximum of three: the last full-block barrier, the last full-warp collective
+// if u and t are in one warp, and known[t][u], which tracks partial masks and named barriers.
+// A thread has a row in `known` only if it used those since the last full-block barrier, which makes all rows obsolete.
 #pragma once
 
 #include <atomic>
@@ -38,8 +39,8 @@ class HappensBefore {
   bool is_some_lane_ordered(uint32_t stamp, uint32_t warp, uint32_t t) const;
   bool are_warps_ordered(uint32_t stamp, uint32_t warps, uint32_t t) const;
 
-  /// Accesses ordered before t: any thread's with a stamp below `of_all`, its warp's below `of_warp` and its own below `own`. With partial
-  /// masks and named barriers, `of_all` is the maximum over all threads.
+  /// Accesses ordered before t: any thread's with a stamp below `of_all`, its warp's below `of_warp` and its own below
+  /// `own`. With partial masks and named barriers, `of_all` is the maximum over all threads.
   struct Known {
     uint32_t of_all = 0, of_warp = 0, own = 0;
   };
@@ -69,9 +70,10 @@ class HappensBefore {
   std::vector<uint32_t> scratch_;
 };
 
-/// Release-acquire ordering between the blocks of a launch. A fence followed by an atomic operation releases everything ordered before the
-/// fence. A later atomic read of that address acquires it, for the reading thread and all threads ordered after it. "Later" means execution
-/// order, so with several OS threads a release that comes too late may go unnoticed.
+/// Release-acquire ordering between the blocks of a launch.
+/// A fence followed by an atomic operation releases everything ordered before the fence.
+/// A later atomic read of that address acquires it, for the reading thread and all threads ordered after it.
+/// "Later" means execution order, so with several OS threads a release that comes too late may go unnoticed.
 class BetweenBlocks {
  public:
   bool is_used() const { return is_used_.load(std::memory_order_relaxed); }  ///< true once a fence has executed

@@ -10,8 +10,8 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-// Source locations are packed into 32-bit offsets from this origin. Their tables are static data, so they are within 2 GiB of it. 0 means
-// that the location cannot be represented.
+// Source locations are packed into 32-bit offsets from this origin.
+// Their tables are static data, so they are within 2 GiB of it. 0 means that the location cannot be represented.
 constexpr char kPlaceOrigin = 0;
 
 int32_t pack(const SourceLine* place) {

@@ -16,7 +16,8 @@ struct Inspected {
   const void* stored = nullptr;  ///< the value written, if known
 };
 
-/// Checks bounds and races. The caller checks alignment. The size is 1, 2, or a multiple of 4 at a word-aligned address.
+/// Checks bounds and races. The caller checks alignment.
+/// The size is 1, 2, or a multiple of 4 at a word-aligned address.
 void inspect_global(const Inspected& what);
 
 /// Checks bounds, pending copies, uninitialised bytes and races.

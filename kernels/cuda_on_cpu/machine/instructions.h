@@ -6,7 +6,8 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// vprintf: `format` and `arguments` hold the addresses of the format string and the arguments. `result` receives the argument count.
+/// vprintf: `format` and `arguments` hold the addresses of the format string and the arguments.
+/// `result` receives the argument count.
 void device_printf(Thread& thread, std::byte* result, const std::byte* format, const std::byte* arguments);
 
 /// __assertfail(message, file, line, function, character size): reports a finding with the assertion's text.

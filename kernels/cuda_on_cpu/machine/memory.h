@@ -1,7 +1,7 @@
 // Memory accesses of translated code.
 //
-// Values that are constant during a launch (the modes and the offsets of device and shared memory) are kept in local variables. An
-// unchecked access is then one register test and one move.
+// Values that are constant during a launch (the modes and the offsets of device and shared memory) are kept in local
+// variables. An unchecked access is then one register test and one move.
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/thread.h"

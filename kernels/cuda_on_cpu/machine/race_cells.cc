@@ -16,8 +16,8 @@ Set atomics(Cell& cell) { return {cell.atomic_first, cell.atomic_mask, cell.atom
 
 constexpr int kAllOrdered = -1;
 
-/// Returns a member that is not ordered before `by`, or kAllOrdered. If a member is unordered at the set's first stamp, it is also
-/// unordered at its own stamp, which is no earlier.
+/// Returns a member that is not ordered before `by`, or kAllOrdered.
+/// If a member is unordered at the set's first stamp, it is also unordered at its own stamp, which is no earlier.
 int unordered_member(const Set& set, const Accessor& by) {
   if (set.warp == Cell::kNone || by.order.is_before_full(set.first)) return kAllOrdered;
   if (set.warp == by.warp && ((set.mask & ~by.lane_bit) == 0 || by.order.is_before_warp(set.first, by.warp)))

@@ -1,12 +1,14 @@
 // Shadow memory of the race detector. A cell tracks four bytes of shared or global memory.
 //
-// A cell holds the last write and the sets of reads and of atomics since then. A set is one warp with a lane mask, or a mask of warps, plus
-// the stamp of its first member. A new member replaces the set if the whole set is ordered before it, which is safe by transitivity. The
-// members of a set are therefore mutually unordered, and all are on the same side of every later synchronisation of the block.
+// A cell holds the last write and the sets of reads and of atomics since then.
+// A set is one warp with a lane mask, or a mask of warps, plus the stamp of its first member.
+// A new member replaces the set if the whole set is ordered before it, which is safe by transitivity. The members of a
+// set are therefore mutually unordered, and all are on the same side of every later synchronisation of the block.
 //
-// In global memory, a cell is owned by one block. It has several owners if they all only read it or all only update it atomically, and then
-// records the last two. Any other access by a second block in the same launch is a race, unless that block has acquired all accesses of the
-// first (BetweenBlocks). In that case, ownership passes to the second block.
+// In global memory, a cell is owned by one block. It has several owners if they all only read it or all only update
+// it atomically, and then records the last two. Any other access by a second block in the same launch is a race,
+// unless that block has acquired all accesses of the first (BetweenBlocks).
+// In that case, ownership passes to the second block.
 //
 // A word with 1-byte or 2-byte accesses is split into one cell per byte, so neighbouring bytes do not race.
 #pragma once

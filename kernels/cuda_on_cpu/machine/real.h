@@ -50,8 +50,8 @@ inline T maximum_or_nan(T a, T b) {
 
 enum class Rounding { rn, rz, rm, rp };
 
-/// Returns the sum rounded to odd: the last bit is set if the sum is inexact. A second rounding to a type with at least two fewer bits is
-/// then correct.
+/// Returns the sum rounded to odd: the last bit is set if the sum is inexact.
+/// A second rounding to a type with at least two fewer bits is then correct.
 inline double sum_to_odd(double a, double b) {
   const double sum = a + b, of_b = sum - a, rest = (a - (sum - of_b)) + (b - of_b);  // sum + rest is exact
   auto pattern = bits<uint64_t>(sum);
@@ -95,7 +95,7 @@ inline float rounded_fma(float a, float b, float c) {
   return rounded_sum<rounding>(double(a) * double(b), c);
 }
 
-// --- approximations ------------------------------------------------------------------------------------------------------
+// --- approximations --------------------------------------------------------------------------------------------------
 
 inline float exp2_of(float x) { return float(__builtin_exp2(double(x))); }
 inline float log2_of(float x) { return float(__builtin_log2(double(x))); }

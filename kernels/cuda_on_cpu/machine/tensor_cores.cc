@@ -1,5 +1,5 @@
-// mma.sync and ldmatrix. Each lane publishes the address of its operands. The last lane to arrive computes for the whole warp while the
-// others wait.
+// mma.sync and ldmatrix. Each lane publishes the address of its operands.
+// The last lane to arrive computes for the whole warp while the others wait.
 #include <fmt/format.h>
 
 #include <bit>
@@ -31,8 +31,9 @@ float value_of(uint32_t word, uint32_t half) {
   return element == Element::f16 ? from_f16(bits) : from_bf16(bits);
 }
 
-// Fragments (PTX ISA, "Matrix fragments for mma.m16n8k*"): lane = 4 g + t. A register holds P consecutive k (P = 2 for 16 bits, 1 for 32).
-// Registers of a hold rows g and g + 8 from k = P t, then both rows 4 P columns further. Registers of b hold column g.
+// Fragments (PTX ISA, "Matrix fragments for mma.m16n8k*"): lane = 4 g + t. A register holds P consecutive k
+// (P = 2 for 16 bits, 1 for 32). Registers of a hold rows g and g + 8 from k = P t, then both rows 4 P columns further.
+// Registers of b hold column g.
 template <Element element, uint32_t K>
 void multiply(Block&, Warp&, const uint64_t* lanes) {
   constexpr uint32_t P = element == Element::tf32 ? 1 : 2, kStep = 4 * P;

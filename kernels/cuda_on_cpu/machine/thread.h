@@ -1,7 +1,7 @@
 // The interface between translated PTX and the emulator: a CUDA thread and its operations.
 //
-// ptx_to_cpp turns each kernel into a function body(Thread&, parameters). Arithmetic becomes inline C++ (arithmetic.h). Memory accesses and
-// synchronisation call the functions declared here, passing a `SourceLine` for reports.
+// ptx_to_cpp turns each kernel into a function body(Thread&, parameters). Arithmetic becomes inline C++ (arithmetic.h).
+// Memory accesses and synchronisation call the functions declared here, passing a `SourceLine` for reports.
 #pragma once
 
 #include <cstddef>
@@ -47,12 +47,13 @@ inline bool reads(Access access) { return (static_cast<uint32_t>(access) & 1) !=
 inline bool writes(Access access) { return (static_cast<uint32_t>(access) & 2) != 0; }
 inline bool is_atomic(Access access) { return (static_cast<uint32_t>(access) & 4) != 0; }
 
-/// The slow path of an access, called only if `modes` is nonzero. Checks bounds, alignment, uninitialised shared memory and races, and
-/// counts bytes. `stored` is the value written, if known. Does not return after a finding.
+/// The slow path of an access, called only if `modes` is nonzero. Checks bounds, alignment, uninitialised shared memory
+/// and races, and counts bytes. `stored` is the value written, if known. Does not return after a finding.
 void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* place,
              const void* stored = nullptr);
 
-/// Records a device or system fence for the race detector. A later atomic operation releases earlier accesses to other blocks.
+/// Records a device or system fence for the race detector.
+/// A later atomic operation releases earlier accesses to other blocks.
 void fence(Thread& thread);
 
 /// Returns the host pointer for `address` in `space`, without checks.
@@ -104,7 +105,8 @@ struct Gathered {
 Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place);
 
 enum class Shuffle : uint32_t { up, down, bfly, idx };
-/// shfl.sync mode: value of the lane that `lane_operand` and `clamp` select (PTX ISA, shfl); `in_range` is its predicate.
+/// shfl.sync mode: value of the lane that `lane_operand` and `clamp` select (PTX ISA, shfl);
+/// `in_range` is its predicate.
 uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask,
                  bool& in_range, const SourceLine* place);
 
@@ -113,7 +115,7 @@ uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members
 /// Returns the lanes that reach the same activemask before the block runs out of runnable threads.
 uint32_t active_mask(Thread& thread, const SourceLine* place);
 
-// --- tensor cores and asynchronous copies -----------------------------------------------------------------------------
+// --- tensor cores and asynchronous copies ----------------------------------------------------------------------------
 
 /// mma.sync.aligned m16n8kK row.col with float accumulators. Type of a and b: f16 (K = 8, 16), bf16 (K = 8, 16), tf32
 /// (K = 4, 8). Fragments as in the PTX ISA: `a` and `b` hold 32-bit registers, c and d four floats.
@@ -126,8 +128,8 @@ void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const u
 void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, uint64_t address, uint32_t* destination,
               const SourceLine* place);
 
-/// cp.async: copies 4, 8 or 16 `bytes` from global to shared memory, zero-filling after the first source_bytes. Executes as late as
-/// possible, at the wait that completes its group.
+/// cp.async: copies 4, 8 or 16 `bytes` from global to shared memory, zero-filling after the first source_bytes.
+/// Executes as late as possible, at the wait that completes its group.
 void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address, uint32_t bytes, uint32_t source_bytes,
                 const SourceLine* place);
 void async_commit(Thread& thread);
@@ -137,7 +139,7 @@ void async_wait_all(Thread& thread);
 /// Reports a finding for a trap, a failed assert or an out-of-range indirect branch.
 [[noreturn]] void stop(Thread& thread, const SourceLine* place, const char* what);
 
-// --- registration ------------------------------------------------------------------------------------------------------
+// --- registration ----------------------------------------------------------------------------------------------------
 
 struct Parameter {
   uint32_t offset, bytes;  ///< in the parameter block
@@ -157,8 +159,8 @@ struct RegisteredKernel {
   explicit RegisteredKernel(const Kernel& kernel);
 };
 
-/// Registers a .global or .const variable by name, for cudaMemcpyToSymbol and kernels. Allocates its device memory before main and fills it
-/// from `initial`, or with zeros if that is null. `address` receives the device address.
+/// Registers a .global or .const variable by name, for cudaMemcpyToSymbol and kernels. Allocates its device memory
+/// before main and fills it from `initial`, or with zeros if that is null. `address` receives the device address.
 struct RegisteredVariable {
   RegisteredVariable(const char* name, uint64_t bytes, const void* initial, uint64_t* address);
 };

@@ -18,8 +18,8 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// CPU time between flagging a block and signalling it, and again before exiting the process. A block that calls the emulator at all will
-/// do so within this time.
+/// CPU time between flagging a block and signalling it, and again before exiting the process.
+/// A block that calls the emulator at all will do so within this time.
 double grace_seconds() { return std::min(1.0, settings().watchdog_s); }
 
 struct Entry {

@@ -9,9 +9,9 @@ namespace skewbench::cuda_on_cpu {
 
 struct Block;
 
-/// Watches the blocks that this OS thread runs in `block` for as long as this object exists. A block over its CPU time limit is flagged
-/// (Block::timed_out) and stops at its next emulator call. If it makes none, a signal interrupts it. If that fails, the process exits. Each
-/// path reports the kernel, block and thread.
+/// Watches the blocks that this OS thread runs in `block` for as long as this object exists.
+/// A block over its CPU time limit is flagged (Block::timed_out) and stops at its next emulator call. If it makes none,
+/// a signal interrupts it. If that fails, the process exits. Each path reports the kernel, block and thread.
 class Watched {
  public:
   explicit Watched(Block& block);

@@ -33,8 +33,8 @@ struct Capture {
 };
 
 std::map<cudaStream_t, Capture>& captures() {
-  static auto& by_stream =
-      *new std::map<cudaStream_t, Capture>;  // static objects may still free memory when the program ends
+  // Static objects may still free memory when the program ends.
+  static auto& by_stream = *new std::map<cudaStream_t, Capture>;
   return by_stream;
 }
 

@@ -1,6 +1,6 @@
-// Copies and fills. These are deferred wherever CUDA's documentation ("API synchronization behavior") allows: fills, copies on the device
-// and copies between the device and page-locked memory. A pageable source is read immediately and delivered later. Blocking copies and
-// copies to pageable memory complete before the call returns.
+// Copies and fills. These are deferred wherever CUDA's documentation ("API synchronization behavior") allows:
+// fills, copies on the device and copies between the device and page-locked memory. A pageable source is read
+// immediately and delivered later. Blocking copies and copies to pageable memory complete before the call returns.
 #include <cstring>
 #include <map>
 #include <memory>

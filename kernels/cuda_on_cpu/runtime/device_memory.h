@@ -1,5 +1,5 @@
-// Device memory for cudaMalloc. Its addresses are mapped without access rights, so host code that touches them crashes, as with a GPU. The
-// data is stored at address + device_offset (thread.h).
+// Device memory for cudaMalloc. Its addresses are mapped without access rights, so host code that touches them crashes,
+// as with a GPU. The data is stored at address + device_offset (thread.h).
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,8 @@ struct Allocation {
   uint64_t end() const { return begin + bytes; }
 };
 
-/// Allocates 256-byte aligned memory filled with 0xFF, at least kGap bytes from other allocations. Returns 0 if out of memory.
+/// Allocates 256-byte aligned memory filled with 0xFF, at least kGap bytes from other allocations.
+/// Returns 0 if out of memory.
 uint64_t allocate_device(uint64_t bytes, bool is_variable = false);
 /// Returns false unless a releasable allocation starts at `address`.
 bool release_device(uint64_t address);

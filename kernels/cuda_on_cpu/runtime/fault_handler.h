@@ -1,5 +1,5 @@
-// Handles memory faults. Host code that touches device memory gets a message before it crashes. An invalid unchecked access in a kernel
-// becomes a finding.
+// Handles memory faults. Host code that touches device memory gets a message before it crashes.
+// An invalid unchecked access in a kernel becomes a finding.
 #pragma once
 
 namespace skewbench::cuda_on_cpu {

@@ -1,8 +1,8 @@
 // Streams and events. Work executes as late as the program allows.
 //
-// An operation is queued with its dependencies: its predecessor in the stream, those implied by the default stream, and the events that its
-// stream waits for. It executes when the program waits for it or for a dependent operation, so a missing wait shows up as stale data.
-// SKEWBENCH_CUDA_STREAMS=eager executes everything immediately.
+// An operation is queued with its dependencies: its predecessor in the stream, those implied by the default stream,
+// and the events that its stream waits for. It executes when the program waits for it or for a dependent operation,
+// so a missing wait shows up as stale data. SKEWBENCH_CUDA_STREAMS=eager executes everything immediately.
 #pragma once
 
 #include <cuda_runtime_api.h>

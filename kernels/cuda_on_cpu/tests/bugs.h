@@ -36,7 +36,8 @@ template <void (*kernel)(float*), int blocks, int threads>
 void start(const BugData& data) {
   kernel<<<blocks, threads>>>(data.floats);
 }
-/// Defines a kernel that has a bug if kBug is true: BUG(name, blocks, threads, error, "expected text", ...) { ... data ... }
+/// Defines a kernel that has a bug if kBug is true:
+///   BUG(name, blocks, threads, error, "expected text", ...) { ... data ... }
 #define BUG(name, blocks, threads, error, ...)                                                                 \
   template <bool kBug>                                                                                         \
   __global__ void name(float* data);                                                                           \
@@ -59,10 +60,12 @@ inline __device__ void arrive(int barrier, int threads) {
 }
 #endif
 
-/// Launches a correct kernel with `bytes` of dynamic shared memory, with or without opting in. Returns the launch status.
+/// Launches a correct kernel with `bytes` of dynamic shared memory, with or without opting in.
+/// Returns the launch status.
 cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool opts_in);
 
-/// Runs full-mask collectives in a warp with 8 active lanes. The rest do not exist (40 threads) or have returned (64 threads).
+/// Runs full-mask collectives in a warp with 8 active lanes.
+/// The rest do not exist (40 threads) or have returned (64 threads).
 void start_partial_warp(const BugData& data, int threads);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -1,5 +1,6 @@
-// Test kernels for branches, jump tables, calls, parameters, addresses, variables, fences, printf, assert and trap. They use plain CUDA
-// where nvcc generates the intended instruction (a test verifies this) and inline assembly elsewhere.
+// Test kernels for branches, jump tables, calls, parameters, addresses, variables, fences, printf, assert and trap.
+// They use plain CUDA where nvcc generates the intended instruction (a test verifies this) and
+// inline assembly elsewhere.
 #include <cassert>
 #include <cstdio>
 
@@ -7,7 +8,7 @@
 
 namespace skewbench::cuda_on_cpu {
 
-// --- variables ---------------------------------------------------------------------------------------------------------
+// --- variables -------------------------------------------------------------------------------------------------------
 
 __device__ int32_t counters[4] = {10, 20, 30, -40};
 __device__ int32_t* pointers[3] = {&counters[2], nullptr, &counters[0]};
@@ -28,7 +29,7 @@ __global__ void variables(int64_t which, uint64_t* out) {
   out[6] = pointers[which + 1] == nullptr;
 }
 
-// --- branches and calls ---------------------------------------------------------------------------------------------------
+// --- branches and calls ----------------------------------------------------------------------------------------------
 
 /// A switch that nvcc compiles to a jump table.
 __global__ void table_of_branches(const int32_t* inputs, uint64_t* __restrict__ outputs) {
@@ -171,7 +172,7 @@ __global__ void exits(uint64_t* out) {
   out[threadIdx.x] = 2;
 }
 
-// --- positions, addresses, fences --------------------------------------------------------------------------------------------
+// --- positions, addresses, fences ------------------------------------------------------------------------------------
 
 __global__ void positions(uint64_t* out) {
   const uint32_t block = blockIdx.x + gridDim.x * (blockIdx.y + gridDim.y * blockIdx.z);

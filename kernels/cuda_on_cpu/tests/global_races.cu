@@ -50,8 +50,8 @@ __device__ bool is_last_block(float* data) {
   return is_last;
 }
 
-// The last block to arrive reads the others' writes. They release them with a fence followed by an atomic ticket. The fence must have
-// device scope and come after the write.
+// The last block to arrive reads the others' writes. They release them with a fence followed by an atomic ticket.
+// The fence must have device scope and come after the write.
 enum FenceKind { kFence, kNoFence, kFenceOfBlock, kFenceBefore };
 template <FenceKind fence_kind>
 __global__ void last_block_reads(float* data) {
@@ -119,8 +119,8 @@ BUG(reads_without_a_ticket, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 byte
   data[256 + 32 * blockIdx.x + threadIdx.x] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
 }
 
-// A compare-and-swap loop may start with a plain read, as in NVIDIA's headers, because it detects stale values. A concurrent plain write
-// would be lost.
+// A compare-and-swap loop may start with a plain read, as in NVIDIA's headers, because it detects stale values.
+// A concurrent plain write would be lost.
 BUG(addition_by_swap, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 bytes of global memory at") {
   auto* const at = reinterpret_cast<unsigned*>(data);
   if (kBug && blockIdx.x == 1 && threadIdx.x == 5) {

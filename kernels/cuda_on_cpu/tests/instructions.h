@@ -1,7 +1,8 @@
-// Declarations common to the instruction tests and their kernels: register types, case lists and the kernels themselves.
+// Declarations common to the instruction tests and their kernels: register types,
+// case lists and the kernels themselves.
 //
-// Each instruction that computes a value is listed with a reference formula. The lists are included twice: values.cu executes the
-// instruction, and values_cuda_test.cc evaluates the formula.
+// Each instruction that computes a value is listed with a reference formula.
+// The lists are included twice: values.cu executes the instruction, and values_cuda_test.cc evaluates the formula.
 //
 //   CASE1(D, A, text, e)            text d, a;            e in terms of a
 //   CASE2, CASE3, CASE4             the same with operands b, c, d
@@ -29,13 +30,14 @@ namespace skewbench::cuda_on_cpu {
 
 // X(name in the lists, inline assembly constraint, C++ type of the register, kind of values)
 // clang-format off
-#define CASE_TYPES(X)                                                                                              \
-  X(b8, "h", uint16_t, bits16) X(u8, "h", uint16_t, bits16) X(s8, "h", uint16_t, bits16) X(u16, "h", uint16_t, bits16) \
-  X(s16, "h", int16_t, bits16) X(b16, "h", uint16_t, bits16) X(u32, "r", uint32_t, bits32) X(s32, "r", int32_t, bits32) \
-  X(b32, "r", uint32_t, bits32) \
-  X(u64, "l", uint64_t, bits64) X(s64, "l", int64_t, bits64) X(b64, "l", uint64_t, bits64) X(f32, "f", float, real32)  \
-  X(f64, "d", double, real64) X(f16, "h", uint16_t, half) X(bf16, "h", uint16_t, brain) X(f16x2, "r", uint32_t, halves) \
-  X(bf16x2, "r", uint32_t, brains) X(tf32, "r", uint32_t, bits32) X(u5, "r", uint32_t, lane) X(s8bit, "r", int32_t, small)
+#define CASE_TYPES(X)                                                                            \
+  X(b8, "h", uint16_t, bits16) X(u8, "h", uint16_t, bits16) X(s8, "h", uint16_t, bits16)         \
+  X(u16, "h", uint16_t, bits16) X(s16, "h", int16_t, bits16) X(b16, "h", uint16_t, bits16)       \
+  X(u32, "r", uint32_t, bits32) X(s32, "r", int32_t, bits32) X(b32, "r", uint32_t, bits32)       \
+  X(u64, "l", uint64_t, bits64) X(s64, "l", int64_t, bits64) X(b64, "l", uint64_t, bits64)       \
+  X(f32, "f", float, real32) X(f64, "d", double, real64) X(f16, "h", uint16_t, half)             \
+  X(bf16, "h", uint16_t, brain) X(f16x2, "r", uint32_t, halves) X(bf16x2, "r", uint32_t, brains) \
+  X(tf32, "r", uint32_t, bits32) X(u5, "r", uint32_t, lane) X(s8bit, "r", int32_t, small)
 // clang-format on
 
 enum class Values { bits16, bits32, bits64, real32, real64, half, brain, halves, brains, lane, small, count };
@@ -145,21 +147,22 @@ KERNEL void copy_by_policies(const uint32_t* from, uint32_t* to);  ///< 4 words
 // --- warp.cu. outputs: [result][thread]
 KERNEL void barriers(uint32_t three, uint32_t count, uint64_t* outputs);
 KERNEL void arrivals(uint64_t* outputs);
-KERNEL void reductions(uint32_t from, uint32_t to,
-                       uint64_t* outputs);  ///< the predicate holds in threads `from` to `to`
+/// The predicate holds in threads `from` to `to`.
+KERNEL void reductions(uint32_t from, uint32_t to, uint64_t* outputs);
 KERNEL void shuffles(uint64_t* outputs);
 KERNEL void collectives(const int32_t* values, uint64_t* outputs);  ///< one value per thread
 KERNEL void lanes(uint64_t* outputs);
 
-// --- matrix.cu. d [16][8] = a [16][k] b [k][8] + c [16][8], all row-major; a and b have 16-bit elements, or 32-bit ones for tf32
+// --- matrix.cu. d [16][8] = a [16][k] b [k][8] + c [16][8], all row-major; a and b have 16-bit elements,
+// or 32-bit ones for tf32
 KERNEL void mma_f16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_f16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_bf16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_bf16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_tf32_4(const uint32_t* a, const uint32_t* b, float* c, float* d);
 KERNEL void mma_tf32_8(const uint32_t* a, const uint32_t* b, float* c, float* d);
-KERNEL void load_matrices(const uint16_t* matrices,
-                          uint32_t* outputs);  ///< four [8][8] inputs; outputs [14 registers][lane]
+/// Four [8][8] inputs; outputs [14 registers][lane].
+KERNEL void load_matrices(const uint16_t* matrices, uint32_t* outputs);
 /// Copies 16 bytes for each of 32 lanes to to[form][lane]. Forms 4, 5, 6, 9 and 10 zero-fill after source_bytes.
 KERNEL void copy_asynchronously(const char* from, uint32_t source_bytes, char* to);
 

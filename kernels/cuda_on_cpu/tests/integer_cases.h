@@ -47,41 +47,53 @@ CASE3(s32, u32, u32, s32, "dp4a.s32.s32", reference::dot_of_bytes(a, true, b, tr
 CASE3(s32, u32, u32, s32, "dp4a.u32.s32", reference::dot_of_bytes(a, false, b, true) + c)
 CASE3(s32, u32, u32, s32, "dp4a.s32.u32", reference::dot_of_bytes(a, true, b, false) + c)
 
-// Extended precision: three-word chains such as {a, b, c} + {b, c, a}, whose highest word is the result. The T and S variants differ only
-// in the instruction's type.
-#define CHAINS(T, W)                                                                                                  \
-  RAW3(T, T, T, T, "{ .reg ." #T " x, y; add.cc." #T " x, %3, %1; addc.cc." #T " y, %2, %3; addc." #T " %0, %1, %2; }", \
-       W(a) + b + ((W(b) + c + ((W(c) + a) >> (8 * sizeof(T)))) >> (8 * sizeof(T))))                                  \
-  RAW3(T, T, T, T, "{ .reg ." #T " x, y; add.cc." #T " x, %3, %1; addc.cc." #T " %0, %2, %3; }",                      \
-       W(b) + c + ((W(c) + a) >> (8 * sizeof(T))))                                                                    \
-  RAW3(T, T, T, T, "{ .reg ." #T " x, y; sub.cc." #T " x, %3, %1; subc.cc." #T " y, %2, %3; subc." #T " %0, %1, %2; }", \
-       W(a) - b - (W(b) < W(c) + (c < a)))                                                                            \
-  RAW3(T, T, T, T, "{ .reg ." #T " x, y; sub.cc." #T " x, %3, %1; subc.cc." #T " %0, %2, %3; }", W(b) - c - (c < a))  \
-  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.lo.cc." #T " x, %1, %2, %3; madc.hi." #T " %0, %1, %2, %3; }",              \
-       W((W(a) * b) >> (8 * sizeof(T))) + c + ((W(T(W(a) * b)) + c) >> (8 * sizeof(T))))                              \
-  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.hi.cc." #T " x, %1, %2, %3; madc.lo." #T " %0, %1, %2, %3; }",              \
-       W(a) * b + c + ((((W(a) * b) >> (8 * sizeof(T))) + c) >> (8 * sizeof(T))))                                     \
-  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.lo.cc." #T " x, %1, %2, %3; madc.hi.cc." #T " x, %1, %2, %3; addc." #T " %0, %1, 0; }", \
+// Extended precision: three-word chains such as {a, b, c} + {b, c, a}, whose highest word is the result.
+// The T and S variants differ only in the instruction's type.
+#define CHAINS(T, W)                                                                                                   \
+  RAW3(T, T, T, T,                                                                                                     \
+       "{ .reg ." #T " x, y; add.cc." #T " x, %3, %1; addc.cc." #T " y, %2, %3; addc." #T " %0, %1, %2; }",            \
+       W(a) + b + ((W(b) + c + ((W(c) + a) >> (8 * sizeof(T)))) >> (8 * sizeof(T))))                                   \
+  RAW3(T, T, T, T, "{ .reg ." #T " x, y; add.cc." #T " x, %3, %1; addc.cc." #T " %0, %2, %3; }",                       \
+       W(b) + c + ((W(c) + a) >> (8 * sizeof(T))))                                                                     \
+  RAW3(T, T, T, T,                                                                                                     \
+       "{ .reg ." #T " x, y; sub.cc." #T " x, %3, %1; subc.cc." #T " y, %2, %3; subc." #T " %0, %1, %2; }",            \
+       W(a) - b - (W(b) < W(c) + (c < a)))                                                                             \
+  RAW3(T, T, T, T, "{ .reg ." #T " x, y; sub.cc." #T " x, %3, %1; subc.cc." #T " %0, %2, %3; }", W(b) - c - (c < a))   \
+  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.lo.cc." #T " x, %1, %2, %3; madc.hi." #T " %0, %1, %2, %3; }",               \
+       W((W(a) * b) >> (8 * sizeof(T))) + c + ((W(T(W(a) * b)) + c) >> (8 * sizeof(T))))                               \
+  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.hi.cc." #T " x, %1, %2, %3; madc.lo." #T " %0, %1, %2, %3; }",               \
+       W(a) * b + c + ((((W(a) * b) >> (8 * sizeof(T))) + c) >> (8 * sizeof(T))))                                      \
+  RAW3(T, T, T, T,                                                                                                     \
+       "{ .reg ." #T " x; mad.lo.cc." #T " x, %1, %2, %3; madc.hi.cc." #T " x, %1, %2, %3; addc." #T " %0, %1, 0; }",  \
        W(a) + ((W((W(a) * b) >> (8 * sizeof(T))) + c + ((W(T(W(a) * b)) + c) >> (8 * sizeof(T)))) >> (8 * sizeof(T)))) \
-  RAW3(T, T, T, T, "{ .reg ." #T " x; mad.hi.cc." #T " x, %1, %2, %3; madc.lo.cc." #T " x, %1, %2, %3; addc." #T " %0, %1, 0; }", \
+  RAW3(T, T, T, T,                                                                                                     \
+       "{ .reg ." #T " x; mad.hi.cc." #T " x, %1, %2, %3; madc.lo.cc." #T " x, %1, %2, %3; addc." #T " %0, %1, 0; }",  \
        W(a) + ((W(T(W(a) * b)) + c + ((((W(a) * b) >> (8 * sizeof(T))) + c) >> (8 * sizeof(T)))) >> (8 * sizeof(T))))
 CHAINS(u32, u64)
 CHAINS(u64, u128)
 
 // Signed words carry like unsigned ones; only the high half of a product differs.
 #define SIGNED_CHAINS(S, U, W)                                                                                        \
-  RAW3(S, S, S, S, "{ .reg ." #S " x, y; add.cc." #S " x, %3, %1; addc.cc." #S " y, %2, %3; addc." #S " %0, %1, %2; }", \
+  RAW3(S, S, S, S,                                                                                                    \
+       "{ .reg ." #S " x, y; add.cc." #S " x, %3, %1; addc.cc." #S " y, %2, %3; addc." #S " %0, %1, %2; }",           \
        W(U(a)) + U(b) + ((W(U(b)) + U(c) + ((W(U(c)) + U(a)) >> (8 * sizeof(U)))) >> (8 * sizeof(U))))                \
-  RAW3(S, S, S, S, "{ .reg ." #S " x, y; sub.cc." #S " x, %3, %1; subc.cc." #S " y, %2, %3; subc." #S " %0, %1, %2; }", \
+  RAW3(S, S, S, S,                                                                                                    \
+       "{ .reg ." #S " x, y; sub.cc." #S " x, %3, %1; subc.cc." #S " y, %2, %3; subc." #S " %0, %1, %2; }",           \
        W(U(a)) - U(b) - (W(U(b)) < W(U(c)) + (U(c) < U(a))))                                                          \
   RAW3(S, S, S, S, "{ .reg ." #S " x; mad.lo.cc." #S " x, %1, %2, %3; madc.hi." #S " %0, %1, %2, %3; }",              \
        W((s128(a) * b) >> (8 * sizeof(U))) + U(c) + ((W(U(s128(a) * b)) + U(c)) >> (8 * sizeof(U))))                  \
   RAW3(S, S, S, S, "{ .reg ." #S " x; mad.hi.cc." #S " x, %1, %2, %3; madc.lo." #S " %0, %1, %2, %3; }",              \
        U(s128(a) * b) + W(U(c)) + ((W(U((s128(a) * b) >> (8 * sizeof(U)))) + U(c)) >> (8 * sizeof(U))))               \
-  RAW3(S, S, S, S, "{ .reg ." #S " x; mad.lo.cc." #S " x, %1, %2, %3; madc.hi.cc." #S " x, %1, %2, %3; addc." #S " %0, %1, 0; }", \
-       W(U(a)) + ((W(U((s128(a) * b) >> (8 * sizeof(U)))) + U(c) + ((W(U(s128(a) * b)) + U(c)) >> (8 * sizeof(U)))) >> (8 * sizeof(U)))) \
-  RAW3(S, S, S, S, "{ .reg ." #S " x; mad.hi.cc." #S " x, %1, %2, %3; madc.lo.cc." #S " x, %1, %2, %3; addc." #S " %0, %1, 0; }", \
-       W(U(a)) + ((W(U(s128(a) * b)) + U(c) + ((W(U((s128(a) * b) >> (8 * sizeof(U)))) + U(c)) >> (8 * sizeof(U)))) >> (8 * sizeof(U))))
+  RAW3(S, S, S, S,                                                                                                    \
+       "{ .reg ." #S " x; mad.lo.cc." #S " x, %1, %2, %3; madc.hi.cc." #S " x, %1, %2, %3; addc." #S " %0, %1, 0; }", \
+       W(U(a)) +                                                                                                      \
+           ((W(U((s128(a) * b) >> (8 * sizeof(U)))) + U(c) +                                                          \
+               ((W(U(s128(a) * b)) + U(c)) >> (8 * sizeof(U)))) >> (8 * sizeof(U))))                                  \
+  RAW3(S, S, S, S,                                                                                                    \
+       "{ .reg ." #S " x; mad.hi.cc." #S " x, %1, %2, %3; madc.lo.cc." #S " x, %1, %2, %3; addc." #S " %0, %1, 0; }", \
+       W(U(a)) +                                                                                                      \
+           ((W(U(s128(a) * b)) + U(c) +                                                                               \
+               ((W(U((s128(a) * b) >> (8 * sizeof(U)))) + U(c)) >> (8 * sizeof(U)))) >> (8 * sizeof(U))))
 SIGNED_CHAINS(s32, u32, u64)
 SIGNED_CHAINS(s64, u64, u128)
 
@@ -136,6 +148,8 @@ CASE4(b32, b32, b32, u32, u32, "bfi.b32", reference::inserted<u32>(a, b, c, d))
 CASE4(b64, b64, b64, u32, u32, "bfi.b64", reference::inserted<u64>(a, b, c, d))
 CASE3(b32, b32, b32, u32, "prmt.b32", reference::permuted(a, b, c))
 
-#define LOGIC_OF_THREE(table) RAW3(b32, b32, b32, b32, "lop3.b32 %0, %1, %2, %3, " #table ";", reference::looked_up(a, b, c, table))
-LOGIC_OF_THREE(0x00) LOGIC_OF_THREE(0xff) LOGIC_OF_THREE(0x80) LOGIC_OF_THREE(0x01) LOGIC_OF_THREE(0x96) LOGIC_OF_THREE(0xe8)
+#define LOGIC_OF_THREE(table) \
+  RAW3(b32, b32, b32, b32, "lop3.b32 %0, %1, %2, %3, " #table ";", reference::looked_up(a, b, c, table))
+LOGIC_OF_THREE(0x00) LOGIC_OF_THREE(0xff) LOGIC_OF_THREE(0x80) LOGIC_OF_THREE(0x01) LOGIC_OF_THREE(0x96)
+LOGIC_OF_THREE(0xe8)
 LOGIC_OF_THREE(0xca) LOGIC_OF_THREE(0x1b) LOGIC_OF_THREE(0x2d)

@@ -1,5 +1,5 @@
-// Executes every supported form of mma, ldmatrix and cp.async with one warp. Fragments are gathered element by element following the PTX
-// ISA's tables, so only the instruction itself is under test.
+// Executes every supported form of mma, ldmatrix and cp.async with one warp. Fragments are gathered element by element
+// following the PTX ISA's tables, so only the instruction itself is under test.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {

@@ -46,7 +46,8 @@ TEST(Matrix, MultiplyAndAdd) {
   check_mma<u32>(mma_tf32_8, 8, f32_bits);
 }
 
-// A tensor core sees only the upper 19 bits of a tf32: kernels that forget to round must not get more accuracy than on a GPU.
+// A tensor core sees only the upper 19 bits of a tf32: kernels that forget to round must not get more accuracy than
+// on a GPU.
 TEST(Matrix, Tf32HasTenBitsOfMantissa) {
   const Device<u32> a(std::vector<u32>(16 * 4, pattern(1 + 0x1p-11f))), b(std::vector<u32>(4 * 8, pattern(1.0f)));
   const Device<f32> c(std::vector<f32>(128, 0)), d(std::vector<f32>(128, NAN));

@@ -1,5 +1,5 @@
-// Executes the loads, stores and atomic operations of memory_cases.h. Each thread has its own 16-byte slot in every space, so cases do not
-// interfere.
+// Executes the loads, stores and atomic operations of memory_cases.h.
+// Each thread has its own 16-byte slot in every space, so cases do not interfere.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {

@@ -1,4 +1,5 @@
-// Out-of-bounds and misaligned accesses, reads of uninitialised shared memory, and accesses to the destination of a pending cp.async.
+// Out-of-bounds and misaligned accesses, reads of uninitialised shared memory, and accesses to the destination of
+// a pending cp.async.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {

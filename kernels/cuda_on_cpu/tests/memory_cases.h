@@ -1,8 +1,8 @@
-// Cases for loads, stores and atomic operations. Like the lists of instructions.h, this one is included twice: memory.cu executes the
-// cases, and memory_cuda_test.cc computes the expected results.
+// Cases for loads, stores and atomic operations. Like the lists of instructions.h, this one is included twice:
+// memory.cu executes the cases, and memory_cuda_test.cc computes the expected results.
 //
-// Each thread has two 16-byte slots in every space: a prefilled one for loads and one for stores and atomics. S is the space:
-// GLOBAL, SHARED, LOCAL, CONSTANT, or GENERIC_* of those.
+// Each thread has two 16-byte slots in every space: a prefilled one for loads and one for stores and atomics.
+// S is the space: GLOBAL, SHARED, LOCAL, CONSTANT, or GENERIC_* of those.
 //   LOAD(S, D, n, text)           text {d ...}, [address];    n elements of type D
 //   STORE(S, D, n, text)          text [address], {d ...};    into bytes prefilled with 0xee
 //   LOAD_BY_POLICY, STORE_BY_POLICY  the same with a cache policy as last operand
@@ -14,7 +14,8 @@
 
 #define EACH_TYPE(X) \
   X(b8) X(b16) X(b32) X(b64) X(u8) X(u16) X(u32) X(u64) X(s8) X(s16) X(s32) X(s64) X(f32) X(f64)
-#define EACH_VECTOR(X, n) X(b8, n) X(b16, n) X(b32, n) X(u8, n) X(u16, n) X(u32, n) X(s8, n) X(s16, n) X(s32, n) X(f32, n)
+#define EACH_VECTOR(X, n) \
+  X(b8, n) X(b16, n) X(b32, n) X(u8, n) X(u16, n) X(u32, n) X(s8, n) X(s16, n) X(s32, n) X(f32, n)
 #define EACH_PAIR(X) EACH_VECTOR(X, 2) X(b64, 2) X(u64, 2) X(s64, 2) X(f64, 2)
 #define VECTOR_1
 #define VECTOR_2 ".v2"
@@ -37,8 +38,10 @@ EACH_PAIR(VECTOR_LOADS_AND_STORES) EACH_VECTOR(VECTOR_LOADS_AND_STORES, 4)
 EACH_TYPE(ATOMIC_LIKE)
 
 // Spaces
-#define IN_SHARED(T, n) LOAD(SHARED, T, n, "ld.shared" VECTOR_##n "." #T) STORE(SHARED, T, n, "st.shared" VECTOR_##n "." #T)
-IN_SHARED(s8, 1) IN_SHARED(u16, 1) IN_SHARED(f32, 1) IN_SHARED(u64, 1) IN_SHARED(f32, 4) IN_SHARED(b16, 4) IN_SHARED(f64, 2)
+#define IN_SHARED(T, n) \
+  LOAD(SHARED, T, n, "ld.shared" VECTOR_##n "." #T) STORE(SHARED, T, n, "st.shared" VECTOR_##n "." #T)
+IN_SHARED(s8, 1) IN_SHARED(u16, 1) IN_SHARED(f32, 1) IN_SHARED(u64, 1) IN_SHARED(f32, 4) IN_SHARED(b16, 4)
+IN_SHARED(f64, 2)
 IN_SHARED(u32, 2)
 LOAD(SHARED, u32, 1, "ld.shared::cta.u32") LOAD(LOCAL, u32, 1, "ld.local.u32") LOAD(LOCAL, f32, 4, "ld.local.v4.f32")
 LOAD(CONSTANT, u32, 1, "ld.const.u32") LOAD(CONSTANT, f32, 4, "ld.const.v4.f32")
@@ -69,7 +72,8 @@ EVICTED("evict_normal") EVICTED("evict_unchanged") EVICTED("evict_first") EVICTE
   LOAD(GLOBAL, u32, 4, "ld.global.nc.L2::" bytes ".v4.u32")                   \
   LOAD(GLOBAL, u32, 2, "ld.relaxed.sys.global.L2::" bytes ".v2.u32")
 PREFETCHED("64B") PREFETCHED("128B") PREFETCHED("256B")
-LOAD_BY_POLICY(GLOBAL, u32, 1, "ld.global.L2::cache_hint.u32") LOAD_BY_POLICY(GLOBAL, u32, 4, "ld.global.nc.L2::cache_hint.L2::128B.v4.u32")
+LOAD_BY_POLICY(GLOBAL, u32, 1, "ld.global.L2::cache_hint.u32")
+LOAD_BY_POLICY(GLOBAL, u32, 4, "ld.global.nc.L2::cache_hint.L2::128B.v4.u32")
 LOAD_BY_POLICY(GLOBAL, u32, 2, "ld.global.nc.L1::no_allocate.L2::cache_hint.v2.u32")
 LOAD_BY_POLICY(GLOBAL, u32, 1, "ld.relaxed.gpu.global.L2::cache_hint.u32")
 STORE_BY_POLICY(GLOBAL, u32, 1, "st.global.L2::cache_hint.u32")
@@ -91,7 +95,9 @@ STORE(SHARED, u32, 2, "st.relaxed.cta.shared::cta.v2.u32") STORE(GLOBAL, u32, 4,
   RED(S, T, "red" space "." op "." #T, e)
 #define SUM(T) BOTH(GLOBAL, T, ".global", "add", v + b)
 #define ENDS(T) BOTH(GLOBAL, T, ".global", "min", std::min(v, b)) BOTH(GLOBAL, T, ".global", "max", std::max(v, b))
-#define LOGIC(T) BOTH(GLOBAL, T, ".global", "and", v & b) BOTH(GLOBAL, T, ".global", "or", v | b) BOTH(GLOBAL, T, ".global", "xor", v ^ b) \
+#define LOGIC(T)                                                                   \
+  BOTH(GLOBAL, T, ".global", "and", v & b) BOTH(GLOBAL, T, ".global", "or", v | b) \
+  BOTH(GLOBAL, T, ".global", "xor", v ^ b)                                         \
   ATOM(GLOBAL, T, "atom.global.exch." #T, b) CAS(GLOBAL, T, "atom.global.cas." #T)
 SUM(u32) SUM(s32) SUM(u64) SUM(f32) SUM(f64)
 ENDS(u32) ENDS(s32) ENDS(u64) ENDS(s64)
@@ -108,9 +114,11 @@ BOTH(GLOBAL, f16x2, ".global", "add.noftz", reference::in_halves([](f16 x,
   RED(GLOBAL, T, "red.relaxed.cta.global." op "." #T, e)                                                 \
   ATOM(GLOBAL, T, "atom.acquire.cta.global." op "." #T, e) BOTH(GLOBAL, T, ".release.sys.global", op, e)   \
   ATOM(GLOBAL, T, "atom.acq_rel.gpu.global." op "." #T, e)
-EVERYWHERE(u32, "add", v + b) EVERYWHERE(u32, "max", std::max(v, b)) EVERYWHERE(b32, "or", v | b) EVERYWHERE(u32, "inc", v >= b ? 0 : v + 1)
+EVERYWHERE(u32, "add", v + b) EVERYWHERE(u32, "max", std::max(v, b)) EVERYWHERE(b32, "or", v | b)
+EVERYWHERE(u32, "inc", v >= b ? 0 : v + 1)
 EVERYWHERE(f16x2, "add.noftz", reference::in_halves([](f16 x,
     f16 y) { return reference::to_f16(reference::half_value(x) + reference::half_value(y)); }, v, b))
-CAS(SHARED, b32, "atom.shared.cas.b32") CAS(SHARED, b32, "atom.shared::cta.cas.b32") CAS(GENERIC_SHARED, b64, "atom.cas.b64")
+CAS(SHARED, b32, "atom.shared.cas.b32") CAS(SHARED, b32, "atom.shared::cta.cas.b32")
+CAS(GENERIC_SHARED, b64, "atom.cas.b64")
 CAS(GLOBAL, b32, "atom.relaxed.gpu.global.cas.b32") CAS(GLOBAL, b32, "atom.acquire.cta.global.cas.b32")
 CAS(GLOBAL, b32, "atom.release.sys.global.cas.b32") CAS(GLOBAL, b32, "atom.acq_rel.gpu.global.cas.b32")

@@ -1,26 +1,35 @@
 // Cases for instructions.h: arithmetic of f32, f64, f16, bf16 and pairs of halves.
 // clang-format off
 
-// Every rounding mode, with and without flushing and saturation. F is the operation on doubles, exact or rounded in that mode. M is the
-// mode's name in <cfenv>.
-#define SUMS(text, M)                                                                                             \
-  CASE2(f32, f32, f32, "add" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) + b; }))    \
-  CASE2(f32, f32, f32, "sub" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) - b; }))    \
-  CASE2(f32, f32, f32, "mul" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) * b; }))    \
-  CASE2(f32, f32, f32, "add" text "ftz.f32", FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) + FTZ(b); })))         \
-  CASE2(f32, f32, f32, "sub" text "ftz.f32", FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) - FTZ(b); })))         \
-  CASE2(f32, f32, f32, "mul" text "ftz.f32", FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) * FTZ(b); })))         \
-  CASE2(f32, f32, f32, "add" text "sat.f32", SAT(reference::rounded(M, [&] { return reference::at_run_time(a) + b; }))) \
-  CASE2(f32, f32, f32, "sub" text "sat.f32", SAT(reference::rounded(M, [&] { return reference::at_run_time(a) - b; }))) \
-  CASE2(f32, f32, f32, "mul" text "sat.f32", SAT(reference::rounded(M, [&] { return reference::at_run_time(a) * b; })))
-#define FUSED(text, M)                                                                                            \
-  CASE3(f32, f32, f32, f32, "fma" text "f32", reference::rounded(M, [&] { return std::fma(reference::at_run_time(a), b, c); })) \
-  CASE3(f32, f32, f32, f32, "fma" text "ftz.f32", FTZ(reference::rounded(M, [&] { return std::fma(reference::at_run_time(FTZ(a)), \
-      FTZ(b), FTZ(c)); }))) \
-  CASE3(f32, f32, f32, f32, "fma" text "sat.f32", SAT(reference::rounded(M, [&] { return std::fma(reference::at_run_time(a), b, c); })))
+// Every rounding mode, with and without flushing and saturation.
+// F is the operation on doubles, exact or rounded in that mode. M is the mode's name in <cfenv>.
+#define SUMS(text, M)                                                                                          \
+  CASE2(f32, f32, f32, "add" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) + b; })) \
+  CASE2(f32, f32, f32, "sub" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) - b; })) \
+  CASE2(f32, f32, f32, "mul" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) * b; })) \
+  CASE2(f32, f32, f32, "add" text "ftz.f32",                                                                   \
+        FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) + FTZ(b); })))                   \
+  CASE2(f32, f32, f32, "sub" text "ftz.f32",                                                                   \
+        FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) - FTZ(b); })))                   \
+  CASE2(f32, f32, f32, "mul" text "ftz.f32",                                                                   \
+        FTZ(reference::rounded(M, [&] { return reference::at_run_time(FTZ(a)) * FTZ(b); })))                   \
+  CASE2(f32, f32, f32, "add" text "sat.f32",                                                                   \
+        SAT(reference::rounded(M, [&] { return reference::at_run_time(a) + b; })))                             \
+  CASE2(f32, f32, f32, "sub" text "sat.f32",                                                                   \
+        SAT(reference::rounded(M, [&] { return reference::at_run_time(a) - b; })))                             \
+  CASE2(f32, f32, f32, "mul" text "sat.f32",                                                                   \
+        SAT(reference::rounded(M, [&] { return reference::at_run_time(a) * b; })))
+#define FUSED(text, M)                                                                                        \
+  CASE3(f32, f32, f32, f32, "fma" text "f32",                                                                 \
+        reference::rounded(M, [&] { return std::fma(reference::at_run_time(a), b, c); }))                     \
+  CASE3(f32, f32, f32, f32, "fma" text "ftz.f32",                                                             \
+        FTZ(reference::rounded(M, [&] { return std::fma(reference::at_run_time(FTZ(a)), FTZ(b), FTZ(c)); }))) \
+  CASE3(f32, f32, f32, f32, "fma" text "sat.f32",                                                             \
+        SAT(reference::rounded(M, [&] { return std::fma(reference::at_run_time(a), b, c); })))
 #define FTZ(x) reference::flushed(x)
 #define SAT(x) reference::saturated(x)
-SUMS(".", FE_TONEAREST) SUMS(".rn.", FE_TONEAREST) SUMS(".rz.", FE_TOWARDZERO) SUMS(".rm.", FE_DOWNWARD) SUMS(".rp.", FE_UPWARD)
+SUMS(".", FE_TONEAREST) SUMS(".rn.", FE_TONEAREST) SUMS(".rz.", FE_TOWARDZERO) SUMS(".rm.", FE_DOWNWARD)
+SUMS(".rp.", FE_UPWARD)
 FUSED(".rn.", FE_TONEAREST) FUSED(".rz.", FE_TOWARDZERO) FUSED(".rm.", FE_DOWNWARD) FUSED(".rp.", FE_UPWARD)
 
 CASE2(f64, f64, f64, "add.f64", a + b)
@@ -52,7 +61,8 @@ CASE1(f64, f64, "rsqrt.approx.ftz.f64", 1 / std::sqrt(a))
 #define FUNCTION(name, e) \
   CASE1(f32, f32, name ".approx.f32", static_cast<f32>([](long double x) { return e; }(a))) \
   CASE1(f32, f32, name ".approx.ftz.f32", FTZ(static_cast<f32>([](long double x) { return e; }(FTZ(a)))))
-FUNCTION("rsqrt", 1 / std::sqrt(x)) FUNCTION("ex2", std::exp2(x)) FUNCTION("lg2", std::log2(x)) FUNCTION("sin", std::sin(x))
+FUNCTION("rsqrt", 1 / std::sqrt(x)) FUNCTION("ex2", std::exp2(x)) FUNCTION("lg2", std::log2(x))
+FUNCTION("sin", std::sin(x))
 FUNCTION("cos", std::cos(x))
 CASE1(f32, f32, "tanh.approx.f32", std::tanh(static_cast<long double>(a)))
 
@@ -78,18 +88,21 @@ CASE2(f32, f32, f32, "max.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -refe
 CASE2(f32, f32, f32, "min.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : reference::smaller(FTZ(a), FTZ(b)))
 CASE2(f32, f32, f32, "max.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -reference::smaller(-FTZ(a), -FTZ(b)))
 
-// --- halves. V(x) converts to a type in which every operation on halves is exact. Pairs apply the formula to both elements.
+// --- halves. V(x) converts to a type in which every operation on halves is exact.
+// Pairs apply the formula to both elements.
 
 #define V(x) reference::half_value(x)
 #define HALF1(F, text, e)                             \
   CASE1(F, F, text "." #F, reference::to_##F(e))      \
   CASE1(F##x2, F##x2, text "." #F "x2", reference::in_halves([](F a) { return reference::to_##F(e); }, a))
-#define HALF2(F, text, e)                             \
-  CASE2(F, F, F, text "." #F, reference::to_##F(e))   \
-  CASE2(F##x2, F##x2, F##x2, text "." #F "x2", reference::in_halves([](F a, F b) { return reference::to_##F(e); }, a, b))
-#define HALF3(F, text, e)                                \
-  CASE3(F, F, F, F, text "." #F, reference::to_##F(e))   \
-  CASE3(F##x2, F##x2, F##x2, F##x2, text "." #F "x2", reference::in_halves([](F a, F b, F c) { return reference::to_##F(e); }, a, b, c))
+#define HALF2(F, text, e)                           \
+  CASE2(F, F, F, text "." #F, reference::to_##F(e)) \
+  CASE2(F##x2, F##x2, F##x2, text "." #F "x2",      \
+        reference::in_halves([](F a, F b) { return reference::to_##F(e); }, a, b))
+#define HALF3(F, text, e)                              \
+  CASE3(F, F, F, F, text "." #F, reference::to_##F(e)) \
+  CASE3(F##x2, F##x2, F##x2, F##x2, text "." #F "x2",  \
+        reference::in_halves([](F a, F b, F c) { return reference::to_##F(e); }, a, b, c))
 
 HALF2(f16, "add", V(a) + V(b))
 HALF2(f16, "add.rn", V(a) + V(b))

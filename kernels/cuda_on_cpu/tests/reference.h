@@ -1,5 +1,5 @@
-// An independent reference for PTX instructions. Unlike the emulator, it works bit by bit as in the PTX ISA, uses the CPU's rounding modes
-// and looks up halves in tables.
+// An independent reference for PTX instructions. Unlike the emulator, it works bit by bit as in the PTX ISA,
+// uses the CPU's rounding modes and looks up halves in tables.
 #pragma once
 
 #include <algorithm>
@@ -64,7 +64,7 @@ enum bf16 : u16 {};
 enum f16x2 : u32 {};
 enum bf16x2 : u32 {};
 
-// --- integers and bits -------------------------------------------------------------------------------------------------
+// --- integers and bits -----------------------------------------------------------------------------------------------
 
 /// The value of the lowest 24 bits in two's complement.
 inline s64 low_24(s32 a) {
@@ -166,7 +166,7 @@ D clamped_to(S a) {
   return static_cast<D>(std::clamp(s128{a}, low, high));
 }
 
-// --- floats ------------------------------------------------------------------------------------------------------------
+// --- floats ----------------------------------------------------------------------------------------------------------
 
 inline u32 pattern(f32 x) {
   u32 bits;
@@ -212,7 +212,7 @@ T smaller(T a, T b) {
   return b < a ? b : a;
 }
 
-// --- halves ------------------------------------------------------------------------------------------------------------
+// --- halves ----------------------------------------------------------------------------------------------------------
 
 /// Decodes sign, exponent and mantissa.
 inline long double decoded(u32 bits, int exponent_bits, int mantissa_bits) {

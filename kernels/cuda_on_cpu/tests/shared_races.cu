@@ -1,5 +1,5 @@
-// Races in shared memory that a block barrier or __syncwarp() would prevent. Also covers synchronisation of only some threads, by partial
-// masks and named barriers.
+// Races in shared memory that a block barrier or __syncwarp() would prevent.
+// Also covers synchronisation of only some threads, by partial masks and named barriers.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -84,7 +84,8 @@ BUG(warp_collective_for_a_block, 1, kBlock, cudaErrorLaunchFailure, "race: a ", 
   data[t] = sum + s[kBug ? kBlock - 1 - t : t ^ 1];
 }
 
-// Every thread reads the word before one writes it. The last to resume after the barrier is 94 in forward order and 1 in reversed.
+// Every thread reads the word before one writes it. The last to resume after the barrier is 94 in forward order and
+// 1 in reversed.
 template <bool kBug, unsigned writer>
 __global__ void broadcast_then_write(float* data) {
   __shared__ float s[1];

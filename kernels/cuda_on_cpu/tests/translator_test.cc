@@ -1,4 +1,5 @@
-// Tests that the translator parses each construct that nvcc emits, and rejects unknown ones with the line, name and kernel.
+// Tests that the translator parses each construct that nvcc emits, and rejects unknown ones with the line,
+// name and kernel.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
-// Executes the case lists described in instructions.h, with one kernel per list and one thread per operand combination. Inline assembly
-// ensures that nvcc accepts every instruction that the translator supports.
+// Executes the case lists described in instructions.h, with one kernel per list and one thread per operand combination.
+// Inline assembly ensures that nvcc accepts every instruction that the translator supports.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {

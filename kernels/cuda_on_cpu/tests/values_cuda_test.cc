@@ -1,5 +1,5 @@
-// Compares every value-computing instruction with its formula (instructions.h) on all combinations of edge values. Also checks that the
-// tests execute every supported instruction.
+// Compares every value-computing instruction with its formula (instructions.h) on all combinations of edge values.
+// Also checks that the tests execute every supported instruction.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -245,7 +245,7 @@ std::vector<Bits> operands() {
   return all;
 }
 
-// --- comparison -------------------------------------------------------------------------------------------------------
+// --- comparison ------------------------------------------------------------------------------------------------------
 
 bool both_nan(const std::string& type, Bits a, Bits b) {
   if (type == "f32") return std::isnan(from_bits<float>(a)) && std::isnan(from_bits<float>(b));
@@ -293,15 +293,16 @@ TEST(Values, CompareAndConvert) { check(compare_and_convert_cases, kCompareAndCo
 }  // namespace
 }  // namespace skewbench::cuda_on_cpu
 
-// Coverage: every instruction in the test kernels' PTX is matched against the translator's table. A row, type, modifier or omitted modifier
-// that never occurs is untested.
+// Coverage: every instruction in the test kernels' PTX is matched against the translator's table.
+// A row, type, modifier or omitted modifier that never occurs is untested.
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
 /// The words seen for each row and slot. "" is an omitted optional slot.
 using Seen = std::map<const Row*, std::vector<std::set<std::string>>>;
 
-/// <build>/cuda/kernels/cuda_on_cpu/tests, derived from this program's path <build>/cuda_on_cpu/tests/kernels/cuda_on_cpu/tests/<name>
+/// <build>/cuda/kernels/cuda_on_cpu/tests, derived from this program's path
+/// <build>/cuda_on_cpu/tests/kernels/cuda_on_cpu/tests/<name>
 std::filesystem::path ptx_folder() {
   const std::filesystem::path program = std::filesystem::read_symlink("/proc/self/exe");
   return program.parent_path() / "../../../../../cuda/kernels/cuda_on_cpu/tests";

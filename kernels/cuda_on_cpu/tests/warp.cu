@@ -1,5 +1,5 @@
-// Executes every supported barrier and warp collective in one block of two warps. Threads pass a word through shared memory at each
-// barrier, so a barrier that fails to wait causes a wrong value and a race.
+// Executes every supported barrier and warp collective in one block of two warps. Threads pass a word through shared
+// memory at each barrier, so a barrier that fails to wait causes a wrong value and a race.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {

@@ -19,8 +19,8 @@ std::string values(Emitter& emitter, const std::vector<Operand>& elements, Type 
   return list;
 }
 
-/// mma d, a, b, c. A 32-bit register holds two f16 or bf16, or one tf32; a has 16 x K elements, b K x 8, c and d 16 x 8, on 32
-/// lanes.
+/// mma d, a, b, c. A 32-bit register holds two f16 or bf16, or one tf32; a has 16 x K elements, b K x 8,
+/// c and d 16 x 8, on 32 lanes.
 void emit_mma(Emitter& emitter, const Instruction& instruction) {
   const std::string& shape = instruction.choice("shape");
   const unsigned k = static_cast<unsigned>(std::stoul(shape.substr(shape.find('k') + 1)));

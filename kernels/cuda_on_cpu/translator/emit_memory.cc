@@ -1,8 +1,9 @@
 // Loads, stores, atomics.
 //
-// Cache operators and hints (.ca .cg .cs .lu .cv .nc .wb .wt, .L1::*, .L2::*) do not affect values here. Nor do .weak .volatile .relaxed
-// .acquire .release .acq_rel and their scopes, because a block runs on one core and atomics are sequentially consistent. The race detector
-// does distinguish atomic accesses, and treats a release as starting with a fence.
+// Cache operators and hints (.ca .cg .cs .lu .cv .nc .wb .wt, .L1::*, .L2::*) do not affect values here.
+// Nor do .weak .volatile .relaxed .acquire .release .acq_rel and their scopes,
+// because a block runs on one core and atomics are sequentially consistent.
+// The race detector does distinguish atomic accesses, and treats a release as starting with a fence.
 #include <fmt/format.h>
 
 #include "kernels/cuda_on_cpu/translator/rows.h"

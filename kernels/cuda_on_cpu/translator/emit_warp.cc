@@ -60,7 +60,8 @@ void emit_vote(Emitter& emitter, const Instruction& instruction) {
   emitter.line("}");
 }
 
-/// match.any.sync d, a, mask and match.all.sync d[|p], a, mask. For .all, p is whether all values match, and d is the members or 0.
+/// match.any.sync d, a, mask and match.all.sync d[|p], a, mask. For .all, p is whether all values match,
+/// and d is the members or 0.
 void emit_match(Emitter& emitter, const Instruction& instruction) {
   const Operand& to = instruction.operand(0);
   const bool pair = to.is(Operand::Kind::pair), any = instruction.has("any");

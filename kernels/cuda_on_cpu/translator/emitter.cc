@@ -222,8 +222,8 @@ void Emitter::emit_instruction(const Instruction& instruction, const Row& row) {
   if (statement.guard >= 0) line("}");
 }
 
-// All f32 instructions handle these alike: .ftz flushes subnormal operands and results to signed zero, and .sat clamps the result to [0,
-// 1].
+// All f32 instructions handle these alike: .ftz flushes subnormal operands and results to signed zero,
+// and .sat clamps the result to [0, 1].
 void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   const auto words = split(row.operands);
   const bool flushes = instruction.has("ftz");

@@ -1,4 +1,5 @@
-// Generates the C++ for one PTX function, statement by statement. The emit functions in emit_*.cc call it with operands and types.
+// Generates the C++ for one PTX function, statement by statement.
+// The emit functions in emit_*.cc call it with operands and types.
 #pragma once
 
 #include <cstdint>

@@ -55,8 +55,8 @@ class BodyParser {
   uint32_t scope_count_ = 0;
   Origin origin_;
   std::unordered_map<std::string, std::string> labels_;  // "scope/label" to its unique name
-  std::vector<std::pair<size_t, std::vector<uint32_t>>>
-      branches_;  // statements that use labels, with their enclosing scopes
+  // Statements that use labels, with their enclosing scopes.
+  std::vector<std::pair<size_t, std::vector<uint32_t>>> branches_;
 };
 
 void BodyParser::parse_block() {

@@ -63,12 +63,12 @@ class Emitter;
 /// The translation rule for one family of instructions.
 struct Row {
   const char* pattern;
-  /// The type of each operand. For an expression, the first is the destination. T is the instruction's type, U its unsigned form, W twice
-  /// as wide, V the unsigned W, and A the first type. A type name is also allowed. "x" is an operand handled only by `emit`. A "?" suffix
-  /// marks an optional operand.
+  /// The type of each operand. For an expression, the first is the destination.
+  /// T is the instruction's type, U its unsigned form, W twice as wide, V the unsigned W, and A the first type.
+  /// A type name is also allowed. "x" is an operand handled only by `emit`. A "?" suffix marks an optional operand.
   const char* operands;
-  /// The C++ expression assigned to the destination. $1, $2 ... are the operands, {T} {U} {W} the C++ types, and {name} the word matched by
-  /// that slot. If null, `emit` generates the statement.
+  /// The C++ expression assigned to the destination. $1, $2 ... are the operands, {T} {U} {W} the C++ types,
+  /// and {name} the word matched by that slot. If null, `emit` generates the statement.
   const char* expression;
   void (*emit)(Emitter& emitter, const Instruction& instruction);
 };

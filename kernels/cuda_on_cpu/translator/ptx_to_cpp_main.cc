@@ -1,6 +1,7 @@
 // ptx_to_cpp FILE.ptx -o FILE.cc
 //
-// Translates nvcc's PTX into C++ for the emulator in ../machine. Unsupported input gives exit code 1 and a message with the PTX line.
+// Translates nvcc's PTX into C++ for the emulator in ../machine.
+// Unsupported input gives exit code 1 and a message with the PTX line.
 #include <cstdio>
 #include <exception>
 #include <fstream>

@@ -16,8 +16,8 @@ Type held_as(Type declared) {
                                                                         : Type::b64);
 }
 
-// %rd12 becomes rd12. Names without a number, and names in inner blocks, get the register index appended. This avoids clashes because none
-// of our own names ends in a digit.
+// %rd12 becomes rd12. Names without a number, and names in inner blocks, get the register index appended.
+// This avoids clashes because none of our own names ends in a digit.
 std::string cpp_name(const Register& reg, size_t index) {
   std::string name;
   for (const char c : reg.name)

@@ -1,7 +1,7 @@
 // Chooses the C++ type of each register.
 //
-// Recent versions of nvcc declare every 32-bit register as .b32. A register used only by float instructions and untyped moves becomes a
-// float variable, so chains of float arithmetic stay in vector registers without bit casts.
+// Recent versions of nvcc declare every 32-bit register as .b32. A register used only by float instructions and untyped
+// moves becomes a float variable, so chains of float arithmetic stay in vector registers without bit casts.
 #pragma once
 
 #include <vector>

@@ -1,4 +1,5 @@
-// Parses PTX into a Module and translates it to C++. Supports nvcc's output and reports anything else as an error with its line.
+// Parses PTX into a Module and translates it to C++. Supports nvcc's output and reports anything else as an error
+// with its line.
 #pragma once
 
 #include <stdexcept>
