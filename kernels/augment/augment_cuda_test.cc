@@ -36,8 +36,10 @@ bool expect_reference(const device::Version<Augment>& version, const Problem& pr
 
 // Gives the resizing version a different source size.
 Problem for_version(const device::Version<Augment>& version, Problem problem) {
-  if (std::string_view(version.idea) == "bilinear")
-    problem.from_h = problem.h + 1, problem.from_w = std::max<int64_t>(problem.w - 2, 1);
+  if (std::string_view(version.idea) == "bilinear") {
+    problem.from_h = problem.h + 1;
+    problem.from_w = std::max<int64_t>(problem.w - 2, 1);
+  }
   return problem;
 }
 

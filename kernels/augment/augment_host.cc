@@ -53,7 +53,8 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     const int64_t at = column + change.right;
     if (at < 0 || at >= from_w) return row_bytes;
     const int64_t byte = (change.mirror ? from_w - 1 - at : at) * pixel;
-    begin = std::min(begin, byte), end = std::max(end, byte + pixel);
+    begin = std::min(begin, byte);
+    end = std::max(end, byte + pixel);
     return byte;
   };
   for (int64_t x = 0; x < w; ++x) {

@@ -74,8 +74,8 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
   for (const Parameter& parameter : table) {
     const std::string standard = read(component, parameter, parameter.standard);
     const auto at = given.find(parameter.name);
-    std::string& value = values_[parameter.name] =
-        at == given.end() ? standard : read(component, parameter, at->second);
+    const std::string value = at == given.end() ? standard : read(component, parameter, at->second);
+    values_[parameter.name] = value;
     if (value == standard) continue;
     spelling_ += fmt::format("{}{}={}", mark, parameter.name, value);
     mark = ',';

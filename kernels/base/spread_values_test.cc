@@ -33,8 +33,10 @@ TEST(SpreadValues, DrawsHaveTheirDistributionWithinTheLimits) {
   for (int i = 0; i < kMany; ++i) {
     EXPECT_TRUE(uniform(i) >= 10 && uniform(i) <= 30);
     EXPECT_TRUE(wide(i) >= 0.5 && wide(i) <= 100);
-    sum += uniform(i) / kMany, squares += std::pow(uniform(i) - 20, 2) / kMany;
-    of_normal += normal(i) / kMany, squares_of_normal += std::pow(normal(i) - 20, 2) / kMany;
+    sum += uniform(i) / kMany;
+    squares += std::pow(uniform(i) - 20, 2) / kMany;
+    of_normal += normal(i) / kMany;
+    squares_of_normal += std::pow(normal(i) - 20, 2) / kMany;
   }
   EXPECT_NEAR(sum, 20, 0.2);  // five standard errors
   EXPECT_NEAR(std::sqrt(squares), 20 / std::sqrt(12.), 0.2);

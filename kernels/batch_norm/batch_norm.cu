@@ -313,7 +313,8 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
       const float variance = square.of[i] / rows;
       const auto result =
           scale_shift_from(pivot.of[i], mean.of[i], variance, eps, a.gamma[channel + i], a.beta[channel + i]);
-      a.mean[channel + i] = shared.centre.of[i] = result.centre.of[0];
+      shared.centre.of[i] = result.centre.of[0];
+      a.mean[channel + i] = result.centre.of[0];
       a.variance[channel + i] = variance;
       shared.scale.of[i] = result.scale.of[0];
       shared.shift.of[i] = result.shift.of[0];

@@ -144,7 +144,9 @@ struct Workspace {
   __device__ float* term(int64_t part, int which) const { return terms + (part * kTerms + which) * c; }
   __device__ float* coefficient(int which) const { return coefficients + which * c; }
   __device__ void set_coefficients(int64_t channel, float first, float second, float third) const {
-    coefficient(0)[channel] = first, coefficient(1)[channel] = second, coefficient(2)[channel] = third;
+    coefficient(0)[channel] = first;
+    coefficient(1)[channel] = second;
+    coefficient(2)[channel] = third;
   }
 };
 using MomentsWorkspace = Workspace<3>;  // count, mean - pivot, squares; then centre, scale, shift
@@ -185,7 +187,10 @@ __device__ inline Sums<2 * N> load_sums(const SumsWorkspace& workspace, int64_t 
                 gx = device::load_part<N>(workspace.term(part, 1) + channel);
   Sums<2 * N> sums;
 #pragma unroll
-  for (int i = 0; i < N; ++i) sums.of[i] = g.of[i], sums.of[N + i] = gx.of[i];
+  for (int i = 0; i < N; ++i) {
+    sums.of[i] = g.of[i];
+    sums.of[N + i] = gx.of[i];
+  }
   return sums;
 }
 

@@ -114,7 +114,10 @@ struct Shape {
 
 inline Shape shape_of(const Problem& problem, int64_t rows, int n) {
   Shape shape{rows, problem.c, ceil_div(problem.c, n), 1, 0, static_cast<float>(problem.eps)};
-  while (shape.columns < kMostColumns && shape.columns < shape.packs) shape.columns *= 2, ++shape.log2_columns;
+  while (shape.columns < kMostColumns && shape.columns < shape.packs) {
+    shape.columns *= 2;
+    ++shape.log2_columns;
+  }
   return shape;
 }
 inline int64_t tiles(const Shape& shape) { return ceil_div(shape.packs, shape.columns); }

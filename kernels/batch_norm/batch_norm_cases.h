@@ -45,12 +45,17 @@ struct Expected {
                                            to_double(beta).data(), at.add ? added.data() : nullptr, of_y.data(),
                                            of_mean.data(), of_variance.data()});
     // Backward uses these rounded values.
-    y = to_float(of_y), mean = to_float(of_mean), variance = to_float(of_variance);
+    y = to_float(of_y);
+    mean = to_float(of_mean);
+    variance = to_float(of_variance);
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
     run_ref(BasicBackward<double>{at.problem(), at.rows, to_double(x).data(), to_double(y).data(), to_double(dy).data(),
                                   to_double(mean).data(), to_double(variance).data(), to_double(gamma).data(),
                                   of_dx.data(), nullptr, of_dgamma.data(), of_dbeta.data(), frozen});
-    dx = to_float(of_dx), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta), dresidual = dy;
+    dx = to_float(of_dx);
+    dgamma = to_float(of_dgamma);
+    dbeta = to_float(of_dbeta);
+    dresidual = dy;
     for (std::size_t i = 0; i < dresidual.size(); ++i)
       if (at.relu && !(y[i] > 0)) dresidual[i] = 0;
     magnitudes(at);
@@ -58,8 +63,10 @@ struct Expected {
 
   // Sums of absolute terms.
   void magnitudes(const Case& at) {
-    y_size.assign(x.size(), 0), dx_size.assign(x.size(), 0), dgamma_size.assign(gamma.size(), 0),
-        dbeta_size.assign(gamma.size(), 0);
+    y_size.assign(x.size(), 0);
+    dx_size.assign(x.size(), 0);
+    dgamma_size.assign(gamma.size(), 0);
+    dbeta_size.assign(gamma.size(), 0);
     const auto xhat = [&](std::size_t i, std::size_t c) {
       return std::fabs((double(x[i]) - double(mean[c])) / std::sqrt(double(variance[c]) + at.eps));
     };

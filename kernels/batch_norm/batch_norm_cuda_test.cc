@@ -22,8 +22,16 @@ std::vector<Case> all_cases() {
   for (const int64_t rows : {1, 2, 3, 4, 5, 9, 17, 32, 33, 65, 129, 257})
     for (const int64_t c : {4, 6, 32}) add(rows, c);
   for (const int64_t c : {1, 3, 5, 8, 12, 20, 31, 33, 36, 64, 100}) add(40, c);
-  for (const int64_t rows : {511, 512, 513, 1025, 2049, 2100}) add(rows, 1), add(rows, 4), add(rows, 9);
-  add(600, 40), add(3000, 4), add(17000, 5), add(6144, 4), add(3072, 4);
+  for (const int64_t rows : {511, 512, 513, 1025, 2049, 2100}) {
+    add(rows, 1);
+    add(rows, 4);
+    add(rows, 9);
+  }
+  add(600, 40);
+  add(3000, 4);
+  add(17000, 5);
+  add(6144, 4);
+  add(3072, 4);
   for (const double mean : {1e4, -1e4}) {
     all.push_back({300, 12, false, false, mean, 1});
     all.push_back({333, 7, false, false, mean, 1});
@@ -115,7 +123,8 @@ TEST_P(BatchNormCudaForwardTraining, AConstantGivesTheShift) {
 TEST_P(BatchNormCudaForwardTraining, AnOutlierInTheFirstRowDoesNoHarm) {
   const Case at{3000, 4};  // the first row is the pivot of a channel's moments
   Expected e(at, false);
-  e.x[0] = 1e4f, e.x[1] = -1e4f;
+  e.x[0] = 1e4f;
+  e.x[1] = -1e4f;
   e.compute(at);
   const Call<ForwardTraining> on(at, e);
   on.run(GetParam());
@@ -148,7 +157,8 @@ void expect_in_place_and_runs_alike(const Version<Forward>& version) {
   const Expected e(at, kIsFrozen<Forward>);
   const Call<Forward> apart(at, e), again(at, e);
   Call<Forward> over_x(at, e), over_residual(at, e);
-  apart.run(version), again.run(version);
+  apart.run(version);
+  again.run(version);
   const auto y = apart.get(apart.a.y);
   EXPECT_TRUE(same_bits(again.get(again.a.y), y));
   over_x.a.y = over(over_x.a.x);
@@ -209,7 +219,8 @@ TEST_P(BatchNormCudaBackward, ExactOnIntegersAndDeterministic) {
   e.dy = small_integers<float>(at.size(), 9, 1);
   e.compute(at);
   const Call<Backward> on(at, e), again(at, e);
-  on.run(GetParam().version), again.run(GetParam().version);
+  on.run(GetParam().version);
+  again.run(GetParam().version);
   EXPECT_TRUE(same_numbers(on.get(on.a.dbeta), e.dbeta));
   for (const auto output : {&Backward::dx, &Backward::dgamma})
     EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
@@ -333,7 +344,8 @@ template <class Arguments, class Expect>
 void expect_vendor(const Version<Arguments>* vendor, Expect expect) {
   if (!vendor) GTEST_SKIP() << "built without cuDNN";
   Arguments small{};
-  small.problem.c = 8, small.rows = 10;
+  small.problem.c = 8;
+  small.rows = 10;
   if (const std::string reason = vendor->why_not(small); !reason.empty()) GTEST_SKIP() << reason;
   for (const Case& at : {Case{1000, 16}, Case{333, 20, true, true}, Case{64, 7, true}})
     EXPECT_TRUE(expect(*vendor, at));

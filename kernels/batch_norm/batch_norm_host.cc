@@ -145,7 +145,10 @@ void backward(const Backward& args, const float* dy) {
         s += g;
         t = lanes::fma(g, xs.at(i) - centre, t);
       });
-      for (int j = 0; j < N; ++j) sum[j] += double(chunk_sum[j]), product[j] += double(chunk_product[j]);
+      for (int j = 0; j < N; ++j) {
+        sum[j] += double(chunk_sum[j]);
+        product[j] += double(chunk_product[j]);
+      }
     }
 
     Float a, b, e;

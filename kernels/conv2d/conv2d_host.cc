@@ -154,7 +154,8 @@ FilterReader& HostPlan::State::forward_plan(int64_t n) {
     result.plan.bind(DNNL_ARG_WEIGHTS, result.filter->layout);
     result.plan.bind(DNNL_ARG_DST, y(n));
     if (has_bias) result.plan.bind(DNNL_ARG_BIAS, bias_vector());
-    return forward_plans[n] = std::move(result);
+    forward_plans[n] = std::move(result);
+    return forward_plans[n];
   });
 }
 
@@ -168,7 +169,8 @@ FilterReader& HostPlan::State::backward_input_plan(int64_t n) {
     result.plan.bind(DNNL_ARG_DIFF_DST, y(n));
     result.plan.bind(DNNL_ARG_WEIGHTS, result.filter->layout);
     result.plan.bind(DNNL_ARG_DIFF_SRC, x(n));
-    return backward_input_plans[n] = std::move(result);
+    backward_input_plans[n] = std::move(result);
+    return backward_input_plans[n];
   });
 }
 
@@ -188,7 +190,8 @@ FilterGradient& HostPlan::State::backward_filter_plan(int64_t n) {
     result.plan.bind(DNNL_ARG_DIFF_WEIGHTS, layout);
     if (has_bias) result.plan.bind(DNNL_ARG_DIFF_BIAS, bias_vector());
     if (!result.plain) result.relayout = Relayout(layout, krsc());
-    return backward_filter_plans[n] = std::move(result);
+    backward_filter_plans[n] = std::move(result);
+    return backward_filter_plans[n];
   });
 }
 
@@ -203,7 +206,8 @@ HostPlan::~HostPlan() = default;
 
 void HostPlan::parameters_changed() {
   for (LaidOutFilter& filter : state->filters) filter.current = false;
-  state->own_filter_current = state->own_rotated_current = false;
+  state->own_filter_current = false;
+  state->own_rotated_current = false;
 }
 
 HostPlan::KernelNames HostPlan::kernel_names(int64_t n) {

@@ -20,21 +20,33 @@ struct TwoByThree {  // points 0, 1, -1, so all factors are powers of two
   static constexpr int64_t kOutputs = 2, kTaps = 3, kPatches = 48, kLeastSide = 2;
   static constexpr double kError = 4;
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
-    t[0] = x[0] - x[2], t[1] = x[1] + x[2], t[2] = x[2] - x[1], t[3] = x[1] - x[3];
+    t[0] = x[0] - x[2];
+    t[1] = x[1] + x[2];
+    t[2] = x[2] - x[1];
+    t[3] = x[1] - x[3];
   }
   SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) {
-    y[0] = (t[0] + t[1]) + t[2], y[1] = (t[1] - t[2]) - t[3];
+    y[0] = (t[0] + t[1]) + t[2];
+    y[1] = (t[1] - t[2]) - t[3];
   }
   SKEWBENCH_INLINE static void slopes(const Lanes* dy, Lanes* t) {
-    t[0] = dy[0], t[1] = dy[0] + dy[1], t[2] = dy[0] - dy[1], t[3] = -dy[1];
+    t[0] = dy[0];
+    t[1] = dy[0] + dy[1];
+    t[2] = dy[0] - dy[1];
+    t[3] = -dy[1];
   }
   SKEWBENCH_INLINE static void filter(const Lanes* g, Lanes* t) {
     const Lanes ends = 0.5f * (g[0] + g[2]), middle = 0.5f * g[1];
-    t[0] = g[0], t[1] = ends + middle, t[2] = ends - middle, t[3] = g[2];
+    t[0] = g[0];
+    t[1] = ends + middle;
+    t[2] = ends - middle;
+    t[3] = g[2];
   }
   SKEWBENCH_INLINE static void gradient(const Lanes* t, Lanes* g) {
     const Lanes both = 0.5f * (t[1] + t[2]);
-    g[0] = t[0] + both, g[1] = 0.5f * (t[1] - t[2]), g[2] = both + t[3];
+    g[0] = t[0] + both;
+    g[1] = 0.5f * (t[1] - t[2]);
+    g[2] = both + t[3];
   }
 };
 
@@ -47,8 +59,10 @@ struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
     const Lanes even_p = x[4] - qq * x[2], odd_p = x[3] - qq * x[1], even_q = x[4] - pp * x[2],
                 odd_q = x[3] - pp * x[1];
     t[0] = pp * qq * x[0] + (x[4] - (pp + qq) * x[2]);
-    t[1] = even_p + p * odd_p, t[2] = even_p - p * odd_p;
-    t[3] = even_q + q * odd_q, t[4] = even_q - q * odd_q;
+    t[1] = even_p + p * odd_p;
+    t[2] = even_p - p * odd_p;
+    t[3] = even_q + q * odd_q;
+    t[4] = even_q - q * odd_q;
     t[5] = pp * qq * x[1] + (x[5] - (pp + qq) * x[3]);
   }
   SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) {
@@ -62,16 +76,20 @@ struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
     const Lanes even_p = dy[0] + pp * dy[2], odd_p = dy[1] + pp * dy[3], even_q = dy[0] + qq * dy[2],
                 odd_q = dy[1] + qq * dy[3];
     t[0] = dy[0];
-    t[1] = even_p + p * odd_p, t[2] = even_p - p * odd_p;
-    t[3] = even_q + q * odd_q, t[4] = even_q - q * odd_q;
+    t[1] = even_p + p * odd_p;
+    t[2] = even_p - p * odd_p;
+    t[3] = even_q + q * odd_q;
+    t[4] = even_q - q * odd_q;
     t[5] = dy[3];
   }
   SKEWBENCH_INLINE static void filter(const Lanes* g, Lanes* t) {
     const Lanes even_p = of_p * (g[0] + pp * g[2]), odd_p = of_p * p * g[1], even_q = of_q * (g[0] + qq * g[2]),
                 odd_q = of_q * q * g[1];
     t[0] = of_0 * g[0];
-    t[1] = even_p + odd_p, t[2] = even_p - odd_p;
-    t[3] = even_q + odd_q, t[4] = even_q - odd_q;
+    t[1] = even_p + odd_p;
+    t[2] = even_p - odd_p;
+    t[3] = even_q + odd_q;
+    t[4] = even_q - odd_q;
     t[5] = g[2];
   }
   SKEWBENCH_INLINE static void gradient(const Lanes* t, Lanes* g) {
@@ -92,9 +110,12 @@ struct FourByFive {  // points 0, 1, -1, 2, -2, 1/2, -1/2
     const Lanes even_2 = fma(0.25f, x[2], fma(-1.25f, x[4], x[6])), odd_2 = fma(0.25f, x[1], fma(-1.25f, x[3], x[5]));
     const Lanes even_half = fma(4, x[2], fma(-5, x[4], x[6])), odd_half = fma(4, x[1], fma(-5, x[3], x[5]));
     t[0] = fma(5.25f, x[4] - x[2], x[0] - x[6]);
-    t[1] = even_1 + odd_1, t[2] = even_1 - odd_1;
-    t[3] = fma(2, odd_2, even_2), t[4] = fma(-2, odd_2, even_2);
-    t[5] = fma(0.5f, odd_half, even_half), t[6] = fma(-0.5f, odd_half, even_half);
+    t[1] = even_1 + odd_1;
+    t[2] = even_1 - odd_1;
+    t[3] = fma(2, odd_2, even_2);
+    t[4] = fma(-2, odd_2, even_2);
+    t[5] = fma(0.5f, odd_half, even_half);
+    t[6] = fma(-0.5f, odd_half, even_half);
     t[7] = fma(5.25f, x[3] - x[5], x[7] - x[1]);
   }
   SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) {
@@ -109,9 +130,12 @@ struct FourByFive {  // points 0, 1, -1, 2, -2, 1/2, -1/2
     const Lanes even_1 = dy[0] + dy[2], even_2 = fma(4, dy[2], dy[0]), even_half = fma(0.25f, dy[2], dy[0]);
     const Lanes odd_1 = dy[1] + dy[3], odd_2 = fma(4, dy[3], dy[1]), odd_half = fma(0.25f, dy[3], dy[1]);
     t[0] = dy[0];
-    t[1] = even_1 + odd_1, t[2] = even_1 - odd_1;
-    t[3] = fma(2, odd_2, even_2), t[4] = fma(-2, odd_2, even_2);
-    t[5] = fma(0.5f, odd_half, even_half), t[6] = fma(-0.5f, odd_half, even_half);
+    t[1] = even_1 + odd_1;
+    t[2] = even_1 - odd_1;
+    t[3] = fma(2, odd_2, even_2);
+    t[4] = fma(-2, odd_2, even_2);
+    t[5] = fma(0.5f, odd_half, even_half);
+    t[6] = fma(-0.5f, odd_half, even_half);
     t[7] = dy[3];
   }
   SKEWBENCH_INLINE static void filter(const Lanes* g, Lanes* t) {
@@ -119,9 +143,12 @@ struct FourByFive {  // points 0, 1, -1, 2, -2, 1/2, -1/2
     const Lanes even_2 = fma(16, g[4], fma(4, g[2], g[0])), odd_2 = fma(4, g[3], g[1]);
     const Lanes even_half = fma(0.0625f, g[4], fma(0.25f, g[2], g[0])), odd_half = fma(0.25f, g[3], g[1]);
     t[0] = g[0];
-    t[1] = of_1 * (even_1 + odd_1), t[2] = of_1 * (even_1 - odd_1);
-    t[3] = of_2 * fma(2, odd_2, even_2), t[4] = of_2 * fma(-2, odd_2, even_2);
-    t[5] = of_half * fma(0.5f, odd_half, even_half), t[6] = of_half * fma(-0.5f, odd_half, even_half);
+    t[1] = of_1 * (even_1 + odd_1);
+    t[2] = of_1 * (even_1 - odd_1);
+    t[3] = of_2 * fma(2, odd_2, even_2);
+    t[4] = of_2 * fma(-2, odd_2, even_2);
+    t[5] = of_half * fma(0.5f, odd_half, even_half);
+    t[6] = of_half * fma(-0.5f, odd_half, even_half);
     t[7] = g[4];
   }
   SKEWBENCH_INLINE static void gradient(const Lanes* t, Lanes* g) {

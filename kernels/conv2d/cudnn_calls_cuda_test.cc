@@ -41,7 +41,8 @@ int create(T** made) {
   IGNORE(Destroy##kind##Descriptor)
 #define DIRECTION(name)                                                                                              \
   int cudnnGetConvolution##name##Algorithm_v7(Stream*, int*, int*, int*, int*, int, int* count, Offer* offer) {      \
-    *count = 1, *offer = {};                                                                                         \
+    *count = 1;                                                                                                      \
+    *offer = {};                                                                                                     \
     return 0;                                                                                                        \
   }                                                                                                                  \
   int cudnnConvolution##name(Stream* handle, float*, int*, float*, int*, float*, int* math, int, void*, std::size_t, \
@@ -53,8 +54,14 @@ int create(T** made) {
 
 extern "C" {
 int cudnnCreate(Stream** handle) { return create(handle); }
-int cudnnSetStream(Stream* handle, Stream stream) { return *handle = stream, 0; }
-int cudnnSetConvolutionMathType(int* descriptor, int math) { return *descriptor = math, 0; }
+int cudnnSetStream(Stream* handle, Stream stream) {
+  *handle = stream;
+  return 0;
+}
+int cudnnSetConvolutionMathType(int* descriptor, int math) {
+  *descriptor = math;
+  return 0;
+}
 DESCRIPTOR(Tensor)
 DESCRIPTOR(Filter)
 DESCRIPTOR(Convolution)

@@ -64,7 +64,8 @@ TEST(MemoryCuda, CopiesAndZerosAreInOrder) {
   memory.zero(a.data() + 10, 40);
   memory.copy(b.data() + 15, a.data() + 12, 8);
   auto want = values;
-  want[15] = want[16] = 0;
+  want[15] = 0;
+  want[16] = 0;
   EXPECT_EQ(download(b, memory), want);
 }
 
@@ -181,7 +182,8 @@ TEST(RoutinesCuda, RecoverFromAFailedCaptureAndARefusedUpdate) {
       if (count == 4) Memory(queue).upload(out.data(), &count, 4);
     });
   };
-  fill(1), fill(2);
+  fill(1);
+  fill(2);
   EXPECT_THROW(fill(4), Error);
   fill(3);
   EXPECT_EQ(download(out, Memory(queue)), (std::vector<int32_t>{3, 3, 3, 0}));

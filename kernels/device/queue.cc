@@ -25,10 +25,12 @@ void Queue::take_turns(int first, int last, const std::function<void(int)>& acti
       action(i);
     }
   } catch (...) {
-    takes_turns_ = false, turn_ = 0;
+    takes_turns_ = false;
+    turn_ = 0;
     throw;
   }
-  takes_turns_ = false, turn_ = 0;
+  takes_turns_ = false;
+  turn_ = 0;
   for (std::size_t k = 1; k < streams(); ++k) {
     streams_[k].reached.record(streams_[k].stream.get());
     streams_[k].reached.hold(stream());
@@ -49,7 +51,10 @@ const void* Queue::recall(const void* table, const char* operation) {
 
 void Queue::remember(Selected selected) {
   ++counts_.choices;
-  if (routine_) routine_->push_back(selected), ++launched_;
+  if (routine_) {
+    routine_->push_back(selected);
+    ++launched_;
+  }
 }
 
 void Queue::upload(void* to, const void* host, int64_t bytes) {

@@ -14,9 +14,14 @@ void Routines::call(Queue& queue, Routine& routine, const std::function<void()>&
   REQUIRE(!queue.routine_, "a routine starts inside another, after {} of its operations", queue.launched_);
   struct Running {
     Queue& on;
-    ~Running() { on.routine_ = nullptr, on.is_capturing_ = false; }
+    ~Running() {
+      on.routine_ = nullptr;
+      on.is_capturing_ = false;
+    }
   } const running{queue};
-  queue.routine_ = &routine.versions, queue.launched_ = 0, queue.is_capturing_ = is_captured;
+  queue.routine_ = &routine.versions;
+  queue.launched_ = 0;
+  queue.is_capturing_ = is_captured;
   work();
   routine.has_run = true;
 }
@@ -37,7 +42,8 @@ bool Routines::replay(Queue& queue, const RoutineKey& key, const std::function<v
   if (captured.releases != releases() || captured.values != key.values) {
     captured.releases = -1;
     captured.graph.capture(queue.stream(), [&] { call(queue, routine, work, /*is_captured=*/true); });
-    captured.releases = releases(), captured.values = key.values;
+    captured.releases = releases();
+    captured.values = key.values;
     ++queue.counts_.captures;
   }
   captured.graph.launch(queue.stream());

@@ -93,9 +93,12 @@ TEST(ElementwiseCuda, ImageToReal) {
     for (const int64_t pixels : {1, 2, 7, 255, 257, 1030})  // with 1030, blocks start in every channel
       for (const int64_t channels : {1, 2, 3, 4, 5, 7}) check(version, pixels, channels);
     const FewBlocks one(1);
-    for (const int64_t turns : kIterations)
-      for (const int64_t elements : {256, 1024})
-        check(version, turns * elements - 3, 1), check(version, turns * elements / 3, 3);
+    for (const int64_t turns : kIterations) {
+      for (const int64_t elements : {256, 1024}) {
+        check(version, turns * elements - 3, 1);
+        check(version, turns * elements / 3, 3);
+      }
+    }
   }
 }
 
@@ -130,9 +133,12 @@ TEST(ElementwiseCuda, CopyChannels) {
     EXPECT_TRUE(same_bytes(out.download(), want)) << pixels << " pixels of " << channels << " channels";
     EXPECT_TRUE(in.intact() && out.intact());
   };
-  for (const int64_t pixels : {1, 8, 9})
-    for (const int64_t channels : {1, 31, 32, 33, 70, 300})
-      check(pixels, channels, channels, channels + 5), check(pixels, channels, channels + 3, channels);
+  for (const int64_t pixels : {1, 8, 9}) {
+    for (const int64_t channels : {1, 31, 32, 33, 70, 300}) {
+      check(pixels, channels, channels, channels + 5);
+      check(pixels, channels, channels + 3, channels);
+    }
+  }
   const FewBlocks one(1);
   check(25, 5, 7, 6);
 }

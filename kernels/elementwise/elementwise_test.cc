@@ -69,11 +69,13 @@ TEST(Elementwise, HostEqualsReferenceToTheBit) {
     got.push_back(kGuard);
     run_host(ReluForward{count, got.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "relu in place " << count;
-    want = got = output(count);
+    got = output(count);
+    want = got;
     run_ref(ReluBackward{count, a.data(), b.data(), want.data()});
     run_host(ReluBackward{count, a.data(), b.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "relu backward " << count;
-    want = got = output(count);
+    got = output(count);
+    want = got;
     run_ref(Add{count, a.data(), b.data(), want.data()});
     run_host(Add{count, a.data(), b.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "add " << count;

@@ -155,7 +155,8 @@ __global__ void __launch_bounds__(kMaxThreads)
 struct Slab {
   explicit Slab(const Problem& problem) : c(problem.c), eps(problem.eps) {
     const int64_t k = problem.c / problem.groups;
-    log2_k = log2_quads = 0;
+    log2_k = 0;
+    log2_quads = 0;
     while (int64_t{1} << log2_k < k) ++log2_k;
     while (int64_t{4} << log2_quads < k) ++log2_quads;
     items = static_cast<int>(problem.pixels << log2_quads);

@@ -43,12 +43,16 @@ struct Expected {
         of_rstd(of_mean.size());
     run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(),
                                  of_y.data(), of_mean.data(), of_rstd.data()});
-    y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);
+    y = to_float(of_y);
+    mean = to_float(of_mean);
+    rstd = to_float(of_rstd);
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
     run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(dy).data(), to_double(gamma).data(),
                                   to_double(mean).data(), to_double(rstd).data(), of_dx.data(), of_dgamma.data(),
                                   of_dbeta.data()});
-    dx = to_float(of_dx), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta);
+    dx = to_float(of_dx);
+    dgamma = to_float(of_dgamma);
+    dbeta = to_float(of_dbeta);
     magnitudes(at);
   }
 
@@ -56,8 +60,10 @@ struct Expected {
   void magnitudes(const Case& at) {
     const auto& p = at.problem;
     const int64_t k = p.c / p.groups;
-    y_size.assign(x.size(), 0), dx_size.assign(x.size(), 0), dgamma_size.assign(gamma.size(), 0),
-        dbeta_size.assign(gamma.size(), 0);
+    y_size.assign(x.size(), 0);
+    dx_size.assign(x.size(), 0);
+    dgamma_size.assign(gamma.size(), 0);
+    dbeta_size.assign(gamma.size(), 0);
     std::vector<double> group_sum(mean.size());
     const auto visit = [&](auto body) {
       for (int64_t i = 0; i < at.size(); ++i) {
@@ -72,7 +78,8 @@ struct Expected {
     visit([&](std::size_t i, std::size_t c, std::size_t group, double, double, double s, double g, double scale,
               double r) {
       y_size[i] = static_cast<float>(s * r * scale + std::fabs(double(beta[c])));
-      dgamma_size[c] += static_cast<float>(g * s * r), dbeta_size[c] += static_cast<float>(g);
+      dgamma_size[c] += static_cast<float>(g * s * r);
+      dbeta_size[c] += static_cast<float>(g);
       group_sum[group] += g * scale * s;
     });
     visit([&](std::size_t i, std::size_t, std::size_t group, double v, double sigma, double, double g, double scale,

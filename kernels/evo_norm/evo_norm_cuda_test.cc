@@ -151,7 +151,8 @@ TEST_P(EvoNormCudaBackward, DxMayAliasDy) {
   const BackwardOnDevice apart(at, e);
   BackwardOnDevice over_dy(at, e);
   over_dy.a.dx = over(over_dy.a.dy);
-  apart.run(GetParam()), over_dy.run(GetParam());
+  apart.run(GetParam());
+  over_dy.run(GetParam());
   EXPECT_TRUE(same_bits(over_dy.get(over_dy.a.dy), apart.get(apart.a.dx)));
   for (const auto output : {&Backward::dgamma, &Backward::dbeta})
     EXPECT_TRUE(same_bits(over_dy.get(over_dy.a.*output), apart.get(apart.a.*output)));
@@ -163,7 +164,8 @@ TEST_P(EvoNormCudaBackward, UnrequestedOutputsAreNotWritten) {
   const BackwardOnDevice apart(at, e), other(at, e);
   apart.run(GetParam());
   Backward less = other.a;
-  less.dgamma = less.dbeta = nullptr;
+  less.dgamma = nullptr;
+  less.dbeta = nullptr;
   EXPECT_EQ(GetParam().workspace_bytes(less), 0);
   run_version(GetParam(), "evo_norm backward", less);
   EXPECT_TRUE(same_bits(other.get(less.dx), apart.get(apart.a.dx)));

@@ -54,8 +54,12 @@ template <class T>
 void run_ref(const BasicBackward<T>& a) {
   check(a.problem);
   const auto size = static_cast<double>(a.problem.group_size());
-  if (a.dgamma)
-    for (int64_t c = 0; c < a.problem.c; ++c) a.dgamma[c] = a.dbeta[c] = 0;
+  if (a.dgamma) {
+    for (int64_t c = 0; c < a.problem.c; ++c) {
+      a.dgamma[c] = 0;
+      a.dbeta[c] = 0;
+    }
+  }
   for (int64_t i = 0; i < a.n; ++i)
     for (int64_t g = 0; g < a.problem.groups; ++g) {
       const double m = a.mean[i * a.problem.groups + g], r = a.rstd[i * a.problem.groups + g];

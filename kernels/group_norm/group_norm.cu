@@ -63,8 +63,10 @@ template <class Visit>
 __device__ void for_channels(const Rows& at, Visit visit) {
   int64_t j = at.column;
 #pragma unroll 1
-  do visit(j);
-  while ((j += at.columns) < at.k);
+  do {
+    visit(j);
+    j += at.columns;
+  } while (j < at.k);
 }
 
 // Calls visit(offset) for channel j of the pixels in this thread's row.
@@ -151,7 +153,8 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
       if (at.row < half && at.row + half < at.rows) tree[threadIdx.x].merge(tree[threadIdx.x + half * at.columns]);
     }
     if (at.row == 0 && j < at.k) visit(j, tree[threadIdx.x]);
-  } while ((first += at.columns) < at.k);
+    first += at.columns;
+  } while (first < at.k);
 }
 
 // g is dy masked by the ReLU and may alias dx. `partial` is [2, n, c] or null.
@@ -293,7 +296,8 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v3_kernel(Forw
     for (int64_t q = at.column; q < shape.packs; q += shape.columns)
       for (int64_t p = at.row; p < shape.pixels; p += at.rows) four.add(x(p, q), pivot);
     store_y(a, shape, at, statistics_of_moments(a, shape, at, pivot, four.all(), scratch), x);
-  } while ((item += gridDim.x) < items);
+    item += gridDim.x;
+  } while (item < items);
 }
 
 __global__ void __launch_bounds__(kMaxThreads)
@@ -301,8 +305,10 @@ __global__ void __launch_bounds__(kMaxThreads)
   __shared__ GradientScratch<4> scratch;
   const auto items = static_cast<unsigned>(a.n * a.problem.groups);
   unsigned item = blockIdx.x;
-  do backward_in_memory(a, shape, place(shape, a.problem, item), g, partial, scratch);
-  while ((item += gridDim.x) < items);
+  do {
+    backward_in_memory(a, shape, place(shape, a.problem, item), g, partial, scratch);
+    item += gridDim.x;
+  } while (item < items);
   device::sum_over_samples<4>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 

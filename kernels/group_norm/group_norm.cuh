@@ -20,12 +20,19 @@ inline constexpr int kMaxThreads = kMaxWarps * kWarp;
 
 /// Nulls the pointers that the problem's flags disable, since kernels test only the pointers.
 inline Forward without_unused(Forward a) {
-  if (!a.problem.affine) a.gamma = a.beta = nullptr;
+  if (!a.problem.affine) {
+    a.gamma = nullptr;
+    a.beta = nullptr;
+  }
   if (!a.problem.add) a.residual = nullptr;
   return a;
 }
 inline Backward without_unused(Backward a) {
-  if (!a.problem.affine) a.gamma = nullptr, a.dgamma = a.dbeta = nullptr;
+  if (!a.problem.affine) {
+    a.gamma = nullptr;
+    a.dgamma = nullptr;
+    a.dbeta = nullptr;
+  }
   if (!a.problem.relu) a.y = nullptr;
   if (!a.problem.add) a.dresidual = nullptr;
   return a;
@@ -45,7 +52,10 @@ struct Shape {
 inline Shape shape_of(const Problem& problem, int n) {
   const int64_t k = problem.c / problem.groups;
   Shape shape{problem.pixels, problem.c, k / n, 1, 0, problem.eps, static_cast<float>(problem.pixels * k)};
-  while (shape.columns < kWarp && shape.columns < shape.packs) shape.columns *= 2, ++shape.log2_columns;
+  while (shape.columns < kWarp && shape.columns < shape.packs) {
+    shape.columns *= 2;
+    ++shape.log2_columns;
+  }
   return shape;
 }
 
@@ -101,7 +111,10 @@ struct ScaleShift {
   Pack<N> scale, shift;
   __device__ ScaleShift(const Statistics& of, const float* gamma, const float* beta, int64_t channel)
       : centre(of.centre), scale(pack_of<N>(1)), shift(pack_of<N>(0)) {
-    if (gamma) scale = device::load<N>(gamma + channel), shift = device::load<N>(beta + channel);
+    if (gamma) {
+      scale = device::load<N>(gamma + channel);
+      shift = device::load<N>(beta + channel);
+    }
 #pragma unroll
     for (int i = 0; i < N; ++i) {
       scale.of[i] *= of.rstd;
@@ -199,7 +212,8 @@ __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& s
     device::reduce_block_classes(sums, shape.columns, scratch.slots);
     if (threadIdx.x < shape.columns && q < shape.packs) group.merge(finish_channels(a, at, q, sums, rstd, partial));
     __syncthreads();  // frees the slots for the next packs
-  } while ((first += shape.columns) < shape.packs);
+    first += shape.columns;
+  } while (first < shape.packs);
   if (threadIdx.x < kWarp) device::reduce_lanes(group);  // all columns are in warp 0; its other lanes hold zeros
   if (threadIdx.x == 0) scratch.means = {group.of[0] / shape.size, group.of[1] / shape.size};
   __syncthreads();  // the means are ready

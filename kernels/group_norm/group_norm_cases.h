@@ -45,12 +45,18 @@ struct Expected {
         of_rstd(of_mean.size());
     run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(),
                                  to_double(residual).data(), of_y.data(), of_mean.data(), of_rstd.data()});
-    y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);  // backward uses these rounded values
+    // Backward uses these rounded values.
+    y = to_float(of_y);
+    mean = to_float(of_mean);
+    rstd = to_float(of_rstd);
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
     run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(),
                                   to_double(gamma).data(), to_double(mean).data(), to_double(rstd).data(), of_dx.data(),
                                   of_dresidual.data(), of_dgamma.data(), of_dbeta.data()});
-    dx = to_float(of_dx), dresidual = to_float(of_dresidual), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta);
+    dx = to_float(of_dx);
+    dresidual = to_float(of_dresidual);
+    dgamma = to_float(of_dgamma);
+    dbeta = to_float(of_dbeta);
     magnitudes(at);
   }
 
@@ -58,8 +64,10 @@ struct Expected {
   void magnitudes(const Case& at) {
     const auto& p = at.problem;
     const int64_t k = p.c / p.groups;
-    y_size.assign(x.size(), 0), dx_size.assign(x.size(), 0), dgamma_size.assign(gamma.size(), 0),
-        dbeta_size.assign(gamma.size(), 0);
+    y_size.assign(x.size(), 0);
+    dx_size.assign(x.size(), 0);
+    dgamma_size.assign(gamma.size(), 0);
+    dbeta_size.assign(gamma.size(), 0);
     std::vector<double> group_g(mean.size()), group_gx(mean.size());
     const auto visit = [&](auto body) {
       for (int64_t i = 0; i < at.size(); ++i) {
@@ -72,8 +80,10 @@ struct Expected {
     };
     visit([&](std::size_t i, std::size_t c, std::size_t group, double xhat, double g, double scale) {
       y_size[i] = static_cast<float>(scale * (xhat + 1) + std::fabs(double(beta[c])) + std::fabs(double(residual[i])));
-      dgamma_size[c] += static_cast<float>(g * xhat), dbeta_size[c] += static_cast<float>(g);
-      group_g[group] += scale * g, group_gx[group] += scale * g * xhat;
+      dgamma_size[c] += static_cast<float>(g * xhat);
+      dbeta_size[c] += static_cast<float>(g);
+      group_g[group] += scale * g;
+      group_gx[group] += scale * g * xhat;
     });
     const double size = static_cast<double>(p.pixels * k);
     visit([&](std::size_t i, std::size_t, std::size_t group, double xhat, double g, double scale) {

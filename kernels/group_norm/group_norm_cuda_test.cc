@@ -94,7 +94,8 @@ TEST_P(GroupNormCudaForward, AConstantGivesTheShift) {
 TEST_P(GroupNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
   const Case at{problem(400, 16, 2)};  // a group's first element is the pivot of its moments
   Expected e(at);
-  e.x[0] = 1e4f, e.x[8] = -1e4f;
+  e.x[0] = 1e4f;
+  e.x[8] = -1e4f;
   e.compute(at);
   const ForwardOnDevice on(at, e);
   on.run(GetParam());
@@ -119,7 +120,8 @@ TEST_P(GroupNormCudaForward, InPlaceAndDeterministic) {
   const Expected e(at);
   const ForwardOnDevice apart(at, e), again(at, e);
   ForwardOnDevice over_x(at, e), over_residual(at, e);
-  apart.run(GetParam()), again.run(GetParam());
+  apart.run(GetParam());
+  again.run(GetParam());
   EXPECT_TRUE(same_bits(again.get(again.a.y), apart.get(apart.a.y)));
   over_x.a.y = over(over_x.a.x);
   over_x.run(GetParam());
@@ -182,7 +184,8 @@ TEST_P(GroupNormCudaBackward, InPlaceAndDeterministic) {
     const Expected e(at);
     const BackwardOnDevice apart(at, e), again(at, e);
     BackwardOnDevice over_dx(at, e), over_residual(at, e);
-    apart.run(GetParam()), again.run(GetParam());
+    apart.run(GetParam());
+    again.run(GetParam());
     for (const auto output : {&Backward::dgamma, &Backward::dx})
       EXPECT_TRUE(same_bits(again.get(again.a.*output), apart.get(apart.a.*output))) << flags;
     over_dx.a.dx = over(over_dx.a.dy);
@@ -204,7 +207,9 @@ TEST_P(GroupNormCudaBackward, UnrequestedOutputsAreNotWritten) {
   const BackwardOnDevice apart(at, e), other(at, e);
   apart.run(GetParam());
   Backward less = other.a;
-  less.dresidual = less.dgamma = less.dbeta = nullptr;
+  less.dresidual = nullptr;
+  less.dgamma = nullptr;
+  less.dbeta = nullptr;
   EXPECT_EQ(GetParam().workspace_bytes(less), 0);
   run_version(GetParam(), "group_norm backward", less);
   EXPECT_TRUE(same_bits(other.get(less.dx), apart.get(apart.a.dx)));

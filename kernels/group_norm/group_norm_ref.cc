@@ -54,8 +54,12 @@ void run_ref(const BasicBackward<T>& a) {
   const int64_t c_per_group = problem.c / problem.groups, sample = problem.pixels * problem.c;
   const double size = static_cast<double>(problem.pixels * c_per_group);
   const bool wants_affine = problem.affine && dgamma;
-  if (wants_affine)
-    for (int64_t c = 0; c < problem.c; ++c) dgamma[c] = dbeta[c] = 0;
+  if (wants_affine) {
+    for (int64_t c = 0; c < problem.c; ++c) {
+      dgamma[c] = 0;
+      dbeta[c] = 0;
+    }
+  }
   for (int64_t i = 0; i < n; ++i)
     for (int64_t g = 0; g < problem.groups; ++g) {
       const int64_t begin = i * sample + g * c_per_group;

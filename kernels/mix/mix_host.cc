@@ -157,7 +157,8 @@ int64_t sum_block(const Mix<T>& a, int64_t begin, Target<T> target) {
     if (n < kGroup && !is_last) continue;
     kAdd[n - 1](x, w, count, is_last ? target : Target<T>{sum});
     x[0] = sum;  // weight 1, which is exact
-    w[0] = n = 1;
+    w[0] = 1;
+    n = 1;
   }
   return count;
 }

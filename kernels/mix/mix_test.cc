@@ -62,7 +62,10 @@ void expect_equal_bits(int64_t count, const std::vector<int64_t>& strides, int64
   const std::size_t size = static_cast<std::size_t>(count * out_stride);
   std::vector<T> want(size + 1, poison), got(size + 1, poison);
   for (std::size_t i = 0; i <= size; ++i) {  // elements between the strides and past the end must not change
-    if (i % static_cast<std::size_t>(out_stride) != 0 || i == size) want[i] = got[i] = guard;
+    if (i % static_cast<std::size_t>(out_stride) != 0 || i == size) {
+      want[i] = guard;
+      got[i] = guard;
+    }
   }
   run_ref(Mix<T>{inputs, count, want.data(), out_stride});
   run_host(Mix<T>{inputs, count, got.data(), out_stride});

@@ -100,8 +100,10 @@ __global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__
   Pack<N> best;
   Taps<N> winner;
 #pragma unroll
-  for (int j = 0; j < N; ++j)
-    best.of[j] = -INFINITY, winner.of[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
+  for (int j = 0; j < N; ++j) {
+    best.of[j] = -INFINITY;
+    winner.of[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
+  }
   for (int r = rows.begin; r < rows.end; ++r) {
     const float* const row =
         x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);

@@ -79,7 +79,10 @@ SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps
     // Without NaN, find the maximum and then the first tap equal to it. Only the maximum forms a dependency chain.
     constexpr int kTaps = kWindow * kWindow;
     Float value[kTaps], sum{};
-    lanes::unrolled<kTaps>([&](auto tap) { value[tap] = at(tap / kWindow, tap % kWindow), sum += value[tap]; });
+    lanes::unrolled<kTaps>([&](auto tap) {
+      value[tap] = at(tap / kWindow, tap % kWindow);
+      sum += value[tap];
+    });
     if (!lanes::has_nan(sum)) {  // opposite infinities also sum to NaN and take the general path
       Float best = value[0];
       lanes::unrolled<kTaps>([&](auto tap) { best = lanes::larger_or_second(value[tap], best); });
@@ -110,7 +113,10 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   // Summing per row keeps a global average accurate.
   Float total{};
   // Enables unrolling.
-  if constexpr (kWindow > 0) rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};
+  if constexpr (kWindow > 0) {
+    rows = {rows.start, 0, kWindow};
+    columns = {columns.start, 0, kWindow};
+  }
   for (int64_t r = rows.begin; r < rows.end; ++r) {
     Float sum{};
     for (int64_t s = columns.begin; s < columns.end; ++s)

@@ -36,8 +36,11 @@ std::string instruction_set() {
 }
 
 const dnnl::engine& engine() {
-  thread_local const bool is_limited = (omp_set_num_threads(1), true);
-  static_cast<void>(is_limited);
+  thread_local bool is_limited = false;
+  if (!is_limited) {
+    omp_set_num_threads(1);
+    is_limited = true;
+  }
   static const dnnl::engine the_engine =
       checked("creating the CPU engine", [] { return dnnl::engine(dnnl::engine::kind::cpu, 0); });
   return the_engine;

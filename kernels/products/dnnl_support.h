@@ -40,11 +40,11 @@ dnnl::primitive_attr attributes(bool then_relu = false);
 
 /// Marks an argument of describe() that oneDNN 2 does not take, such as a destination descriptor equal to the source's.
 template <class Argument>
-auto since_3(const Argument& argument) {
+auto since_3([[maybe_unused]] const Argument& argument) {
   if constexpr (kVersion3)
     return std::tuple(argument);
   else
-    return static_cast<void>(argument), std::tuple<>();
+    return std::tuple<>();
 }
 
 /// Creates a primitive descriptor. `arguments` are those between engine and attributes in the oneDNN 3 constructor.

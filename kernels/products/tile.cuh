@@ -60,13 +60,20 @@ struct Staged {
     for (int i = 0; i < (kAlongDepth ? kCount : 4); ++i) {
       if constexpr (kAlongDepth) {
         const float4 of_row = *at(slot(i, 0));
-        block[i][0] = of_row.x, block[i][1] = of_row.y, block[i][2] = of_row.z, block[i][3] = of_row.w;
+        block[i][0] = of_row.x;
+        block[i][1] = of_row.y;
+        block[i][2] = of_row.z;
+        block[i][3] = of_row.w;
       } else if constexpr (kCount == 4) {
         const float4 of_k = *at(slot(0, i));
-        block[0][i] = of_k.x, block[1][i] = of_k.y, block[2][i] = of_k.z, block[3][i] = of_k.w;
+        block[0][i] = of_k.x;
+        block[1][i] = of_k.y;
+        block[2][i] = of_k.z;
+        block[3][i] = of_k.w;
       } else {
         const float2 of_k = reinterpret_cast<const float2*>(at(slot(0, i)))[row / 2 % 2];
-        block[0][i] = of_k.x, block[1][i] = of_k.y;
+        block[0][i] = of_k.x;
+        block[1][i] = of_k.y;
       }
     }
   }

@@ -60,7 +60,10 @@ __device__ void draw_unit(const Draws& draws, int64_t unit, uint32_t (&draw)[kWi
     draw[0] = draws.of(unit);
   } else {
     const PhiloxBlock block = draws.quad(unit);
-    draw[0] = block.a, draw[1] = block.b, draw[2] = block.c, draw[3] = block.d;
+    draw[0] = block.a;
+    draw[1] = block.b;
+    draw[2] = block.c;
+    draw[3] = block.d;
   }
 }
 

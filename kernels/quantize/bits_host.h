@@ -77,13 +77,16 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
   constexpr int kBlocks = sizeof(Words) / 8, kRegisters = kGroup / 4 / kBlocks;
   // Lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle.
   Words lane, pairs;
-  for (int i = 0; i < kBlocks; ++i)
-    lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2),
+  for (int i = 0; i < kBlocks; ++i) {
+    lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2);
     pairs[i] = static_cast<uint64_t>(i / 2 * 2 + i % 2 * kBlocks);
+  }
   Words a[kRegisters], b[kRegisters], c[kRegisters], d[kRegisters];
   for (int r = 0; r < kRegisters; ++r) {
     a[r] = lane + static_cast<uint64_t>((draws.first + begin) / 4 + r * kBlocks);
-    b[r] = Words{} + draws.purpose, c[r] = Words{} + draws.worker, d[r] = Words{} + draws.step;
+    b[r] = Words{} + draws.purpose;
+    c[r] = Words{} + draws.worker;
+    d[r] = Words{} + draws.step;
   }
   Words key_low = Words{} + draws.key_low, key_high = Words{} + draws.key_high;
 #pragma GCC unroll 10
@@ -91,10 +94,13 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
     for (int r = 0; r < kRegisters; ++r) {
       const Words product0 = lanes::product_of_lower_halves(a[r], Words{} + kMultiplier0);
       const Words product1 = lanes::product_of_lower_halves(c[r], Words{} + kMultiplier1);
-      a[r] = product1 >> 32 ^ b[r] ^ key_low, b[r] = product1;
-      c[r] = product0 >> 32 ^ d[r] ^ key_high, d[r] = product0;
+      a[r] = product1 >> 32 ^ b[r] ^ key_low;
+      b[r] = product1;
+      c[r] = product0 >> 32 ^ d[r] ^ key_high;
+      d[r] = product0;
     }
-    key_low += kWeyl0, key_high += kWeyl1;
+    key_low += kWeyl0;
+    key_high += kWeyl1;
   }
   for (int r = 0; r < kRegisters; ++r) {
     const Words ab = (a[r] & 0xFFFFFFFFu) | b[r] << 32, cd = (c[r] & 0xFFFFFFFFu) | d[r] << 32;

@@ -54,7 +54,10 @@ __device__ uint32_t spread(uint32_t nibble) { return nibble * 0x00204081u & 0x01
 __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count, uint32_t (&bytes)[4]) {
   if (unit < count / kBytesPerThread) {
     const uint4 all = reinterpret_cast<const uint4*>(images)[unit];
-    bytes[0] = all.x, bytes[1] = all.y, bytes[2] = all.z, bytes[3] = all.w;
+    bytes[0] = all.x;
+    bytes[1] = all.y;
+    bytes[2] = all.z;
+    bytes[3] = all.w;
     return;
   }
   const int rest = static_cast<int>(count % kBytesPerThread);  // [1, 15]

@@ -29,11 +29,22 @@ INSTANTIATE_TEST_SUITE_P(Versions, ImageLevelsVersions, kBoth, name_of);
 TEST_P(ImageLevelsVersions, ByHand) {
   const ImageLevels problem{34, 2, 10, 40, Rounding::nearest};  // levels 10, 20, 30, 40
   Bytes images(34, 0);
-  images[1] = 14, images[2] = 15, images[3] = 24, images[4] = 34, images[5] = 35, images[6] = 255, images[33] = 40;
+  images[1] = 14;
+  images[2] = 15;
+  images[3] = 24;
+  images[4] = 34;
+  images[5] = 35;
+  images[6] = 255;
+  images[33] = 40;
   const Message message = encoded(GetParam(), problem, images);  // 0 0 1 1 2 3 3 0 ... | 0 3
   EXPECT_TRUE(same_words(message, Message{0b1101100, 0b1110000, 2, 2}));
   Bytes want(34, 10);
-  want[2] = want[3] = 20, want[4] = 30, want[5] = want[6] = want[33] = 40;
+  want[2] = 20;
+  want[3] = 20;
+  want[4] = 30;
+  want[5] = 40;
+  want[6] = 40;
+  want[33] = 40;
   EXPECT_EQ(bytes_of(GetParam(), problem, message), want);
   EXPECT_TRUE(same_floats(floats_of(GetParam(), problem, message), Values(want.begin(), want.end())));
   const ImageLevels thirds{1, 2, 0, 4, Rounding::nearest};  // levels 0, 4/3, 8/3, 4

@@ -24,7 +24,10 @@ INSTANTIATE_TEST_SUITE_P(Versions, QsgdVersions, kBoth, name_of);
 // The coordinates are exactly on levels, so the random numbers do not matter.
 TEST_P(QsgdVersions, MessageByHand) {
   Values x(33);
-  x[0] = 2, x[1] = -1, x[31] = -0.5f, x[32] = 4;
+  x[0] = 2;
+  x[1] = -1;
+  x[31] = -0.5f;
+  x[32] = 4;
   // 1 + 3 bits; levels of the first bucket: 4, 2, 0 ..., 1; of the second: 4.
   const Qsgd problem{33, 32, 4, Norm::maximum};
   const Message message = encoded(GetParam(), problem, x);
@@ -32,7 +35,11 @@ TEST_P(QsgdVersions, MessageByHand) {
                                           0x80000002, 0x80000000, 0x00000002, 0x00000001,                //
                                           0, 0, 0, 1}));
   EXPECT_TRUE(same_floats(decoded_by(GetParam(), problem, message), x));
-  x[1] = 0, x[31] = 0, x[0] = -3, x[5] = 4;  // 2-norm 5
+  // The 2-norm becomes 5.
+  x[1] = 0;
+  x[31] = 0;
+  x[0] = -3;
+  x[5] = 4;
   const Qsgd two{33, 32, 5, Norm::two};
   EXPECT_TRUE(
       same_words(encoded(GetParam(), two, x), Message{std::bit_cast<uint32_t>(5.0f), std::bit_cast<uint32_t>(4.0f),  //
@@ -181,7 +188,11 @@ TEST(OrderedSum, HostFollowsTheSpecifiedOrder) {
   }
   // By hand: lanes 0 and 1 are added first, then the pair of lanes 2 and 3; term 256 belongs to lane 0.
   Values x(257);
-  x[0] = 0x1p60f, x[1] = 1, x[2] = 1, x[3] = -0x1p60f, x[256] = -0x1p60f;
+  x[0] = 0x1p60f;
+  x[1] = 1;
+  x[2] = 1;
+  x[3] = -0x1p60f;
+  x[256] = -0x1p60f;
   EXPECT_EQ(ordered_sum_ref(257, [&](int64_t i) { return double(x[static_cast<std::size_t>(i)]); }), 1 + -0x1p60);
 }
 

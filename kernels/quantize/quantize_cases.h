@@ -97,10 +97,12 @@ inline Values at_rounding_thresholds(int64_t count, const Draws& draws) {
   bool up = false;
   for (int64_t i = 0; i < count; ++i) {
     const uint32_t draw = draws.of(i);
-    if (i % 32 == 0)
+    if (i % 32 == 0) {
       values[static_cast<std::size_t>(i)] = 1;
-    else if (draw < (1u << 24))
-      values[static_cast<std::size_t>(i)] = static_cast<float>(draw + ((up = !up) ? 1 : 0)) * 0x1p-32f;
+    } else if (draw < (1u << 24)) {
+      up = !up;
+      values[static_cast<std::size_t>(i)] = static_cast<float>(draw + (up ? 1 : 0)) * 0x1p-32f;
+    }
   }
   return values;
 }

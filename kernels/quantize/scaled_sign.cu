@@ -36,7 +36,10 @@ __global__ void __launch_bounds__(kLanes / kWidth)
     }
     uint32_t is_negative[kWidth];
 #pragma unroll
-    for (int c = 0; c < kWidth; ++c) is_negative[c] = p.of[c] < 0, lane[c] += double(fabsf(p.of[c]));
+    for (int c = 0; c < kWidth; ++c) {
+      is_negative[c] = p.of[c] < 0;
+      lane[c] += double(fabsf(p.of[c]));
+    }
     store_codes(is_negative, 1, signs + group, group * kGroup < end);
     row += kLanes;
   } while (row < end);

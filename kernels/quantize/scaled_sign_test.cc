@@ -23,15 +23,26 @@ INSTANTIATE_TEST_SUITE_P(Versions, ScaledSignVersions, kBoth, name_of);
 
 TEST_P(ScaledSignVersions, MessageByHand) {
   Values x(33), memory(33);
-  x[0] = 60, x[1] = -60, x[2] = -0.0f, x[32] = -5;
-  memory[0] = 1, memory[1] = -1, memory[31] = -2, memory[32] = -3;
+  x[0] = 60;
+  x[1] = -60;
+  x[2] = -0.0f;
+  x[32] = -5;
+  memory[0] = 1;
+  memory[1] = -1;
+  memory[31] = -2;
+  memory[32] = -3;
   const auto [message, kept] = encoded(GetParam(), x, memory);  // ||p||_1 = 61 + 61 + 2 + 8 = 132 = 33 * 4
   EXPECT_TRUE(same_words(message, Message{std::bit_cast<uint32_t>(4.0f), 0x80000002, 1}));
   Values want(33, -4);
-  want[0] = 57, want[1] = -57, want[31] = 2, want[32] = -4;
+  want[0] = 57;
+  want[1] = -57;
+  want[31] = 2;
+  want[32] = -4;
   EXPECT_TRUE(same_floats(kept, want));
   Values sent(33, 4);
-  sent[1] = sent[31] = sent[32] = -4;
+  sent[1] = -4;
+  sent[31] = -4;
+  sent[32] = -4;
   EXPECT_TRUE(same_floats(decoded_by(GetParam(), 33, message), sent));
   EXPECT_EQ(encoded(GetParam(), Values{0.0f}, {}).message, (Message{0, 0}));  // sign(0) is +1
 }
@@ -62,7 +73,11 @@ TEST_P(ScaledSignVersions, SentPlusResidualEqualsInput) {
     const auto [message, kept] = encoded(GetParam(), x, memory);
     EXPECT_EQ(message[0], std::bit_cast<uint32_t>(8.0f));
     const auto now = decoded_by(GetParam(), 64, message);
-    for (std::size_t i = 0; i < 64; ++i) given[i] += x[i], sent[i] += now[i], memory[i] = kept[i];
+    for (std::size_t i = 0; i < 64; ++i) {
+      given[i] += x[i];
+      sent[i] += now[i];
+      memory[i] = kept[i];
+    }
   }
   for (std::size_t i = 0; i < 64; ++i) ASSERT_EQ(sent[i] + memory[i], given[i]);
 }

@@ -215,7 +215,10 @@ __global__ void __launch_bounds__(kBlock)
       uint32_t key[kWidth];
       keys_of(words, a.mask, key);
 #pragma unroll
-      for (int c = 0; c < kWidth; ++c) sum += of_key[kWidth * u + c] = compared(key[c], threshold);
+      for (int c = 0; c < kWidth; ++c) {
+        of_key[kWidth * u + c] = compared(key[c], threshold);
+        sum += of_key[kWidth * u + c];
+      }
     }
     uint64_t place = before + scan_of_block(sum, of_warps[row / (kKeys * kBlock) % 2], all);
 #pragma unroll

@@ -34,10 +34,12 @@ __global__ void __launch_bounds__(kLanes / kWidth)
 #pragma unroll
     for (int c = 0; c < kWidth; ++c) {
       const double deviation = double(v.of[c]) - double(first);
-      if (is_clipped)
-        sum_or_largest[c] += deviation, squares[c] += deviation * deviation;
-      else
+      if (is_clipped) {
+        sum_or_largest[c] += deviation;
+        squares[c] += deviation * deviation;
+      } else {
         sum_or_largest[c] = Larger()(sum_or_largest[c], fabs(double(v.of[c])));
+      }
     }
   }
   const auto of_block = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {

@@ -31,7 +31,9 @@ INSTANTIATE_TEST_SUITE_P(Versions, TernaryVersions, kBoth, name_of);
 // 0 and +-s need no random number.
 TEST_P(TernaryVersions, MessageByHand) {
   Values x(34);
-  x[0] = 2, x[1] = -2, x[33] = -2;
+  x[0] = 2;
+  x[1] = -2;
+  x[33] = -2;
   const Ternary problem{34, 0};
   EXPECT_EQ(scale_by(GetParam(), problem, x), 2.0f);
   EXPECT_TRUE(same_words(encoded(GetParam(), problem, x), Message{std::bit_cast<uint32_t>(2.0f), 2, 3, 2, 2}));

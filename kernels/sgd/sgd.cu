@@ -94,7 +94,8 @@ __device__ void read_uploaded(Step& a, AdamFactors<float>& adam) {
   if (threadIdx.x < sizeof bytes) bytes[threadIdx.x] = reinterpret_cast<const unsigned char*>(a.uploaded)[threadIdx.x];
   __syncthreads();
   const Scalars& scalars = *reinterpret_cast<const Scalars*>(bytes);
-  a.options = scalars.options, adam = scalars.adam;
+  a.options = scalars.options;
+  adam = scalars.adam;
 }
 
 __global__ void sgd_step_v1_kernel(Step a, AdamFactors<float> adam) {

@@ -41,9 +41,11 @@ Inputs draw(const Layout& layout) {
   int64_t next = 0;
   const auto poison = [&](int64_t end) {
     for (; next < end; ++next) {
-      in.x[static_cast<std::size_t>(next)] = in.gradient[static_cast<std::size_t>(next)] = std::nanf("");
+      in.x[static_cast<std::size_t>(next)] = std::nanf("");
+      in.gradient[static_cast<std::size_t>(next)] = std::nanf("");
       // Differs from the result of a step on NaN.
-      in.momentum[static_cast<std::size_t>(next)] = in.second[static_cast<std::size_t>(next)] = 7;
+      in.momentum[static_cast<std::size_t>(next)] = 7;
+      in.second[static_cast<std::size_t>(next)] = 7;
     }
   };
   for (const Tensor& tensor : layout.tensors()) {
@@ -92,7 +94,11 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
   const Scalars scalars(options);
   device::Array<Scalars> uploaded(1);
   device::copy_to_device(uploaded.data(), &scalars, sizeof scalars, nullptr);
-  if (is_in_place) step.options = {}, step.uploaded = uploaded.data();  // half of the cases
+  // Half of the cases upload their options.
+  if (is_in_place) {
+    step.options = {};
+    step.uploaded = uploaded.data();
+  }
   run_version(version, "sgd", step);
   EXPECT_TRUE(same_bits(out.download(), want.x));
   const auto m = momentum.download(), v = second.download();

@@ -31,7 +31,9 @@ struct One {
 One step_one(Version<double> step, const Layout& layout, const Options& options, double x, double gradient,
              double momentum, bool update_momentum = true) {
   std::vector<double> xs(16), gs(16), ms(16), out(16, -7);
-  xs[0] = x, gs[0] = gradient, ms[0] = momentum;
+  xs[0] = x;
+  gs[0] = gradient;
+  ms[0] = momentum;
   step({{&layout}, options, xs.data(), gs.data(), ms.data(), out.data(), update_momentum, nullptr, true});
   for (std::size_t i = 1; i < 16; ++i) EXPECT_EQ(out[i], 0) << "the gap";
   return {out[0], ms[0]};
@@ -65,7 +67,10 @@ TEST_P(Sgd, QuasiGlobalMomentumUsesTheBufferWithoutStoring) {
 One adam_one(Version<double> step, const Options& options, One at, double gradient, bool update_momentum = true,
              bool update_second = true) {
   std::vector<double> xs(16), gs(16), ms(16), vs(16);
-  xs[0] = at.x, gs[0] = gradient, ms[0] = at.momentum, vs[0] = at.second;
+  xs[0] = at.x;
+  gs[0] = gradient;
+  ms[0] = at.momentum;
+  vs[0] = at.second;
   const Layout layout = one_number(TensorKind::weight);
   step({{&layout}, options, xs.data(), gs.data(), ms.data(), xs.data(), update_momentum, vs.data(), update_second});
   return {xs[0], ms[0], vs[0]};

@@ -52,8 +52,10 @@ DeviceLayout::DeviceLayout(const Layout& layout, bool upload)
   if (!upload) return;
   ranges_ = uploaded(ranges);
   chunks_ = uploaded(chunks);
-  table_.ranges = ranges_.data(), table_.range_count = ranges_.size();
-  table_.chunks = chunks_.data(), table_.chunk_count = chunks_.size();
+  table_.ranges = ranges_.data();
+  table_.range_count = ranges_.size();
+  table_.chunks = chunks_.data();
+  table_.chunk_count = chunks_.size();
 }
 
 device::Versions<Step> step_versions() { return {"sgd", kStep, {{"chunks", "search"}}}; }

@@ -21,7 +21,9 @@ struct Evaluation {
   int64_t correct_top5 = 0;  ///< top-5 hits
 
   Evaluation& operator+=(const Evaluation& other) {
-    loss_sum += other.loss_sum, correct += other.correct, correct_top5 += other.correct_top5;
+    loss_sum += other.loss_sum;
+    correct += other.correct;
+    correct_top5 += other.correct_top5;
     return *this;
   }
 };

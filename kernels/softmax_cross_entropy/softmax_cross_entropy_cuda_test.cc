@@ -264,17 +264,33 @@ TEST_P(EvaluateCuda, TiesGoToTheLowestClassAndNanIsWrong) {
     const auto loss_sum = [&](auto change) { return evaluation_after(GetParam(), classes, change).loss_sum; };
     const auto last = static_cast<int32_t>(classes) - 1;
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = 2; }), 32);
-    EXPECT_EQ(correct([&](float* z, int32_t label) { z[label] = z[std::min(label + 1, last)] = 2; }), 32)
-        << "a tie with the class above";
-    EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = z[label - 1] = 2; }), 0) << "a tie with the class below";
-    EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = 1, z[label - 1] = 2; }), 0);
+    const auto tie_above = [&](float* z, int32_t label) {
+      z[label] = 2;
+      z[std::min(label + 1, last)] = 2;
+    };
+    EXPECT_EQ(correct(tie_above), 32) << "a tie with the class above";
+    const auto tie_below = [](float* z, int32_t label) {
+      z[label] = 2;
+      z[label - 1] = 2;
+    };
+    EXPECT_EQ(correct(tie_below), 0) << "a tie with the class below";
+    const auto larger_below = [](float* z, int32_t label) {
+      z[label] = 1;
+      z[label - 1] = 2;
+    };
+    EXPECT_EQ(correct(larger_below), 0);
     EXPECT_EQ(correct([](float*, int32_t& label) { label = 0; }), 32) << "all are equal";
-    EXPECT_EQ(correct([&](float* z, int32_t& label) { label = 0, z[last] = std::nanf(""); }), 0);
+    const auto nan_in_last = [&](float* z, int32_t& label) {
+      label = 0;
+      z[last] = std::nanf("");
+    };
+    EXPECT_EQ(correct(nan_in_last), 0);
     EXPECT_EQ(correct([](float* z, int32_t label) { z[label] = std::nanf(""); }), 0);
-    EXPECT_EQ(correct([&](float* z, int32_t& label) {
-                label = 0, std::fill_n(z, classes, -std::numeric_limits<float>::infinity());
-              }),
-              32);
+    const auto all_minus_infinity = [&](float* z, int32_t& label) {
+      label = 0;
+      std::fill_n(z, classes, -std::numeric_limits<float>::infinity());
+    };
+    EXPECT_EQ(correct(all_minus_infinity), 32);
     EXPECT_EQ(correct([](float*, int32_t& label) { label = -1; }), 0);
     EXPECT_EQ(correct([&](float*, int32_t& label) { label = last + 1; }), 0);
     EXPECT_TRUE(std::isnan(loss_sum([](float*, int32_t& label) { label = -1; })));
@@ -290,11 +306,23 @@ TEST_P(EvaluateCuda, TopFive) {
     EXPECT_EQ(top([](float*, int32_t& label) { label = std::min(label, 3); }), 32);
     EXPECT_EQ(top([&](float*, int32_t& label) { label = static_cast<int32_t>(classes) - 1; }), none)
         << "the lowest classes win a tie";
-    EXPECT_EQ(top([](float* z, int32_t& label) { label = 0, z[1] = z[2] = z[3] = 2; }), 32);
-    EXPECT_EQ(
-        top([&](float* z, int32_t& label) { label = 0, std::fill_n(z + 1, std::min(classes - 1, int64_t{5}), 2.0f); }),
-        none);
-    EXPECT_EQ(top([](float* z, int32_t& label) { label = 0, z[1] = std::nanf(""); }), 0);
+    const auto three_ahead = [](float* z, int32_t& label) {
+      label = 0;
+      z[1] = 2;
+      z[2] = 2;
+      z[3] = 2;
+    };
+    EXPECT_EQ(top(three_ahead), 32);
+    const auto up_to_five_ahead = [&](float* z, int32_t& label) {
+      label = 0;
+      std::fill_n(z + 1, std::min(classes - 1, int64_t{5}), 2.0f);
+    };
+    EXPECT_EQ(top(up_to_five_ahead), none);
+    const auto nan_in_other = [](float* z, int32_t& label) {
+      label = 0;
+      z[1] = std::nanf("");
+    };
+    EXPECT_EQ(top(nan_in_other), 0);
     EXPECT_EQ(top([](float* z, int32_t label) { z[label] = std::nanf(""); }), 0);
     EXPECT_EQ(top([](float*, int32_t& label) { label = -1; }), 0);
   }

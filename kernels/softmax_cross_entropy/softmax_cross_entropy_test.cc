@@ -92,7 +92,8 @@ TEST(SoftmaxCrossEntropy, HostAgainstReference) {
         const auto size = static_cast<std::size_t>(n * classes);
         std::vector<float> losses(static_cast<std::size_t>(n) + 1, std::numeric_limits<float>::quiet_NaN());
         std::vector<float> gradient(size + 1, std::numeric_limits<float>::quiet_NaN());
-        losses.back() = gradient.back() = kGuard;
+        losses.back() = kGuard;
+        gradient.back() = kGuard;
         std::vector<double> want_losses(static_cast<std::size_t>(n) + 1, kGuard), want_gradient(size + 1, kGuard);
         const double want =
             total_loss<double>(kReference, {n, classes, d.logits.data(), d.labels.data(), d.weights.data(), 32,

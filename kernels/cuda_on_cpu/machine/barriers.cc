@@ -73,7 +73,8 @@ Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, co
   if (!barrier.is_open) {
     barrier.is_open = true;
     barrier.count = count;
-    barrier.arrived = barrier.holds = 0;
+    barrier.arrived = 0;
+    barrier.holds = 0;
     barrier.has_arrivals = false;
     for (auto& warp : barrier.of_warp) warp.lanes = 0;
   } else if (barrier.count != count) {

@@ -44,7 +44,7 @@ void append(std::string& text, const std::string& conversion, T value) {
 
 /// Formats one conversion such as "%5.2f". A '*' for width or precision consumes an extra argument.
 void convert(const Thread& thread, std::string& text, std::string conversion, Arguments& arguments) {
-  for (size_t star; (star = conversion.find('*')) != std::string::npos;)
+  for (size_t star = conversion.find('*'); star != std::string::npos; star = conversion.find('*'))
     conversion.replace(star, 1, std::to_string(arguments.take<int32_t>()));
   const char kind = conversion.back();
   if (std::strchr("fFeEgGaA", kind) != nullptr)

@@ -17,7 +17,10 @@ namespace {
 class BlockOrder {
  public:
   BlockOrder(uint64_t count, const Settings& s) : count_(count) {
-    if (s.order == Order::reversed) first_ = count - 1, step_ = count - 1;
+    if (s.order == Order::reversed) {
+      first_ = count - 1;
+      step_ = count - 1;
+    }
     if (s.order != Order::random || count < 3) return;
     const uint64_t mixed = (s.seed + 1) * 0x9E3779B97F4A7C15u;
     first_ = (mixed >> 20) % count;

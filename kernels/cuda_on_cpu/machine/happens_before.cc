@@ -12,7 +12,8 @@ void HappensBefore::start(uint32_t threads) {
     rows_.clear();
     generation_ = 0;
   }
-  clock_ = last_full_ = 1;
+  clock_ = 1;
+  last_full_ = 1;
   std::fill_n(last_of_warp_, 32, 0);
   ++generation_;
 }

@@ -160,12 +160,14 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
   if (space == Space::shared) what.address = static_cast<uint32_t>(address);
   if (space == Space::generic) {
     const uint64_t offset = address - reinterpret_cast<uint64_t>(thread.shared);
-    if (is_device_address(address))
+    if (is_device_address(address)) {
       space = Space::global;
-    else if (offset < kSharedWindow)
-      space = Space::shared, what.address = offset;
-    else
+    } else if (offset < kSharedWindow) {
+      space = Space::shared;
+      what.address = offset;
+    } else {
       space = Space::local;
+    }
   }
   if ((modes & kCounts) != 0) count_access(block.counts, block.launch->number, space, what.address, bytes, access);
   if (!block.has_checks) return;

@@ -65,7 +65,9 @@ void put(Cell& cell, const Accessor& by) {
       cell.writer = static_cast<uint16_t>(by.thread);
       cell.write_stamp = by.order.now();
       cell.write_place = by.place;
-      cell.read_warp = cell.atomic_warp = Cell::kNone;  // all of them are ordered before this write
+      // All reads and atomics are ordered before this write.
+      cell.read_warp = Cell::kNone;
+      cell.atomic_warp = Cell::kNone;
       break;
     case Access::atomic:
     case Access::atomic_write:

@@ -60,7 +60,10 @@ constexpr Variable kVariables[] = {
        return parse(t, s.memory_bytes) && s.memory_bytes >= 1 && s.memory_bytes <= uint64_t{1} << 38;
      }},
     {"SKEWBENCH_CUDA_STREAMS", "deferred or eager",
-     [](const std::string& t, Settings& s) { return s.eager_streams = t == "eager", t == "eager" || t == "deferred"; }},
+     [](const std::string& t, Settings& s) {
+       s.eager_streams = t == "eager";
+       return t == "eager" || t == "deferred";
+     }},
     {"SKEWBENCH_CUDA_DEVICES", "0 or 1",
      [](const std::string& t, Settings& s) { return parse(t, s.devices) && (s.devices == 0 || s.devices == 1); }},
     {"SKEWBENCH_CUDA_SHARED_DEVICE", "0 or 1",
@@ -70,7 +73,10 @@ constexpr Variable kVariables[] = {
     {"SKEWBENCH_CUDA_WATCHDOG", "a number of seconds above 0",
      [](const std::string& t, Settings& s) { return parse(t, s.watchdog_s) && s.watchdog_s > 0; }},
     {"SKEWBENCH_CUDA_COUNTS", "a file",
-     [](const std::string& t, Settings& s) { return s.counts_file = t, !t.empty(); }},
+     [](const std::string& t, Settings& s) {
+       s.counts_file = t;
+       return !t.empty();
+     }},
 };
 
 Settings from_environment() {

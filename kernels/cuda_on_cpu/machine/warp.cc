@@ -54,7 +54,8 @@ void order_lanes(Block& block, const Warp& warp, uint32_t number, uint32_t mask)
 
 /// Wakes the lanes that have arrived, except `running`, which is already executing.
 void release(Block& block, const Warp& warp, uint32_t number, Collective& collective, uint32_t running) {
-  const uint32_t members = collective.members[collective.turn] = collective.arrived;
+  const uint32_t members = collective.arrived;
+  collective.members[collective.turn] = members;
   collective.arrived = 0;
   if (block.has_checks) order_lanes(block, warp, number, collective.mask);
   block.woken.clear();

@@ -41,8 +41,12 @@ std::map<cudaStream_t, Capture>& captures() {
 template <class IsAffected>
 cudaError_t invalidate(cudaError_t error, IsAffected is_affected) {
   cudaError_t result = cudaSuccess;
-  for (auto& [stream, capture] : captures())
-    if (is_affected(stream, capture)) capture.is_valid = false, result = error;
+  for (auto& [stream, capture] : captures()) {
+    if (is_affected(stream, capture)) {
+      capture.is_valid = false;
+      result = error;
+    }
+  }
   return result;
 }
 

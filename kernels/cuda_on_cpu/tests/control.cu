@@ -119,22 +119,34 @@ __device__ __noinline__ Mixed doubled(Mixed m) {
 }
 
 __device__ void put_mixed(uint64_t* out, const Mixed& m) {
-  out[0] = static_cast<uint64_t>(m.a), out[1] = m.b, out[2] = static_cast<uint64_t>(m.c), out[3] = m.d,
+  out[0] = static_cast<uint64_t>(m.a);
+  out[1] = m.b;
+  out[2] = static_cast<uint64_t>(m.c);
+  out[3] = m.d;
   out[4] = static_cast<uint64_t>(m.e);
-  out[5] = __float_as_uint(m.f), out[6] = static_cast<uint64_t>(__double_as_longlong(m.g)),
+  out[5] = __float_as_uint(m.f);
+  out[6] = static_cast<uint64_t>(__double_as_longlong(m.g));
   out[7] = static_cast<uint64_t>(m.h);
-  out[8] = __float_as_uint(m.i.x), out[9] = __float_as_uint(m.i.y), out[10] = __float_as_uint(m.i.z),
+  out[8] = __float_as_uint(m.i.x);
+  out[9] = __float_as_uint(m.i.y);
+  out[10] = __float_as_uint(m.i.z);
   out[11] = __float_as_uint(m.i.w);
-  out[12] = m.j.x, out[13] = m.j.y;
+  out[12] = m.j.x;
+  out[13] = m.j.y;
 }
 
 __global__ void parameters(Mixed m, int8_t a, uint16_t b, bool c, float d, double e, int32_t f, int16_t g,
                            uint64_t* out) {
   put_mixed(out, doubled(m));
   put_mixed(out + 14, m);
-  out[28] = static_cast<uint64_t>(a), out[29] = b, out[30] = c, out[31] = __float_as_uint(d),
+  out[28] = static_cast<uint64_t>(a);
+  out[29] = b;
+  out[30] = c;
+  out[31] = __float_as_uint(d);
   out[32] = static_cast<uint64_t>(__double_as_longlong(e));
-  out[33] = static_cast<uint64_t>(int64_t{f}), out[34] = static_cast<uint64_t>(int64_t{g});  // widened on load
+  // These two are widened on load.
+  out[33] = static_cast<uint64_t>(int64_t{f});
+  out[34] = static_cast<uint64_t>(int64_t{g});
 }
 
 /// The parameter's address is taken, so it is read through a generic pointer.

@@ -34,7 +34,11 @@ __device__ float* row_of(float* matrix, int i) {
 }
 
 #define LOADED float c0 = *row_of(c, 0), c1 = *row_of(c, 1), c2 = *row_of(c, 2), c3 = *row_of(c, 3)
-#define STORED *row_of(d, 0) = c0, *row_of(d, 1) = c1, *row_of(d, 2) = c2, *row_of(d, 3) = c3
+#define STORED        \
+  *row_of(d, 0) = c0; \
+  *row_of(d, 1) = c1; \
+  *row_of(d, 2) = c2; \
+  *row_of(d, 3) = c3
 #define SUMS "+f"(c0), "+f"(c1), "+f"(c2), "+f"(c3)
 
 }  // namespace

@@ -93,23 +93,25 @@ __device__ void put_slot(uint64_t* __restrict__& outputs, Slot* slot) {
 
 #define VALUE(D, i) LETTER_##D(registers::D(value_of<registers::D>(values, i)))
 #define STORE_1(D, address, text, ...) \
-  asm volatile(text " [%0], %1" __VA_ARGS__ : : address, VALUE(D, 0), "l"(policy) : "memory");
+  asm volatile(text " [%0], %1" __VA_ARGS__ : : address, VALUE(D, 0), "l"(policy) : "memory")
 #define STORE_2(D, address, text, ...) \
-  asm volatile(text " [%0], {%1, %2}" __VA_ARGS__ : : address, VALUE(D, 0), VALUE(D, 1), "l"(policy) : "memory");
+  asm volatile(text " [%0], {%1, %2}" __VA_ARGS__ : : address, VALUE(D, 0), VALUE(D, 1), "l"(policy) : "memory")
 #define STORE_4(D, address, text, ...)                                                    \
   asm volatile(text " [%0], {%1, %2, %3, %4}" __VA_ARGS__                                 \
                :                                                                          \
                : address, VALUE(D, 0), VALUE(D, 1), VALUE(D, 2), VALUE(D, 3), "l"(policy) \
-               : "memory");
-#define STORE(S, D, n, text)                                          \
-  {                                                                   \
-    fill(SLOT_##S, blank);                                            \
-    STORE_##n(D, CHANGED_##S, text, ";") put_slot(outputs, SLOT_##S); \
+               : "memory")
+#define STORE(S, D, n, text)              \
+  {                                       \
+    fill(SLOT_##S, blank);                \
+    STORE_##n(D, CHANGED_##S, text, ";"); \
+    put_slot(outputs, SLOT_##S);          \
   }
-#define STORE_BY_POLICY(S, D, n, text)                                       \
-  {                                                                          \
-    fill(SLOT_##S, blank);                                                   \
-    STORE_##n(D, CHANGED_##S, text, POLICY_##n) put_slot(outputs, SLOT_##S); \
+#define STORE_BY_POLICY(S, D, n, text)           \
+  {                                              \
+    fill(SLOT_##S, blank);                       \
+    STORE_##n(D, CHANGED_##S, text, POLICY_##n); \
+    put_slot(outputs, SLOT_##S);                 \
   }
 
 #define ATOM(S, T, text, e)                                                                             \

@@ -119,7 +119,8 @@ TEST_F(Runtime, PageableMemoryIsReadAtOnce) {
   int pageable = 7;
   EXPECT_EQ(cudaMemcpyAsync(device_, &pageable, sizeof(int), cudaMemcpyHostToDevice, streams_[0]), cudaSuccess);
   EXPECT_EQ(cudaMemcpyAsync(device_ + 1, host_, sizeof(int), cudaMemcpyHostToDevice, streams_[0]), cudaSuccess);
-  pageable = *host_ = 8;
+  pageable = 8;
+  *host_ = 8;
   EXPECT_EQ(cudaStreamSynchronize(streams_[0]), cudaSuccess);
   int back[2] = {};
   EXPECT_EQ(cudaMemcpy(back, device_, sizeof back, cudaMemcpyDeviceToHost), cudaSuccess);

@@ -33,6 +33,8 @@ struct Case {
 #define A_(A) [[maybe_unused]] const A a = from_bits<A>(in[0]);
 #define B_(B) [[maybe_unused]] const B b = from_bits<B>(in[1]);
 #define C_(C) [[maybe_unused]] const C c = from_bits<C>(in[2]);
+#define P_ const bool p = from_bits<s32>(in[0]) >= 0;
+#define Q_ const bool q = from_bits<s32>(in[1]) >= 0;
 #define R_ [[maybe_unused]] const bool r = (in[2] & 1) != 0;
 #define ENTRY(D, text, expression, locals, ...) \
   {text, #D, [](const Bits* in) -> Bits { locals return to_bits(static_cast<D>(expression)); }, {__VA_ARGS__}},
@@ -53,9 +55,7 @@ struct Case {
   ENTRY(u32, text " p|q", ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A), k_##A, k_##A, NONE, NONE)
 #define PAIR_TEST3(A, text, R, e, f) \
   ENTRY(u32, text " p|q " R, ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A) R_, k_##A, k_##A, Values::lane, NONE)
-#define TEST_PREDICATES(text, e)                                                                                      \
-  ENTRY(u32, text, (e) ? 1 : 0, const bool p = from_bits<s32>(in[0]) >= 0; const bool q = from_bits<s32>(in[1]) >= 0; \
-        , Values::bits32, Values::bits32, NONE, NONE)
+#define TEST_PREDICATES(text, e) ENTRY(u32, text, (e) ? 1 : 0, P_ Q_, Values::bits32, Values::bits32, NONE, NONE)
 #define CHOOSE(T, text, e) ENTRY(T, text, e, A_(T) B_(T) R_, k_##T, k_##T, Values::lane, NONE)
 
 constexpr Case kIntegerCases[] = {

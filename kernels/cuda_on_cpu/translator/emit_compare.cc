@@ -40,7 +40,10 @@ std::string comparison(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
   std::string a = emitter.value(1, type), b = emitter.value(2, type);
   if (is_real(type)) {
-    if (instruction.has("ftz")) a = fmt::format("flushed({})", a), b = fmt::format("flushed({})", b);
+    if (instruction.has("ftz")) {
+      a = fmt::format("flushed({})", a);
+      b = fmt::format("flushed({})", b);
+    }
     return compare_reals(instruction.choice("op"), a, b);
   }
   if (type == Type::f16) return compare_reals(instruction.choice("op"), half_of(a, 0), half_of(b, 0));

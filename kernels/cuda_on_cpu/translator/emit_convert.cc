@@ -12,10 +12,10 @@ void emit_pack(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
   const auto part_type = [&](const Operand& vector) {
     const unsigned bits = bits_of(type) / static_cast<unsigned>(vector.parts.size());
-    return bits == 8    ? Type::u8
-           : bits == 16 ? Type::u16
-           : bits == 32 ? Type::u32
-                        : (emitter.fail("unknown form of vector"), Type::none);
+    if (bits == 8) return Type::u8;
+    if (bits == 16) return Type::u16;
+    if (bits == 32) return Type::u32;
+    emitter.fail("unknown form of vector");
   };
   if (to.is(Operand::Kind::vector)) {
     const Type part = part_type(to);

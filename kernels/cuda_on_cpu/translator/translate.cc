@@ -88,8 +88,12 @@ void lay_out_shared(KernelContext& context, const std::vector<const Function*>& 
   for (const Function* function : functions) {
     for (const Statement& statement : function->statements)
       for (const Operand& operand : statement.operands) collect_names(operand, named);
-    for (const Variable& variable : function->variables)
-      if (variable.space == Variable::Space::shared) variables.push_back(&variable), named.insert(variable.name);
+    for (const Variable& variable : function->variables) {
+      if (variable.space == Variable::Space::shared) {
+        variables.push_back(&variable);
+        named.insert(variable.name);
+      }
+    }
   }
   for (const Variable& variable : context.module.variables)
     if (variable.space == Variable::Space::shared && named.contains(variable.name)) variables.push_back(&variable);
