@@ -1,5 +1,5 @@
-// Loads AG News (Zhang, Zhao and LeCun, 2015) as a hashed bag of words. The papers fine-tune DistilBERT, which uses word order. Word counts
-// suit the models in this suite.
+// Loads AG News (Zhang, Zhao and LeCun, 2015) as a hashed bag of words.
+// The papers fine-tune DistilBERT, which uses word order. Word counts suit the models in this suite.
 
 #include "kernels/base/error.h"
 #include "kernels/base/text_file.h"
@@ -50,8 +50,8 @@ Split load_news(const std::string& path) {
       field += text[at];
     }
   };
-  if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\","))
-    at = text.find_first_of("\r\n");  // Kaggle's header
+  // Skip Kaggle's header.
+  if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\",")) at = text.find_first_of("\r\n");
   while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)

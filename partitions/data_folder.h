@@ -8,8 +8,9 @@
 
 namespace skewbench::partitions {
 
-/// The folders searched without --data, in order: ../share/datasets from the running program's real folder, the user's
-/// ${XDG_DATA_HOME:-~/.local/share}/skewbench/datasets (`skewbench data fetch`), /usr/local/share/datasets and /usr/share/datasets.
+/// The folders searched without --data, in order: ../share/datasets from the running program's real folder,
+/// the user's ${XDG_DATA_HOME:-~/.local/share}/skewbench/datasets (`skewbench data fetch`),
+/// /usr/local/share/datasets and /usr/share/datasets.
 std::vector<std::filesystem::path> dataset_places();
 
 struct DatasetLayout {
@@ -19,7 +20,8 @@ struct DatasetLayout {
   std::string advice;                ///< how to get the dataset
 };
 
-/// Returns the dataset's folder at or below `data`, or below dataset_places() if `data` is empty. The error lists what was found.
+/// Returns the dataset's folder at or below `data`, or below dataset_places() if `data` is empty.
+/// The error lists what was found.
 std::filesystem::path find_dataset(const DatasetLayout& layout, const std::string& data);
 
 /// Finds the file `name`, which may end in .gz or be in a subfolder of the same name. Falls back to folder / name.

@@ -8,7 +8,8 @@
 
 namespace skewbench::partitions {
 
-/// Returns a warning for each property of a `file:` dataset that is valid but probably a mistake. Other datasets get none.
+/// Returns a warning for each property of a `file:` dataset that is valid but probably a mistake.
+/// Other datasets get none.
 std::vector<std::string> data_warnings(const Dataset& dataset);
 
 }  // namespace skewbench::partitions

@@ -63,16 +63,17 @@ struct Dataset {
   SampleShape train_shape() const { return larger.empty() ? shape : SampleShape{shape.type, larger}; }
 };
 
-/// Loads "fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic" or "synthetic:HxWxC,CLASSES,TRAIN,TEST".
+/// Loads "fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH",
+/// "synthetic" or "synthetic:HxWxC,CLASSES,TRAIN,TEST".
 ///
-/// `data_dir` is the folder of the files. If it is empty, dataset_places() in data_folder.h is searched. `seed` affects only synthetic
-/// data. Throws for an unknown name and for a file that is missing, truncated, too long, corrupt, in the wrong format or has a label out of
-/// range. The message gives the file, the value found and the value expected.
+/// `data_dir` is the folder of the files. If it is empty, dataset_places() in data_folder.h is searched. `seed` affects
+/// only synthetic data. Throws for an unknown name and for a file that is missing, truncated, too long, corrupt,
+/// in the wrong format or has a label out of range. The message gives the file, the value found and the value expected.
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);
 
-/// Replaces the test set with a validation set of `count` samples removed from the training set. They are chosen by `seed` and balanced by
-/// class as far as possible. Larger images are centre-cropped. Channel means and standard deviations are not recomputed. Throws if no
-/// training sample would remain.
+/// Replaces the test set with a validation set of `count` samples removed from the training set.
+/// They are chosen by `seed` and balanced by class as far as possible. Larger images are centre-cropped.
+/// Channel means and standard deviations are not recomputed. Throws if no training sample would remain.
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
 
 /// Returns the names that load_dataset() accepts, with descriptions.

@@ -78,8 +78,8 @@ Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
   return counts;
 }
 
-// Moves samples from workers with too many to workers with too few, choosing the class that the receiver weights highest relative to the
-// giver. Terminates because every move empties an entry or balances a giver or a receiver.
+// Moves samples from workers with too many to workers with too few, choosing the class that the receiver weights
+// highest relative to the giver. Terminates because every move empties an entry or balances a giver or a receiver.
 void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& shards) {
   std::vector<int64_t> surplus(shards.size());
   for (std::size_t w = 0; w < shards.size(); ++w) {
@@ -121,7 +121,8 @@ Partition deal(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& 
   return partition;
 }
 
-// Common input of both partitioners: the shuffled samples of each non-empty class, the class sizes and equal shard sizes.
+// Common input of both partitioners: the shuffled samples of each non-empty class,
+// the class sizes and equal shard sizes.
 struct Supplies {
   Supplies(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
       : buckets(

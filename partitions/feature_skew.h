@@ -15,9 +15,10 @@ class FeatureSkew {
  public:
   FeatureSkew() = default;
 
-  /// Parses a --skew value. noise:SIGMA adds Gaussian noise with standard deviation 255 SIGMA, then rounds and clamps to 0 .. 255. The
-  /// noise comes from Random(seed, worker, sample, feature_noise), so it is the same in every pass. rotation:DEGREES rotates clockwise
-  /// about the centre, with bilinear interpolation and black fill. Other values have no effect.
+  /// Parses a --skew value. noise:SIGMA adds Gaussian noise with standard deviation 255 SIGMA, then rounds and clamps
+  /// to 0 .. 255. The noise comes from Random(seed, worker, sample, feature_noise), so it is the same in every pass.
+  /// rotation:DEGREES rotates clockwise about the centre, with bilinear interpolation and black fill.
+  /// Other values have no effect.
   FeatureSkew(const std::string& skew, int workers, uint64_t seed);
 
   bool any() const { return noise_ != 0 || degrees_ != 0; }

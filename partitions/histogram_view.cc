@@ -78,8 +78,8 @@ std::string summary_lines(const Histogram& histogram) {
   return text;
 }
 
-// Uses ten colours that also differ in brightness, or for more classes hues spaced by the golden angle. The result is hexadecimal because
-// many SVG readers do not support hsl().
+// Uses ten colours that also differ in brightness, or for more classes hues spaced by the golden angle.
+// The result is hexadecimal because many SVG readers do not support hsl().
 std::string colour(std::size_t c, std::size_t classes) {
   static constexpr const char* kColours[] = {"#4e79a7", "#f28e2b", "#e15759", "#76b7b2", "#59a14f",
                                              "#edc948", "#b07aa1", "#ff9da7", "#9c755f", "#bab0ac"};

@@ -1,5 +1,5 @@
-// Loads user images from an HDF5 file (see load_image_file() in loaders.h). Other content of the file is ignored. Contiguous, uncompressed
-// images are memory-mapped.
+// Loads user images from an HDF5 file (see load_image_file() in loaders.h). Other content of the file is ignored.
+// Contiguous, uncompressed images are memory-mapped.
 #include <algorithm>
 #include <functional>
 #include <numeric>

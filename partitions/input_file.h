@@ -22,8 +22,8 @@ class InputFile {
   /// Reads a 4-byte big-endian number. `what` names it in the error for a truncated file.
   uint32_t read_big_endian(const char* what);
 
-  /// Appends the next `count` bytes to `out`. Throws if the file is too short. `out` grows as data arrives, so a corrupt length in a header
-  /// cannot cause a huge allocation.
+  /// Appends the next `count` bytes to `out`. Throws if the file is too short.
+  /// `out` grows as data arrives, so a corrupt length in a header cannot cause a huge allocation.
   void read(int64_t count, const char* what, AlignedVector<std::byte>& out);
 
   /// Reads the rest of the file, without a UTF-8 byte order mark. Throws for UTF-16 and UTF-32.

@@ -13,9 +13,9 @@ namespace skewbench::partitions {
 
 class MappedSamples {
  public:
-  /// Maps `count` samples of `sample_bytes` each, starting at byte `offset`. `name` is used in messages. Throws if the file is too short.
-  /// If a later access fails through truncation or a disk error, the signal handler cannot throw, so it prints a message and exits with
-  /// code 1.
+  /// Maps `count` samples of `sample_bytes` each, starting at byte `offset`. `name` is used in messages.
+  /// Throws if the file is too short. If a later access fails through truncation or a disk error,
+  /// the signal handler cannot throw, so it prints a message and exits with code 1.
   MappedSamples(const std::string& path, const std::string& name, int64_t offset, int64_t count, int64_t sample_bytes);
   ~MappedSamples();
   MappedSamples(const MappedSamples&) = delete;

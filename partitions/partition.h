@@ -21,10 +21,11 @@ struct Dataset;
 
 /// Partitions samples 0 .. labels.size()-1 over `workers`. `spec` is a --skew value from the table in partition.cc.
 ///
-/// A partition file must match the name `dataset` and the numbers of samples and workers. If `samples` went through hold_out(), the file
-/// describes the whole training set, and its shards lose the held-out samples. `samples` is for partitioners that need more than
-/// labels. "Equal" shards differ in size by at most one, with the larger ones first. The same arguments give the same partition everywhere.
-/// Throws for an unknown or malformed spec, a label outside [0, classes), workers < 1, more workers than samples, or an empty shard.
+/// A partition file must match the name `dataset` and the numbers of samples and workers. If `samples` went
+/// through hold_out(), the file describes the whole training set, and its shards lose the held-out samples.
+/// `samples` is for partitioners that need more than labels. "Equal" shards differ in size by at most one, with the
+/// larger ones first. The same arguments give the same partition everywhere. Throws for an unknown or malformed spec,
+/// a label outside [0, classes), workers < 1, more workers than samples, or an empty shard.
 Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
                          uint64_t seed, const std::string& dataset = "", const Dataset* samples = nullptr);
 
@@ -34,9 +35,9 @@ void check_partition_spec(const std::string& spec);
 /// Returns the accepted specs, with descriptions.
 std::vector<Named> list_partitioners();
 
-/// Deals test samples to the workers whose training samples are of the same kind, such as a label or a group. A worker gets about the
-/// share of a kind that it has in `training`, and the seed picks the samples. Kinds that no worker has go to nobody, and shards may be
-/// empty. Returns ascending indices into `test_kinds`.
+/// Deals test samples to the workers whose training samples are of the same kind, such as a label or a group.
+/// A worker gets about the share of a kind that it has in `training`, and the seed picks the samples.
+/// Kinds that no worker has go to nobody, and shards may be empty. Returns ascending indices into `test_kinds`.
 Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds,
                      std::span<const int64_t> test_kinds, uint64_t seed);
 
@@ -46,15 +47,15 @@ std::vector<std::array<int64_t, 2>> workers_of_groups(const Partition& partition
 /// Counts samples per worker and class. Indices must be valid for `labels`, and labels must be in [0, classes).
 Histogram class_histogram(const Partition& partition, std::span<const int32_t> labels, int classes);
 
-/// Returns each worker's total variation distance ½ Σ_c |p_w(c) - p(c)| from the global class proportions. It is 0 for the same mix and
-/// approaches 1 when they have nothing in common.
+/// Returns each worker's total variation distance ½ Σ_c |p_w(c) - p(c)| from the global class proportions.
+/// It is 0 for the same mix and approaches 1 when they have nothing in common.
 std::vector<double> skew_per_worker(const Histogram& histogram);
 
 /// Returns the mean of skew_per_worker().
 double mean_skew(const Histogram& histogram);
 
-/// Returns `count` ascending indices whose class counts differ by at most one, unless a class has too few samples. The choice is keyed by
-/// (seed, evaluation_subset). Throws unless 1 <= count <= labels.size().
+/// Returns `count` ascending indices whose class counts differ by at most one, unless a class has too few samples.
+/// The choice is keyed by (seed, evaluation_subset). Throws unless 1 <= count <= labels.size().
 std::vector<int64_t> balanced_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed);
 
 }  // namespace skewbench::partitions

@@ -25,8 +25,8 @@ struct PartitionFile {
 /// Throws if `path` exists, or cannot be written.
 void write_partition_file(const std::string& path, const PartitionFile& file);
 
-/// Reads a partition. Throws if the file is missing, unreadable, not a partition or has another schema version. Also checks that every
-/// sample is on exactly one worker and that the histogram rows sum to the shard sizes.
+/// Reads a partition. Throws if the file is missing, unreadable, not a partition or has another schema version.
+/// Also checks that every sample is on exactly one worker and that the histogram rows sum to the shard sizes.
 PartitionFile read_partition_file(const std::string& path);
 
 }  // namespace skewbench::partitions

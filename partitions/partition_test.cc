@@ -15,7 +15,8 @@
 namespace skewbench::partitions {
 namespace {
 
-// Returns shuffled labels. If `is_balanced`, class sizes differ by at most one. Otherwise class c is c + 1 times as likely as class 0.
+// Returns shuffled labels. If `is_balanced`, class sizes differ by at most one.
+// Otherwise class c is c + 1 times as likely as class 0.
 std::vector<int32_t> make_labels(int64_t count, int classes, bool is_balanced = true) {
   std::vector<int32_t> labels;
   Random random(99, 0, 0, Purpose::probe);
@@ -195,8 +196,8 @@ TEST(Dirichlet, SecondMomentMatchesTheDistribution) {
 }
 
 TEST(DirichletPublished, GroupsOfTenAreIndependentOfEachOther) {
-  // With 32 workers and 32,000 samples, a group has int(10 / 32 * 32000) = 10,000. Groups are consecutive parts of the iid permutation, and
-  // the final cut falls on their boundaries.
+  // With 32 workers and 32,000 samples, a group has int(10 / 32 * 32000) = 10,000.
+  // Groups are consecutive parts of the iid permutation, and the final cut falls on their boundaries.
   const auto labels = make_labels(32000, 10);
   const Partition whole = make_partition("iid", labels, 10, 1, 5);
   const Partition partition = make_partition("dirichlet-published:0.5", labels, 10, 32, 5);
@@ -214,9 +215,9 @@ TEST(DirichletPublished, GroupsOfTenAreIndependentOfEachOther) {
   }
 }
 
-// With two workers, two classes and a tiny alpha, each class goes entirely to a random worker. If the second class draws the full worker,
-// its row is all zero and the last worker gets it. That draw is accepted if worker 0 was full and repeated if worker 1 was. Worker 0
-// therefore has class 0 in two of three accepted draws.
+// With two workers, two classes and a tiny alpha, each class goes entirely to a random worker.
+// If the second class draws the full worker, its row is all zero and the last worker gets it. That draw is accepted if
+// worker 0 was full and repeated if worker 1 was. Worker 0 therefore has class 0 in two of three accepted draws.
 TEST(DirichletPublished, AllZeroRowGoesToTheLastWorker) {
   std::vector<int32_t> labels(20);
   for (std::size_t i = 0; i < labels.size(); ++i) labels[i] = i % 2;

@@ -83,7 +83,8 @@ struct Cluster {
   }
 };
 
-/// k-means++ seeding: draws each centre with probability proportional to its squared distance from the nearest earlier one.
+/// k-means++ seeding: draws each centre with probability proportional to its squared distance from
+/// the nearest earlier one.
 std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Random random) {
   std::vector<Point> centres = {points[random.below(points.size())]};
   std::vector<int64_t> square(points.size(), std::numeric_limits<int64_t>::max());

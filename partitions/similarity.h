@@ -1,12 +1,12 @@
 // Partitions by similarity: each worker gets one cluster of samples.
 //
-// A subset of the training set is clustered with k-means++ and Lloyd's algorithm. Small clusters are merged into the nearest one and the
-// largest are halved until all are between half and twice the mean size. Every other training sample, and every test sample, goes to the
-// worker of its nearest neighbour in the subset.
+// A subset of the training set is clustered with k-means++ and Lloyd's algorithm. Small clusters are merged
+// into the nearest one and the largest are halved until all are between half and twice the mean size.
+// Every other training sample, and every test sample, goes to the worker of its nearest neighbour in the subset.
 //
-// Source: Dick et al., "Data driven resource allocation for distributed learning", AISTATS 2017, and TravisBarryDick/dddml_julia. This
-// version differs in three ways. Distances use 32 random projections of the bytes. A merged cluster is replaced immediately, so there is
-// always one per worker. The replication factor is 1.
+// Source: Dick et al., "Data driven resource allocation for distributed learning", AISTATS 2017, and
+// TravisBarryDick/dddml_julia. This version differs in three ways. Distances use 32 random projections of the bytes.
+// A merged cluster is replaced immediately, so there is always one per worker. The replication factor is 1.
 #pragma once
 
 #include <cstdint>

@@ -33,7 +33,8 @@ TEST(Similar, EverySampleOnceInShardsNearTheMean) {
   }
 }
 
-/// Each synthetic class is one noisy pattern and forms a cluster. A fifth of the samples are outside the clustered subset.
+/// Each synthetic class is one noisy pattern and forms a cluster.
+/// A fifth of the samples are outside the clustered subset.
 TEST(Similar, SimilarTrainingAndTestSamplesGoToOneWorker) {
   const Dataset data = load_dataset("synthetic:16x16x1,4,12500,400", "", 3);
   const Partition partition = split(data, 4);

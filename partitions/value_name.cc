@@ -65,8 +65,8 @@ std::size_t name_length(const std::string& typed) {
 }  // namespace
 
 std::string one_spelling(std::string_view text) {
-  if (text.starts_with("file:") || text.find("..") != text.npos)
-    return std::string(text);  // 0..1 is a range, not "0." and ".1"
+  // 0..1 is a range, not "0." and ".1".
+  if (text.starts_with("file:") || text.find("..") != text.npos) return std::string(text);
   const char *at = text.data(), *const end = at + text.size();
   std::string spelled;
   while (at != end) {

@@ -1,12 +1,13 @@
-// Canonicalises option values so that each case has exactly one string. Numbers are normalised and files are named by content.
+// Canonicalises option values so that each case has exactly one string.
+// Numbers are normalised and files are named by content.
 #pragma once
 
 #include <string>
 
 namespace skewbench::partitions {
 
-/// Normalises every number in a value: "label:80.0" -> "label:80", "decay:2:1e-1" -> "decay:2:0.1". A number must start the text or follow
-/// one of ":,=x", so resnet20 is a name. `file:PATH` is unchanged.
+/// Normalises every number in a value: "label:80.0" -> "label:80", "decay:2:1e-1" -> "decay:2:0.1".
+/// A number must start the text or follow one of ":,=x", so resnet20 is a name. `file:PATH` is unchanged.
 std::string one_spelling(std::string_view text);
 
 /// HDF5 attribute in which a file stores the CRC-32 of its labels and images, as eight hexadecimal digits.
@@ -18,10 +19,11 @@ struct NamedValue {
   std::string located;  ///< "file:images/birds.h5"
 };
 
-/// Resolves `file:PATH` and computes its checksum. This reads the file (0.7 s per GB and core) unless `skewbench data prepare` stored the
-/// checksum in it. A relative PATH is looked up in `folder`, then in the working directory. PATH may end in @ and the expected checksum.
-/// Throws if that differs, or if the file is missing or not a regular file. With `is_only_named`, a name with a checksum is accepted
-/// without accessing the file, and `located` is empty.
+/// Resolves `file:PATH` and computes its checksum.
+/// This reads the file (0.7 s per GB and core) unless `skewbench data prepare` stored the checksum in it. A relative
+/// PATH is looked up in `folder`, then in the working directory. PATH may end in @ and the expected checksum.
+/// Throws if that differs, or if the file is missing or not a regular file.
+/// With `is_only_named`, a name with a checksum is accepted without accessing the file, and `located` is empty.
 NamedValue name_by_content(const std::string& value, const std::string& folder, bool is_only_named = false);
 
 }  // namespace skewbench::partitions

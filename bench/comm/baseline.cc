@@ -1,4 +1,5 @@
-// Straightforward MPI implementations that the transports are compared with. They use the same compiler flags as everything else.
+// Straightforward MPI implementations that the transports are compared with.
+// They use the same compiler flags as everything else.
 #include <algorithm>
 #include <cmath>
 
@@ -8,7 +9,8 @@
 namespace skewbench::bench_comm {
 namespace {
 
-/// Counts the payload of every edge, as the transports do. Unlike them, the baseline sends a vector once per edge, not once per rank.
+/// Counts the payload of every edge, as the transports do. Unlike them, the baseline sends a vector once per edge,
+/// not once per rank.
 void count_baseline_round(CaseFixture& fixture) {
   for (const auto& [from, to] : fixture.topology.graph(0).edges()) {
     if (!fixture.placement.hosts(from)) continue;

@@ -32,11 +32,13 @@ struct Case {
 /// Parses a case name. Throws if it is malformed.
 Case parse_case(const std::string& name);
 
-/// Parses a size, or a range MIN:MAX[:FACTOR] whose factor defaults to 2, into bytes. A plain number is bytes. KB, MB and GB are decimal.
-/// KiB, MiB, GiB, K, M and G are binary. Throws unless the sizes are positive multiples of 4 B.
+/// Parses a size, or a range MIN:MAX[:FACTOR] whose factor defaults to 2, into bytes. A plain number is bytes.
+/// KB, MB and GB are decimal. KiB, MiB, GiB, K, M and G are binary.
+/// Throws unless the sizes are positive multiples of 4 B.
 std::vector<int64_t> parse_sizes(const std::string& text);
 
-/// cases_of() returns every combination, with sizes innermost. all_reduce has no topology and appears once, under `complete`.
+/// cases_of() returns every combination, with sizes innermost.
+/// all_reduce has no topology and appears once, under `complete`.
 struct Axes {
   std::vector<std::string> topologies = {"ring"};
   std::vector<int> workers = {16}, ranks = {1};
@@ -48,7 +50,8 @@ std::vector<Case> cases_of(const Axes& axes);
 /// Throws if the case is invalid with `launched` ranks. Does not communicate.
 void require_possible(const Case& each, int launched);
 
-/// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string. Allocates no vectors.
+/// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string.
+/// Allocates no vectors.
 std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::bench_comm

@@ -11,7 +11,8 @@ namespace {
 
 constexpr int64_t kFloatsPerCacheLine = kAlignment / 4;
 
-/// Chooses enough slots that a sample of short rounds takes about 0.1 ms, while the vectors still fit in a core's cache.
+/// Chooses enough slots that a sample of short rounds takes about 0.1 ms,
+/// while the vectors still fit in a core's cache.
 int slots_of(const Case& each) {
   constexpr int64_t kBytes = 1 << 18, kMost = 64;
   return static_cast<int>(

@@ -1,9 +1,11 @@
 // The set-up of a case on one rank: its workers, their vectors and the exchange.
 //
-// Each input vector is a window into one integer sequence with the prime period 1021. The offset depends on the worker and the round. A
-// stale or misplaced message therefore differs in nearly every element, and one period determines the whole expected result.
+// Each input vector is a window into one integer sequence with the prime period 1021.
+// The offset depends on the worker and the round. A stale or misplaced message therefore differs in nearly every
+// element, and one period determines the whole expected result.
 //
-// Short rounds are timed in batches and verified afterwards. Each round of a batch has its own set of vectors, called a slot.
+// Short rounds are timed in batches and verified afterwards.
+// Each round of a batch has its own set of vectors, called a slot.
 #pragma once
 
 #include <string>
@@ -43,7 +45,8 @@ class CaseFixture {
   int64_t period() const { return std::min<int64_t>(count, kPeriod * topology.lanes); }
 
   int64_t local_bytes() const { return placement.local() * config.bytes; }  ///< one vector of each local worker
-  /// The bytes of other ranks' vectors that the transport copies to this rank in an average round. Those read in place do not count.
+  /// The bytes of other ranks' vectors that the transport copies to this rank in an average round.
+  /// Those read in place do not count.
   int64_t copied_bytes();
 
   /// Copies the first `floats` of all slots' sources to their results.
@@ -54,7 +57,8 @@ class CaseFixture {
     mix::mix<float>(memory(), {&input, 1}, floats, results_.data(), 1);
   }
 
-  /// Compares `count` elements of `got`, in memory(), with the periodic `want`. Describes the first difference, if there is one.
+  /// Compares `count` elements of `got`, in memory(), with the periodic `want`.
+  /// Describes the first difference, if there is one.
   std::string compare(const float* got, const float* want, int64_t period) const;
 
  private:

@@ -1,11 +1,12 @@
-// build/bin/comm_bench times the communication rounds of decentralized learning. `skewbench bench comm` starts its ranks.
+// build/bin/comm_bench times the communication rounds of decentralized learning.
+// `skewbench bench comm` starts its ranks.
 //
 //   mpirun -np R comm_bench                                        a summary of this machine
 //   mpirun -np R comm_bench --topologies ring,star --sizes 4:1M:4  every combination of the axes that are named
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
-// Ranks that a case does not use sleep. Every round is verified outside the timed region. An incorrect row shows no time and makes every
-// rank exit with 1. README.md describes the measurements.
+// Ranks that a case does not use sleep. Every round is verified outside the timed region.
+// An incorrect row shows no time and makes every rank exit with 1. README.md describes the measurements.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -80,7 +81,8 @@ void add_options(CLI::App& app, CommandLine& line) {
   app.footer(footer);
 }
 
-/// Parses --patience early, because the watchdog starts before MPI. Errors are left to the full parse, which reports them once.
+/// Parses --patience early, because the watchdog starts before MPI.
+/// Errors are left to the full parse, which reports them once.
 double patience_of(int argc, char** argv) {
   double patience = exchange::kPatience;
   CLI::App app;
@@ -128,7 +130,8 @@ std::vector<Case> standard_cases(int ranks) {
   return cases;
 }
 
-/// Collective. Returns the attributes of the result file (results/schema.md). Latency and bandwidth are NaN with a single rank.
+/// Collective. Returns the attributes of the result file (results/schema.md).
+/// Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores,
                           const std::string& device, const std::string& argv) {
   // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
@@ -185,7 +188,8 @@ void run_row(Row& row, const exchange::Communicator& all, const std::vector<std:
                 [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, seconds); });
 }
 
-/// Collective. Measures the links between the hosts and writes them beside the result. Returns the file's name on rank 0, if there is one.
+/// Collective. Measures the links between the hosts and writes them beside the result.
+/// Returns the file's name on rank 0, if there is one.
 std::string record_network(const exchange::Communicator& all, const harness::Cores& cores, const std::string& stem) {
   if (all.size() == 1) return "";
   std::string text = measure_links(all, cores.hosts), name;

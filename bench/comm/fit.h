@@ -17,8 +17,8 @@ struct Fit {
   double seconds(double bytes) const { return latency + bytes / bandwidth; }
 };
 
-/// Least squares on the logarithm of the time, so that a short message counts as much as a long one. Needs positive times. Latency and
-/// bandwidth are positive, and found to half a percent.
+/// Least squares on the logarithm of the time, so that a short message counts as much as a long one.
+/// Needs positive times. Latency and bandwidth are positive, and found to half a percent.
 Fit fit_line(std::span<const Timing> timings);
 
 }  // namespace skewbench::bench_comm

@@ -1,4 +1,5 @@
-// Bare MPI operations that show the limits of the machine. They are timed in the same run as the cases that they are compared with.
+// Bare MPI operations that show the limits of the machine.
+// They are timed in the same run as the cases that they are compared with.
 #pragma once
 
 #include <cstdint>
@@ -28,10 +29,12 @@ class PingPong {
 constexpr int kShortPingPongs = 30;              ///< in one sample of the latency
 constexpr int64_t kLongPingPongBytes = 4 << 20;  ///< for the bandwidth
 
-/// Collective. Returns the least one-way time of a message between the first and the last rank. A sample has `rounds` round trips.
+/// Collective. Returns the least one-way time of a message between the first and the last rank.
+/// A sample has `rounds` round trips.
 double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples = 11);
 
-/// Collective. Ranks with the same `group` run `action` together. Those with MPI_UNDEFINED or that are done sleep until all are done.
+/// Collective. Ranks with the same `group` run `action` together.
+/// Those with MPI_UNDEFINED or that are done sleep until all are done.
 void run_in_groups(const exchange::Communicator& all, int group,
                    const std::function<void(const exchange::Communicator&)>& action);
 
@@ -40,7 +43,8 @@ class NeighbourAlltoallv {
  public:
   enum class Edges { between_ranks, all };  ///< `all` includes edges within a rank, which then sends to itself
 
-  /// Collective. Sends `count` floats per edge. Rejects 2^31 floats in total, or 2 GiB between two ranks, which crashes Open MPI 4.1.
+  /// Collective. Sends `count` floats per edge. Rejects 2^31 floats in total, or 2 GiB between two ranks,
+  /// which crashes Open MPI 4.1.
   NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement,
                      const topology::Graph& graph, int64_t count, Edges edges = Edges::between_ranks);
   /// Throws if the constructor would reject these sizes on this rank. Allocates no messages.

@@ -75,8 +75,8 @@ std::string measure_links(const exchange::Communicator& all, const std::vector<s
                            all.handle()));
     for (std::size_t k = 0; k < pairs.size(); ++k) links.push_back({pairs[k], {figures[2 * k], figures[2 * k + 1]}});
   }
-  std::ranges::sort(links, {},
-                    [](const auto& each) { return each.first; });  // a file numbers its sites as they first appear
+  // A file numbers its sites as they first appear.
+  std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
 
   std::string text = "from,to,latency,bandwidth\n";
   for (const auto& [pair, link] : links)

@@ -12,7 +12,8 @@ namespace skewbench::bench_comm {
 namespace {
 
 constexpr int kMinSamples = 7, kMaxSamples = 500, kExtraLimitSamples = 50;
-/// Reading can be faster than copying, so a round may beat its limit. By more than this factor, one of the two times is wrong.
+/// Reading can be faster than copying, so a round may beat its limit.
+/// By more than this factor, one of the two times is wrong.
 constexpr double kMostLimitShare = 2;
 
 template <class T>
@@ -53,7 +54,8 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
-/// Collective. Returns the most bytes that a host sends to other hosts in an average round. `hosts` names the host of each rank.
+/// Collective. Returns the most bytes that a host sends to other hosts in an average round.
+/// `hosts` names the host of each rank.
 int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Communicator& communicator,
                               const std::vector<std::string>& hosts, int64_t rounds) {
   const std::span<const std::string> used(hosts.data(), static_cast<std::size_t>(communicator.size()));
@@ -65,7 +67,8 @@ int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Commun
     else if (used[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] != own)
       on_edges += bytes.wire;
   }
-  // The ledger does not name the receivers of an all-reduce. If some are on this host, only one vector is certain to leave it.
+  // The ledger does not name the receivers of an all-reduce.
+  // If some are on this host, only one vector is certain to leave it.
   const int64_t ranks_here = std::ranges::count(used, own);
   if (ranks_here > 1) to_all = std::min(to_all, rounds * fixture.config.bytes / ranks_here);
   std::vector<int64_t> sent(used.size());  // [first rank of a host]
@@ -74,7 +77,8 @@ int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Commun
   return std::ranges::max(sent) / rounds;
 }
 
-/// Takes timing samples. A sample fills the inputs, synchronises the ranks, runs one round per slot and verifies the results.
+/// Takes timing samples. A sample fills the inputs, synchronises the ranks,
+/// runs one round per slot and verifies the results.
 class Sampler {
  public:
   Sampler(CaseFixture& fixture, Operation& operation, const exchange::Communicator& communicator)
@@ -119,8 +123,9 @@ class Sampler {
   std::string wrong_;
 };
 
-/// Measures the time for the bytes that a round must touch: a copy that reads and writes as many, or sending the busiest host's bytes to
-/// another host. It is timed after each sample, so that both see the same machine load and cache state.
+/// Measures the time for the bytes that a round must touch:
+/// a copy that reads and writes as many, or sending the busiest host's bytes to another host.
+/// It is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
   Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, const Load& load,
@@ -190,8 +195,8 @@ class Limit {
   std::vector<double> copies_, sums_, crossings_;  // [sample]
 };
 
-/// Collective. Fills in the times of an exchange during a computation of the same length, and the share of it that is hidden, as OSU's
-/// benchmarks of non-blocking collectives do. Rounds with and without the computation take turns.
+/// Collective. Fills in the times of an exchange during a computation of the same length, and the share of it that is
+/// hidden, as OSU's benchmarks of non-blocking collectives do. Rounds with and without the computation take turns.
 void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples,
                   const exchange::Communicator& communicator) {
   std::vector<double> first, alone, together;  // [sample]
@@ -270,8 +275,8 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   cost[0] = MPI_Wtime() - cost[0];
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
   const int samples = static_cast<int>(std::clamp<double>(budget / cost[0], kMinSamples, kMaxSamples));
-  while (sampler.rounds() % fixture->topology.period != 0)
-    sampler.sample();  // the graphs of a period carry different loads
+  // The graphs of a period carry different loads.
+  while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();
   row.load = load_of(*fixture, *operation, communicator, sampler.rounds());
 
   if (each.operation == kOverlap) {

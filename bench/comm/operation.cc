@@ -24,7 +24,8 @@ class RelaySumOperation : public PeriodicOperation {
   explicit RelaySumOperation(CaseFixture& fixture)
       : PeriodicOperation(fixture), relay_(fixture.exchange, fixture.count), reference_(fixture.topology) {}
   void run(int64_t, int slot) override { relay_.run(fixture_.sources(slot), fixture_.results(slot), nullptr); }
-  /// A message that its receiver passes on is written in one round and read in the next. A message to a leaf need not be stored.
+  /// A message that its receiver passes on is written in one round and read in the next.
+  /// A message to a leaf need not be stored.
   int64_t touched_bytes() const override {
     const topology::Topology& trees = fixture_.topology;
     int64_t relayed = 0;
@@ -151,7 +152,8 @@ class ExchangeOperation : public Operation {
   int64_t touched_bytes() const override { return 2 * fixture_.copied_bytes(); }
 
  private:
-  /// Keeps the core busy, and drives the messages at intervals, as training does between layers. The polls come on top of `seconds`.
+  /// Keeps the core busy, and drives the messages at intervals, as training does between layers.
+  /// The polls come on top of `seconds`.
   void compute(double seconds) {
     constexpr int kPolls = 20;
     for (int poll = 0; poll < kPolls; ++poll) {

@@ -1,4 +1,5 @@
-// The timed operations. Each wraps a production class of comm/ and its reference. To add one, add a class and a line to operation.cc.
+// The timed operations. Each wraps a production class of comm/ and its reference.
+// To add one, add a class and a line to operation.cc.
 #pragma once
 
 #include <memory>
@@ -18,9 +19,11 @@ class Operation {
   virtual void prepare(int64_t /*round*/, int /*slot*/) {}
   /// Collective. Runs one round on the vectors of a slot.
   virtual void run(int64_t round, int slot) = 0;
-  /// Describes the first bitwise difference from the reference, or returns an empty string. Called for every round, in order.
+  /// Describes the first bitwise difference from the reference, or returns an empty string.
+  /// Called for every round, in order.
   virtual std::string check(int64_t round, int slot) = 0;
-  /// The bytes that a round must read plus those that it must write on this rank, each counted once. 0 if it only passes pointers.
+  /// The bytes that a round must read plus those that it must write on this rank, each counted once.
+  /// 0 if it only passes pointers.
   virtual int64_t touched_bytes() const = 0;
 };
 

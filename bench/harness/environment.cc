@@ -77,8 +77,8 @@ GitState git_state() {
   std::error_code error;
   const fs::path folder = fs::read_symlink("/proc/self/exe", error).parent_path();
   if (error) return {};
-  if (GitState packed; std::ifstream(folder / "revision") >> packed.revision >> packed.dirty)
-    return packed;  // from `make bundle`
+  // From `make bundle`.
+  if (GitState packed; std::ifstream(folder / "revision") >> packed.revision >> packed.dirty) return packed;
   const std::vector<std::string> git = {"git", "--no-optional-locks", "-C", folder.string()};
   const auto ask = [&git](std::initializer_list<std::string> command) {
     auto arguments = git;
@@ -150,7 +150,8 @@ std::vector<std::size_t> numbers_in_variable(const char* name, char separator) {
   return numbers;
 }
 
-// The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI.
+// The number of cores behind these hardware threads.
+// HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI.
 int physical_cores(const std::array<unsigned long, kMaskWords>& mask) {
   constexpr std::size_t kBits = std::numeric_limits<unsigned long>::digits;
   const auto levels = numbers_in_variable("HWLOC_SYNTHETIC", ':');
@@ -170,7 +171,8 @@ int physical_cores(const std::array<unsigned long, kMaskWords>& mask) {
   return static_cast<int>(cores.size());
 }
 
-// Whole CPUs that the Slurm allocation and the strictest control group (v1 or v2) grant, at least one. jobs/run/launch.py counts alike.
+// Whole CPUs that the Slurm allocation and the strictest control group (v1 or v2) grant, at least one.
+// jobs/run/launch.py counts alike.
 int granted_cpus() {
   const auto allocated = numbers_in_variable("SLURM_JOB_CPUS_PER_NODE", ',');
   long cpus = allocated.empty() ? std::numeric_limits<int>::max() : static_cast<long>(std::ranges::max(allocated));

@@ -18,29 +18,30 @@ struct Cores {
   std::string model = {};               ///< of the processors, as text_of_ranks() gives it; empty: that of this host
 };
 
-/// Collective. `threads` is the number per rank. A host's cores are the union of its ranks' affinity masks, so two ranks bound to one core
-/// count as oversubscribed. The hardware threads of a core count once. A CPU quota and a Slurm allocation cap the count.
+/// Collective. `threads` is the number per rank. A host's cores are the union of its ranks' affinity masks,
+/// so two ranks bound to one core count as oversubscribed. The hardware threads of a core count once.
+/// A CPU quota and a Slurm allocation cap the count.
 Cores count_cores(MPI_Comm communicator, int threads = 1);
 
 /// The host of each rank as "n1: 0-3 8-11, n2: 4-7 12-15"; every second rank from 0 to 6 is 0-6:2.
 std::string placement_text(const std::vector<std::string>& hosts);
 
-/// Collective. Returns `own` if all ranks pass the same text, and otherwise each text with its ranks: "AVX-512: 0 2, AVX2: 1".
-/// Texts are cut at 255 characters.
+/// Collective. Returns `own` if all ranks pass the same text, and otherwise each text with its ranks:
+/// "AVX-512: 0 2, AVX2: 1". Texts are cut at 255 characters.
 std::string text_of_ranks(MPI_Comm communicator, const std::string& own);
 
 /// The name and version of the compiler that built this program.
 std::string compiler();
 
-/// Returns the environment variables that configure MPI, UCX and NCCL, as sorted NAME=VALUE pairs separated by spaces. Omits per-rank
-/// launcher variables and sensitive values: keys, addresses and socket paths.
+/// Returns the environment variables that configure MPI, UCX and NCCL, as sorted NAME=VALUE pairs separated by spaces.
+/// Omits per-rank launcher variables and sensitive values: keys, addresses and socket paths.
 std::string communication_settings();
 
-/// Returns the entries of the `environment` group in schema order, then `host`. Not collective; intended for rank 0. Values are "unknown"
-/// if they cannot be determined and "none" if absent. `argv` is the command line.
+/// Returns the entries of the `environment` group in schema order, then `host`. Not collective; intended for rank 0.
+/// Values are "unknown" if they cannot be determined and "none" if absent. `argv` is the command line.
 ///
-/// The git revision is queried at run time from the tree that contains the executable, so it may be newer than the build. It is "unknown"
-/// without git or outside a skewbench tree.
+/// The git revision is queried at run time from the tree that contains the executable,
+/// so it may be newer than the build. It is "unknown" without git or outside a skewbench tree.
 std::vector<std::pair<std::string, std::string>> describe_environment(const Cores& cores, const std::string& argv);
 
 }  // namespace skewbench::harness

@@ -94,8 +94,8 @@ Results::Results(std::string name, Columns facts) : name_(std::move(name)), fact
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "the folder {} cannot be written: {}", folder.string(), error.message());
-  std::filesystem::remove(name_ + ".h5",
-                          error);  // it is written last, and an interrupted run must not leave the one before
+  // The HDF5 file is written last, and an interrupted run must not leave the one before.
+  std::filesystem::remove(name_ + ".h5", error);
   lines_ = open(name_ + ".jsonl");
   table_ = open(name_ + ".csv");
   fmt::print(lines_, "{}\n", to_json(facts_));

@@ -1,6 +1,6 @@
-// Writes benchmark rows in three formats with the same columns. NAME.jsonl (a line of global attributes, then one per row) and NAME.csv are
-// flushed after each row, so they survive a kill. NAME.h5 is written at the end, with string attributes on the root and a one-dimensional
-// dataset per column in the group "rows".
+// Writes benchmark rows in three formats with the same columns. NAME.jsonl (a line of global attributes,
+// then one per row) and NAME.csv are flushed after each row, so they survive a kill. NAME.h5 is written at the end,
+// with string attributes on the root and a one-dimensional dataset per column in the group "rows".
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,8 @@ std::string to_json(const Columns& columns);
 
 class Results {
  public:
-  /// Creates the folder of `name` and throws if it is not writable. `facts` are the global attributes, such as the environment.
+  /// Creates the folder of `name` and throws if it is not writable.
+  /// `facts` are the global attributes, such as the environment.
   Results(std::string name, Columns facts);
   ~Results();
   Results(const Results&) = delete;

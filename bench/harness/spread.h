@@ -16,8 +16,9 @@ struct Spread {
 /// Requires at least one sample.
 Spread summarise(std::vector<double> samples);
 
-/// Explains why a row that exceeds the measured peak is implausible. `share` is the printed fraction of the peak. `least` excludes filter
-/// taps on padding, the only work that kernels may skip. Returns an empty string if `least` <= 1, which excludes NaN.
+/// Explains why a row that exceeds the measured peak is implausible. `share` is the printed fraction of the peak.
+/// `least` excludes filter taps on padding, the only work that kernels may skip.
+/// Returns an empty string if `least` <= 1, which excludes NaN.
 std::string why_mistrusted(double share, double least);
 
 /// Formats with three digits, or more if the integer part needs them.

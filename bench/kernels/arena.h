@@ -19,7 +19,8 @@ class Arena {
 
   /// Fills the first copy's outputs with NaN and restores its in-place arrays.
   void reset();
-  /// Returns "" if the first copy matches the reference and its inputs are untouched. Otherwise describes the difference.
+  /// Returns "" if the first copy matches the reference and its inputs are untouched.
+  /// Otherwise describes the difference.
   std::string check() const;
 
  private:

@@ -46,7 +46,8 @@ struct CommandLine {
   bool is_list = false, needs_gpu = false;
 };
 
-/// Translates a filter of Google Benchmark into a regular expression. There, "all" selects every row and "-X" those that X does not.
+/// Translates a filter of Google Benchmark into a regular expression.
+/// There, "all" selects every row and "-X" those that X does not.
 std::string regex_of_filter(const std::string& filter) {
   if (filter == "all") return "";
   if (filter.starts_with('-')) return fmt::format("^(?!.*(?:{}))", filter.substr(1));

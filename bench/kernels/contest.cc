@@ -9,7 +9,8 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-// Random inputs repeat with this period, because generating them all takes longer than the measurement. A prime matches no array extent.
+// Random inputs repeat with this period, because generating them all takes longer than the measurement.
+// A prime matches no array extent.
 constexpr std::size_t kPeriod = 65537;
 
 // tf32 operands have 10 mantissa bits instead of 23. 3xtf32 compensates for this; plain tf32 does not.

@@ -17,8 +17,8 @@
 
 namespace skewbench::bench_kernels {
 
-/// The addresses of one set of arrays, indexed like Contest::arrays. The default object returns aligned placeholders, which are only good
-/// for querying sizes and support.
+/// The addresses of one set of arrays, indexed like Contest::arrays. The default object returns aligned placeholders,
+/// which are only good for querying sizes and support.
 class Addresses {
  public:
   Addresses() = default;
@@ -91,9 +91,9 @@ struct Contest {
   Addresses allocate_expected();  ///< returns addresses on which the reference reads `before` and writes `want`
 
   void on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run);
-  Contestant& add_onednn(const std::string& idea,
-                         std::function<void(const Addresses&)> run);  ///< becomes the host's baseline
-  Contestant& on_device(int version, const std::string& idea);        ///< version 0 is the vendor's
+  /// Becomes the host's baseline.
+  Contestant& add_onednn(const std::string& idea, std::function<void(const Addresses&)> run);
+  Contestant& on_device(int version, const std::string& idea);  ///< version 0 is the vendor's
 };
 
 }  // namespace skewbench::bench_kernels

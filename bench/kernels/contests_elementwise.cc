@@ -1,5 +1,5 @@
-// Contests of the single-pass operations on activations, images and parameter vectors. Those on parameters do not depend on the batch
-// size and run only for n = 1.
+// Contests of the single-pass operations on activations, images and parameter vectors.
+// Those on parameters do not depend on the batch size and run only for n = 1.
 #include <deque>
 
 #include "bench/kernels/onednn.h"
@@ -119,7 +119,8 @@ void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t 
     for (int64_t i = 0; i < a.n * a.classes; ++i) writable(a.logits)[i] *= 3;
     for (int64_t i = 0; i < a.n; ++i) writable(a.labels)[i] = static_cast<int32_t>(7 * i % a.classes);
   });
-  // One logit per row is 200 and the rest are 0. Every loss is then exactly 0 or 200, so the result can be compared bitwise.
+  // One logit per row is 200 and the rest are 0. Every loss is then exactly 0 or 200,
+  // so the result can be compared bitwise.
   const auto evaluate = [=](Arrays& a) {
     return Evaluate{n, classes, a.in("logits", n * classes), a.in<int32_t>("labels", n),
                     a.exact_out<Evaluation>("result", 1)};
@@ -139,8 +140,8 @@ void mix_contests(Contests& contests, const Shape& s, int64_t n) {
   std::vector<float> weights;
   for (int64_t i = 1; i <= vectors; ++i)
     weights.push_back(2.0f * static_cast<float>(i) / static_cast<float>(vectors * (vectors + 1)));
-  const auto lists =
-      std::make_shared<std::deque<std::vector<mix::Input<float>>>>();  // Mix does not own its list of inputs
+  // Mix does not own its list of inputs.
+  const auto lists = std::make_shared<std::deque<std::vector<mix::Input<float>>>>();
   const auto forward = [=](Arrays& a) {
     auto& inputs = lists->emplace_back();
     for (const float weight : weights) inputs.push_back({a.in("x", count), 1, weight});

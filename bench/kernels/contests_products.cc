@@ -1,7 +1,7 @@
 // Contests of convolutions and linear layers, in all three directions.
 //
-// A convolution's batch repeats three samples, because the reference would take minutes for 128 ImageNet images. The filter gradient of
-// such a batch is that of the three samples, each weighted by its number of copies.
+// A convolution's batch repeats three samples, because the reference would take minutes for 128 ImageNet images.
+// The filter gradient of such a batch is that of the three samples, each weighted by its number of copies.
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
 #include "kernels/conv2d/conv2d.h"
@@ -49,8 +49,8 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
   contest.contestants[0].back_end = own ? "own" : "suite";
   contest.contestants[0].idea = own ? own->name : "onednn";
-  if (own)
-    contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);  // sum_tolerance() suffices up to 64
+  // sum_tolerance() suffices up to 64.
+  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);
   return contest;
 }
 

@@ -45,7 +45,8 @@ TEST(CountingCuda, InstructionsFollowTheWork) {
   EXPECT_LT(counts_of_relu(2, 4096)[0].instructions, many);
 }
 
-/// Bounds the multiply-adds and the requested bytes of a product, both relative to the minimum. It must be a single launch.
+/// Bounds the multiply-adds and the requested bytes of a product, both relative to the minimum.
+/// It must be a single launch.
 template <class Arguments>
 void expect_work(const Arguments& a, double most_products, double most_bytes) {
   const gemm::Plan cut = conv2d::plan_of<4>(a);
@@ -63,7 +64,8 @@ void expect_work(const Arguments& a, double most_products, double most_bytes) {
   }
 }
 
-// ResNet-20's 3x3 layers on one 8x8 image. Only the filter gradient multiplies zeros, where it rounds 144 and 288 taps up to whole tiles.
+// ResNet-20's 3x3 layers on one 8x8 image. Only the filter gradient multiplies zeros,
+// where it rounds 144 and 288 taps up to whole tiles.
 TEST(CountingCuda, ConvolutionsWasteLittle) {
   NEEDS_DEVICE();
   if (!device::properties().is_on_cpu) GTEST_SKIP() << "a GPU counts nothing";

@@ -1,4 +1,5 @@
-// oneDNN as a baseline for the host kernels. Primitives work directly on the NHWC arrays and are created once per contest.
+// oneDNN as a baseline for the host kernels.
+// Primitives work directly on the NHWC arrays and are created once per contest.
 #pragma once
 
 #include <functional>

@@ -8,15 +8,18 @@
 
 namespace skewbench::bench_kernels {
 
-/// Returns the contests for one line of a shape file and a batch size, one per direction. Throws for an unknown operation.
+/// Returns the contests for one line of a shape file and a batch size, one per direction.
+/// Throws for an unknown operation.
 std::vector<Contest> contests_of(const Shape& shape, int64_t n);
 
-/// Relative tolerance of a float32 sum of `length` products: 32 times a random walk of `length` steps of half an epsilon.
+/// Relative tolerance of a float32 sum of `length` products:
+/// 32 times a random walk of `length` steps of half an epsilon.
 double sum_tolerance(int64_t length);
 
 inline constexpr double kRoundings = 16 * 1.2e-7;  ///< tolerance for a handful of roundings
 
-/// Supplies the pointers of an argument struct. Each call describes the next array and returns its address, or null if it is empty.
+/// Supplies the pointers of an argument struct.
+/// Each call describes the next array and returns its address, or null if it is empty.
 /// Counts are in elements. Float inputs start as standard normals, bytes as an image, and other types as zeros.
 class Arrays {
  public:
@@ -117,7 +120,8 @@ struct Contests {
   Contest& begin(const char* direction, const Arrays& arrays);
 };
 
-/// Maps an operation's name in the shape files to the function that adds its contests. Each contests_*.cc defines one table.
+/// Maps an operation's name in the shape files to the function that adds its contests.
+/// Each contests_*.cc defines one table.
 using ContestTable = std::map<std::string, void (*)(Contests&, const Shape&, int64_t n)>;
 extern const ContestTable kProductContests, kNormContests, kElementwiseContests, kCodecContests;
 

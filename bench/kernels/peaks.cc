@@ -10,8 +10,8 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-/// Scales an array in place, so every cache line counts as both read and written. A read-only loop uses one direction, and a copy has an
-/// uncounted write-allocate read, so both reach half of this rate.
+/// Scales an array in place, so every cache line counts as both read and written. A read-only loop uses one direction,
+/// and a copy has an uncounted write-allocate read, so both reach half of this rate.
 double memory_peak() {
   constexpr int64_t kPiece = 1 << 20;  // under 0.5 ms, so some pieces run undisturbed
   const int64_t count = round_up(2 * host_cache_bytes() / 4, kPiece);

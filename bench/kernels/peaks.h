@@ -7,7 +7,8 @@
 
 namespace skewbench::bench_kernels {
 
-/// Probes one core: in-place scaling of an array twice the size of the last-level cache, and fused multiply-adds on registers.
+/// Probes one core: in-place scaling of an array twice the size of the last-level cache,
+/// and fused multiply-adds on registers.
 Peaks host_peaks();
 
 /// Size of the last-level cache, or 32 MiB if the system does not report it.

@@ -42,8 +42,8 @@ TEST(PeaksCuda, EveryFusedMultiplyAddIsDone) {
   }
 }
 
-// Each thread supplies 1 + lane / 1024 to the left matrix and 1/2 to the right one. A result element is therefore half the sum of a left
-// row, which four lanes hold with two columns each.
+// Each thread supplies 1 + lane / 1024 to the left matrix and 1/2 to the right one.
+// A result element is therefore half the sum of a left row, which four lanes hold with two columns each.
 TEST(PeaksCuda, EveryTensorProductIsDone) {
   NEEDS_DEVICE();
   constexpr int kBlocks = 2, kThreads = 256, kRounds = 3, kProducts = 4, kElements = 4;

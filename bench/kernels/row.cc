@@ -105,8 +105,8 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
   const double flops_peak = uses_tensor_cores ? peaks.tensor_flops_per_second : peaks.flops_per_second;
   const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays come from the cache
   const double by_compute = row.flops / flops_peak;
-  const bool may_beat_probe =
-      uses_tensor_cores && row.back_end == "vendor";  // from Hopper on, cuDNN has faster instructions than mma.sync
+  // From Hopper on, cuDNN has faster instructions than mma.sync.
+  const bool may_beat_probe = uses_tensor_cores && row.back_end == "vendor";
   const double by_least_compute = may_beat_probe ? 0 : (row.flops - row.skippable_flops) / flops_peak;
   row.gflops = 1e-9 * row.flops / row.seconds.p50;
   row.gbps = 1e-9 * bytes / row.seconds.p50;

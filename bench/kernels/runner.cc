@@ -31,9 +31,10 @@ Row describe(const Contest& contest, const Contestant& contestant, bool is_cold)
 void prepare(const std::shared_ptr<Contest>& contest) {
   static std::shared_ptr<Contest> current;
   if (current == contest) return;
+  // Swap, because "= {}" keeps the memory.
   if (current)
     for (Array& array : current->arrays)
-      std::vector<std::byte>().swap(array.before), std::vector<std::byte>().swap(array.want);  // "= {}" keeps memory
+      std::vector<std::byte>().swap(array.before), std::vector<std::byte>().swap(array.want);
   current = contest;
   contest->fill(*contest);
 }
@@ -60,8 +61,8 @@ struct Runner::Entry {
   Row row;
   bool is_counted;  // a translated kernel
   double limit;
-  std::unique_ptr<Timer>
-      timer{};  // kept between the calls that Google Benchmark makes to find its number of iterations
+  // Kept between the calls that Google Benchmark makes to find its number of iterations.
+  std::unique_ptr<Timer> timer{};
 
   void stop(benchmark::State& state, const char* verdict, const std::string& reason) {
     row.verdict = verdict, row.reason = reason;
@@ -120,8 +121,8 @@ void Runner::add(Contest given) {
     if (!(!contestant.on_device ? options_.on_host : options_.on_device)) continue;
     const bool is_counted = contestant.on_device && is_translated_;
     for (const bool is_cold : {true, false}) {
-      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold))
-        continue;  // counts do not depend on the cache
+      // Counts do not depend on the cache.
+      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold)) continue;
       Row row = describe(*contest, contestant, is_cold);
       if (std::regex_search(row.name, only_))
         entries_.push_back(

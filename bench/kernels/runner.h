@@ -30,7 +30,8 @@ class Runner {
   /// Registers the rows of a contest with Google Benchmark; they run in the order of these calls.
   void add(Contest contest);
   std::vector<std::string> names() const;
-  /// Runs all rows. Returns false if a result was wrong, or if a rate exceeds the peaks even after they were remeasured.
+  /// Runs all rows.
+  /// Returns false if a result was wrong, or if a rate exceeds the peaks even after they were remeasured.
   bool run();
 
  private:

@@ -105,7 +105,8 @@ TEST(Runner, TakesAtLeastFiveSamples) {
   EXPECT_EQ(outcome.rows[1].seconds.samples, 5);
 }
 
-// The calls take 1 ms, but the second sample takes 300: one call checks the result, and two choose the length of a sample.
+// The calls take 1 ms, but the second sample takes 300: one call checks the result,
+// and two choose the length of a sample.
 TEST(Runner, ARowWhoseTimesVaryWidelyIsNoisyButRight) {
   int calls = 0;
   const Outcome outcome = run(twice("disturbed", [&](const Addresses& at) {
@@ -118,7 +119,8 @@ TEST(Runner, ARowWhoseTimesVaryWidelyIsNoisyButRight) {
   for (const Row& row : outcome.rows) EXPECT_EQ(row.verdict == "PASSED", row.seconds.cv <= 0.5) << row.name;
 }
 
-// At most 10,000 calls fit into the time, and fewer on a busy machine. Finding the number of samples takes a few attempts.
+// At most 10,000 calls fit into the time, and fewer on a busy machine.
+// Finding the number of samples takes a few attempts.
 TEST(Runner, EveryCallOfASampleCountsTowardsTheMinimumTime) {
   int calls = 0;
   const auto brief = [&](const Addresses& at) {

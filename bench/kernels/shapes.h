@@ -4,7 +4,8 @@
 //     conv2d      conv1   h28w28c1k32r5s5stride1pad2
 //     group_norm  norm1   pixels784c32groups2
 //
-// A line has an operation, a layer name, and extents as name-number pairs without separators. --batches sets the batch sizes.
+// A line has an operation, a layer name, and extents as name-number pairs without separators.
+// --batches sets the batch sizes.
 #pragma once
 
 #include <cstdint>

@@ -9,8 +9,8 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr double kHostSample_s = 20e-6,
-                 kDeviceSample_s = 200e-6;  // minimum sample length, well above the clock's resolution
+// Minimum sample length, well above the clock's resolution.
+constexpr double kHostSample_s = 20e-6, kDeviceSample_s = 200e-6;
 
 int copies_for(const Contest& contest, const Contestant& contestant, bool is_cold) {
   if (!is_cold) return 1;
@@ -19,8 +19,8 @@ int copies_for(const Contest& contest, const Contestant& contestant, bool is_col
 
 }  // namespace
 
-/// Times execution on the device without the launch overhead, which exceeds the run time of many kernels. A delay kernel blocks the
-/// stream until the host has enqueued all calls.
+/// Times execution on the device without the launch overhead, which exceeds the run time of many kernels.
+/// A delay kernel blocks the stream until the host has enqueued all calls.
 class Timer::DeviceClock {
  public:
   template <class Queue>

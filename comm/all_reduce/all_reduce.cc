@@ -21,8 +21,8 @@ AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placemen
   std::iota(everyone_.begin(), everyone_.end(), 0);
 }
 
-/// The payload of every method is that of slices: a worker sends each other worker that one's slice of its vector, and its own slice of the
-/// result.
+/// The payload of every method is that of slices: a worker sends each other worker that one's slice of its vector,
+/// and its own slice of the result.
 template <class T>
 void AllReduce<T>::count_payload() {
   const int64_t others = placement_.workers() - 1;
@@ -40,7 +40,8 @@ void AllReduce<T>::transfer(const std::vector<exchange::Message>& sends, std::ve
   transport_.await();
 }
 
-/// Sends each rank its slice of every local vector, without packing, and receives this rank's slice of every remote vector.
+/// Sends each rank its slice of every local vector, without packing, and receives this rank's slice
+/// of every remote vector.
 template <class T>
 void AllReduce<T>::scatter(const std::vector<int>& members, const exchange::VectorOf<const T>& source) {
   const int64_t own = slice_begin(placement_.last()) - slice_begin(placement_.first()), size = sizeof(T);
@@ -126,14 +127,14 @@ auto AllReduce<T>::local_inputs(const std::vector<double>& weight, const exchang
 template <class T>
 void AllReduce<T>::add_to_running_sum(const Inputs& local, int64_t begin, int64_t length) {
   Inputs inputs;
-  if (placement_.rank() > 0)
-    inputs.push_back({result_.data() + begin, 1, T(1)});  // exact, so the chain of roundings just goes on
+  // Exact, so the chain of roundings just goes on.
+  if (placement_.rank() > 0) inputs.push_back({result_.data() + begin, 1, T(1)});
   for (const mix::Input<T>& input : local) inputs.push_back({input.data + begin, 1, input.weight});
   sum_into_result(inputs, begin, length);
 }
 
-/// Hop h leads from rank h mod R to the next rank. On its first R - 1 hops a piece collects the sum, and on R - 1 more it spreads the
-/// result. Piece k makes hop h in round k + h, so all links work at once.
+/// Hop h leads from rank h mod R to the next rank. On its first R - 1 hops a piece collects the sum,
+/// and on R - 1 more it spreads the result. Piece k makes hop h in round k + h, so all links work at once.
 template <class T>
 void AllReduce<T>::pass_running_sum(const Inputs& local) {
   const int ranks = placement_.ranks(), rank = placement_.rank(), hops = 2 * (ranks - 1);

@@ -1,8 +1,8 @@
 // All-reduce with a fixed summation order: every worker gets the weighted sum of all workers' vectors.
 //
-// The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so its bits do not depend on the ranks.
-// The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways in which the vectors travel. One of them,
-// which must be asked for, leaves the order to MPI or NCCL.
+// The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so its bits do not
+// depend on the ranks. The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways
+// in which the vectors travel. One of them, which must be asked for, leaves the order to MPI or NCCL.
 #pragma once
 
 #include <optional>
@@ -21,18 +21,20 @@ namespace skewbench::all_reduce {
 template <class T>
 class AllReduce {
  public:
-  /// Reduces the first `count` elements of vectors in the transport's memory. The references must outlive this object. The transport is
-  /// available to other users between calls. Without a `method`, the first call of combine() takes that of choose_method().
+  /// Reduces the first `count` elements of vectors in the transport's memory.
+  /// The references must outlive this object. The transport is available to other users between calls.
+  /// Without a `method`, the first call of combine() takes that of choose_method().
   AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count,
             std::optional<Method> method = {});
 
-  /// Collective. Returns sum_i weight[i] * source(i) over all n workers. The workers of a rank share one result, which is in the
-  /// transport's memory and valid until the next call.
+  /// Collective. Returns sum_i weight[i] * source(i) over all n workers.
+  /// The workers of a rank share one result, which is in the transport's memory and valid until the next call.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
                    exchange::Waiting waiting = exchange::Waiting::now);
 
-  /// Collective. The same over some workers, ascending and at least one; weight[k] is that of members[k]. All ranks get the result, by
-  /// the method of slices. Payload and virtual time are those of a server: each member sends one vector and receives one.
+  /// Collective. The same over some workers, ascending and at least one; weight[k] is that of members[k].
+  /// All ranks get the result, by the method of slices. Payload and virtual time are those of a server:
+  /// each member sends one vector and receives one.
   const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight,
                          const exchange::VectorOf<const T>& source);
 

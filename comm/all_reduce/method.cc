@@ -1,4 +1,5 @@
-// Predicts the time of each method. Times are given as the bytes that a host's link carries meanwhile, so no link speed is needed.
+// Predicts the time of each method. Times are given as the bytes that a host's link carries meanwhile,
+// so no link speed is needed.
 #include "comm/all_reduce/method.h"
 
 #include <algorithm>
@@ -11,11 +12,11 @@ namespace {
 
 constexpr int64_t kLine = 16;  // elements
 
-// The fixed cost of a round of messages. The host's is 130 us at 1 Gbit/s and 1.3 us at 100 Gbit/s. The device's allows for launches and
-// copies, and is not measured.
+// The fixed cost of a round of messages. The host's is 130 us at 1 Gbit/s and 1.3 us at 100 Gbit/s.
+// The device's allows for launches and copies, and is not measured.
 constexpr double kRoundOnHost = 16 << 10, kRoundOnDevice = 256 << 10;
-constexpr double kLongestPiece =
-    3;  // in rounds. On the host that is below 64 KiB, above which Open MPI's TCP waits for the receiver
+// In rounds. On the host that is below 64 KiB, above which Open MPI's TCP waits for the receiver.
+constexpr double kLongestPiece = 3;
 constexpr double kShortestPiece = 0.25;   // in rounds
 constexpr double kSumsPerLinkByte = 4.0;  // bytes that a rank adds up while a link carries one
 constexpr double kMargin = 1.25;          // a smaller predicted gain was a loss on some links
@@ -53,7 +54,8 @@ double time_of_slices(const exchange::Placement& placement, const std::vector<in
   return scatter.busiest() + gather.busiest() + 2 * round;
 }
 
-/// Returns how often the busiest link carries the running sum or the result: at most twice if a host's ranks are consecutive.
+/// Returns how often the busiest link carries the running sum or the result:
+/// at most twice if a host's ranks are consecutive.
 double passes_of_running_sum(const std::vector<int>& hosts) {
   LinkLoads passes(hosts.size());
   for (std::size_t hop = 0; hop < 2 * (hosts.size() - 1); ++hop) {
@@ -87,8 +89,8 @@ Method choose_method(const exchange::Placement& placement, const std::vector<int
 
   const double round = on_device ? kRoundOnDevice : kRoundOnHost;
   const auto bytes = static_cast<double>(count * element_bytes);
-  // Until the first piece has made all its hops and every worker has been added to it, some links are idle. Short pieces shorten that time,
-  // but each costs a round. The square root minimises the sum of both.
+  // Until the first piece has made all its hops and every worker has been added to it, some links are idle.
+  // Short pieces shorten that time, but each costs a round. The square root minimises the sum of both.
   const double later_hops = 2 * placement.ranks() - 3;
   const double idle_per_byte = later_hops + placement.workers() / kSumsPerLinkByte;
   const double best =

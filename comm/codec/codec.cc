@@ -184,8 +184,8 @@ void Codec<T>::agree(int64_t round, std::span<const float> proposals) {
   std::vector<float> largest(static_cast<std::size_t>(coded_));
   for (std::size_t i = 0; i < proposals.size(); ++i) {
     float& so_far = largest[i % largest.size()];
-    if (!(proposals[i] <= so_far) && !std::isnan(so_far))
-      so_far = proposals[i];  // propagate the NaN of a diverged worker
+    // Propagate the NaN of a diverged worker.
+    if (!(proposals[i] <= so_far) && !std::isnan(so_far)) so_far = proposals[i];
   }
   memory_.upload(scales_.at_least(coded_), largest.data(), 4 * coded_);
   agreed_ = round;

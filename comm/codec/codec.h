@@ -1,11 +1,11 @@
 // Encodes a worker's vector as a compressed message and decodes it, using the kernels of kernels/quantize.
 //
-// A message consists of 32-bit words: four for the Header, then the encoded tensors in layout order, without gaps. Running statistics are
-// sent uncompressed, because they are not sums and an error could make a variance negative. Layout and codec determine the length. The
-// headers in kernels/quantize specify each format.
+// A message consists of 32-bit words: four for the Header, then the encoded tensors in layout order, without gaps.
+// Running statistics are sent uncompressed, because they are not sums and an error could make a variance negative.
+// Layout and codec determine the length. The headers in kernels/quantize specify each format.
 //
-// Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes. comm/compressed sends
-// the messages and implements error feedback.
+// Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes.
+// comm/compressed sends the messages and implements error feedback.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,8 @@ struct Header {
 template <class T>
 class Codec {
  public:
-  /// Encodes the first `exchanged` elements of the layout, with or without running statistics. Vectors and messages are in `memory`.
+  /// Encodes the first `exchanged` elements of the layout, with or without running statistics.
+  /// Vectors and messages are in `memory`.
   Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed);
 
   int64_t words() const { return words_; }  ///< the length of every message, in 32-bit words
@@ -38,21 +39,24 @@ class Codec {
 
   /// Encodes x into `message`, which has words() elements.
   void encode(int64_t round, int worker, const T* x, uint32_t* message);
-  /// Decodes into `out`, leaving gaps and unexchanged elements untouched. Throws if the header does not match. On a device, reading the
-  /// header synchronises with the host.
+  /// Decodes into `out`, leaving gaps and unexchanged elements untouched. Throws if the header does not match.
+  /// On a device, reading the header synchronises with the host.
   void decode(int64_t round, std::span<const uint32_t> message, T* out);
 
-  /// Consecutive ranges that cover the exchanged elements. On the host each fits in the first-level cache. A device has only one.
+  /// Consecutive ranges that cover the exchanged elements. On the host each fits in the first-level cache.
+  /// A device has only one.
   const std::vector<Range>& blocks() const { return blocks_; }
-  /// Like decode(), for one of blocks(). Returns block.size() values with zeros in the gaps, which are valid until the next call.
+  /// Like decode(), for one of blocks(). Returns block.size() values with zeros in the gaps,
+  /// which are valid until the next call.
   const T* decode_block(int64_t round, std::span<const uint32_t> message, Range block);
 
-  /// x -= weight() * the decoded message for the leading sparse tensors, without a pass over their zeros: x - 0 has the bits of x. Returns
-  /// the offset after them, which is 0 for dense codecs and on a device. The message must come from encode() in the same round.
+  /// x -= weight() * the decoded message for the leading sparse tensors, without a pass over their zeros:
+  /// x - 0 has the bits of x. Returns the offset after them, which is 0 for dense codecs and on a device.
+  /// The message must come from encode() in the same round.
   int64_t subtract_sparse(int64_t round, const uint32_t* message, T* x);
 
-  /// The number of scales that workers share, or 0. If there are any, call propose() for each worker and then agree() with all proposals,
-  /// [worker][scales()], before encode() with the same x.
+  /// The number of scales that workers share, or 0. If there are any, call propose() for each worker and then agree()
+  /// with all proposals, [worker][scales()], before encode() with the same x.
   int64_t scales() const { return tensor_codec_ && tensor_codec_->has_shared_scale() ? coded_ : 0; }
   void propose(int64_t round, int worker, const T* x, std::span<float> scales);
   void agree(int64_t round, std::span<const float> proposals);

@@ -49,8 +49,8 @@ class QsgdCodec : public TensorCodec {
   }
 
   bool is_contractive() const override { return is_contractive_; }
-  // 1 / (1 + w), where E ||Q(x) - x||^2 <= w ||x||^2 for each bucket, as in epfml/ChocoSGD. The bound also holds for shorter buckets and
-  // for the maximum norm.
+  // 1 / (1 + w), where E ||Q(x) - x||^2 <= w ||x||^2 for each bucket, as in epfml/ChocoSGD.
+  // The bound also holds for shorter buckets and for the maximum norm.
   double weight() const override {
     const double d = double(bucket_), s = levels_;
     return is_contractive_ ? 1 / (1 + std::min(d / (s * s), std::sqrt(d) / s)) : 1;

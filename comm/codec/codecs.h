@@ -1,4 +1,5 @@
-// The per-tensor interface of a codec, and the selection of codecs by name. codecs.cc has the implementations and their table.
+// The per-tensor interface of a codec, and the selection of codecs by name.
+// codecs.cc has the implementations and their table.
 #pragma once
 
 #include <memory>
@@ -41,7 +42,8 @@ class TensorCodec {
 
   virtual int64_t words(int64_t count) const = 0;  ///< encoded length of `count` coordinates, in 32-bit words
   virtual void encode(const Tensor& tensor, const float* x, uint32_t* message) = 0;
-  /// Decodes a range of coordinates into out [range.size()]. It begins at a multiple of 32. On a device it is the whole tensor.
+  /// Decodes a range of coordinates into out [range.size()]. It begins at a multiple of 32.
+  /// On a device it is the whole tensor.
   virtual void decode(const Tensor& tensor, const uint32_t* message, Range range, float* out) = 0;
   /// The entries of a message, unchecked, if the codec is sparse.
   virtual std::optional<Entries> entries(const Tensor&, const uint32_t*) { return std::nullopt; }

@@ -104,8 +104,8 @@ void Compressed<T>::list_addends(int from, int to, const std::vector<Sum>& sums)
   }
 }
 
-/// Goes through the vectors block by block, so that each sum passes through the cache once and decoded values never leave it. Each message
-/// is decoded once for all its receivers on this rank.
+/// Goes through the vectors block by block, so that each sum passes through the cache once and decoded values never
+/// leave it. Each message is decoded once for all its receivers on this rank.
 template <class T>
 void Compressed<T>::add(const std::vector<Sum>& sums) {
   const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);

@@ -1,12 +1,13 @@
 // Exchanges vectors compressed by a codec (comm/codec), with optional error feedback. kept_i is the residual.
 //
-//   p_i = kept_i + x_i,  q_i = C(p_i),  kept_i <- p_i - q_i        with error feedback; otherwise q_i = C(x_i)
-//   out_i <- out_i + sum_j w_ij q_j                                over i itself and its in-neighbours, by ascending worker id
+//   p_i = kept_i + x_i,  q_i = C(p_i),  kept_i <- p_i - q_i    with error feedback; otherwise q_i = C(x_i)
+//   out_i <- out_i + sum_j w_ij q_j                            over i and its in-neighbours, by ascending worker id
 //
-// Error feedback: Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes", ICML
-// 2019, algorithm 1. q_i + kept_i = p_i to half a unit in the last place of kept_i, and exactly for top_k and random_k.
-// With a complete graph and weights 1/n, the sum is the global mean (all_reduce_sgd). Applied to each vector's change since the last round,
-// it keeps sum_j w_ij x_j up to date (choco).
+// Error feedback: Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient
+// compression schemes", ICML 2019, algorithm 1.
+// q_i + kept_i = p_i to half a unit in the last place of kept_i, and exactly for top_k and random_k.
+// With a complete graph and weights 1/n, the sum is the global mean (all_reduce_sgd).
+// Applied to each vector's change since the last round, it keeps sum_j w_ij x_j up to date (choco).
 #pragma once
 
 #include <vector>
@@ -20,13 +21,14 @@ namespace skewbench::compressed {
 template <class T>
 class Compressed {
  public:
-  /// Compresses the first `exchanged` elements of vectors with this layout. With error feedback, declares kept_i in the exchange's state.
+  /// Compresses the first `exchanged` elements of vectors with this layout.
+  /// With error feedback, declares kept_i in the exchange's state.
   /// Rejects topologies with several lanes. The `listener`, if any, is a worker that receives but does not send.
   Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout,
              int64_t exchanged, uint64_t seed, int listener = -1);
 
-  /// Collective. Encodes and sends every local worker's vector on the graph of `phase` mod period. Shared scales are first gathered from
-  /// all workers, regardless of the graph.
+  /// Collective. Encodes and sends every local worker's vector on the graph of `phase` mod period.
+  /// Shared scales are first gathered from all workers, regardless of the graph.
   void run(int64_t phase, const exchange::VectorOf<const T>& source);
 
   /// add() computes out(i) += sum_j w_ij q_j for every local worker i with a non-empty row. Call it once after run().

@@ -1,5 +1,5 @@
-// Gathers one small record per worker on every rank, in worker order: losses, votes, push-sum weights. Decisions based on these records are
-// therefore the same on every rank, for any placement.
+// Gathers one small record per worker on every rank, in worker order: losses, votes, push-sum weights.
+// Decisions based on these records are therefore the same on every rank, for any placement.
 #pragma once
 
 #include <type_traits>
@@ -11,8 +11,8 @@
 
 namespace skewbench::exchange {
 
-/// Collective. Takes the records of the local workers and returns those of all workers, both in worker order. Each record counts as payload
-/// to every other worker, and as wire bytes once per remote rank.
+/// Collective. Takes the records of the local workers and returns those of all workers, both in worker order.
+/// Each record counts as payload to every other worker, and as wire bytes once per remote rank.
 std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const Placement& placement, Meter& meter,
                                         const std::vector<std::byte>& local, int64_t record_bytes);
 

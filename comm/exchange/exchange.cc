@@ -1,5 +1,5 @@
-// Moves one round of messages between workers. start() passes those that leave this rank to the transport, await() and end() wait for
-// incoming ones, and received() returns a message from a local or remote sender.
+// Moves one round of messages between workers. start() passes those that leave this rank to the transport,
+// await() and end() wait for incoming ones, and received() returns a message from a local or remote sender.
 #include "comm/exchange/exchange.h"
 
 #include <algorithm>
@@ -55,8 +55,8 @@ int Exchange::open(Channel channel) {
           channel.lane, topology_.lanes);
   REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} cannot carry {} elements of {} bytes",
           channel.name, channel.bound, channel.element_bytes);
-  topology_.graph(0, channel.lane)
-      .edges();  // lists a complete graph, so that one that is too large fails during set-up
+  // Lists a complete graph, so that one that is too large fails during set-up.
+  topology_.graph(0, channel.lane).edges();
   ChannelState opened;
   opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
   opened.spec = std::move(channel);
@@ -262,7 +262,8 @@ void Exchange::add_arrival_times(const PhasePlan& phase) {
   on_host_.is_used = true;
 }
 
-/// Computes virtual arrival times. Senders with only local receivers are timed separately, because they may compute until end().
+/// Computes virtual arrival times. Senders with only local receivers are timed separately,
+/// because they may compute until end().
 void Exchange::time_messages(bool with_remote_receivers) {
   std::vector<topology::Outgoing> messages;
   for (int from = placement_.first(); from < placement_.last(); ++from) {

@@ -1,8 +1,8 @@
 // One round of messages along the directed edges of a topology, between workers wherever they are hosted.
 //
-// A channel carries one kind of message, either one per worker (all receivers read the same vector) or one per edge. A round carries any
-// number of channels. Workers on the same rank read each other's memory. A vector is sent once to each remote rank that needs it, directly
-// from the posted memory. Results do not depend on the order of arrival.
+// A channel carries one kind of message, either one per worker (all receivers read the same vector) or one per edge.
+// A round carries any number of channels. Workers on the same rank read each other's memory. A vector is sent once to
+// each remote rank that needs it, directly from the posted memory. Results do not depend on the order of arrival.
 //
 //   const int models = exchange.open({.name = "model", .element_bytes = 4, .bound = layout.size()});
 //   for (worker : local) exchange.post(models, worker, {x, size});
@@ -55,8 +55,8 @@ struct Slice {
 
 class Exchange {
  public:
-  /// Collective. Throws if the ranks disagree about the topology. The references must outlive the exchange. Vectors must be in the
-  /// transport's memory. Declares the round counter in `state`.
+  /// Collective. Throws if the ranks disagree about the topology. The references must outlive the exchange.
+  /// Vectors must be in the transport's memory. Declares the round counter in `state`.
   Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology,
            Meter& meter, StateTable& state);
 
@@ -65,29 +65,31 @@ class Exchange {
   /// Changes a channel's bound between two rounds. All ranks must do the same.
   void resize(int channel, int64_t bound) { channels_[static_cast<std::size_t>(channel)].spec.bound = bound; }
 
-  /// Posts a local worker's message for the next round of a per_worker channel. The memory must not change while a receiver may read it.
-  /// Local receivers read it in place, until the channel's next begin().
+  /// Posts a local worker's message for the next round of a per_worker channel. The memory must not change while
+  /// a receiver may read it. Local receivers read it in place, until the channel's next begin().
   void post(int channel, int worker, Slice slice);
   /// Posts the message for one edge of a per_edge channel.
   void post(int channel, int from, int to, Slice slice);
 
-  /// Runs begin() and end() on the graphs of `phase` mod period. Every local worker with receivers must have posted on each channel. All
-  /// ranks must pass the same arguments.
+  /// Runs begin() and end() on the graphs of `phase` mod period.
+  /// Every local worker with receivers must have posted on each channel. All ranks must pass the same arguments.
   void run(int64_t phase, const std::vector<int>& channels);
-  /// Starts a round. The caller may compute until end() and should call progress() regularly, because MPI has no background progress.
-  /// Messages that leave this rank (crosses()) must be ready now. Local messages may be written until end().
+  /// Starts a round. The caller may compute until end() and should call progress() regularly,
+  /// because MPI has no background progress. Messages that leave this rank (crosses()) must be ready now.
+  /// Local messages may be written until end().
   void begin(int64_t phase, const std::vector<int>& channels);
   void progress();
-  /// Waits until more than `bytes` of every message are readable, so that mixing can start early. Returns the readable length, or kWhole
-  /// once everything has arrived. Local messages must be ready.
+  /// Waits until more than `bytes` of every message are readable, so that mixing can start early.
+  /// Returns the readable length, or kWhole once everything has arrived. Local messages must be ready.
   int64_t await(int64_t bytes);
   void end();
-  /// Signals that the caller has finished reading in-place channels, and waits until other ranks have read this rank's messages. The posted
-  /// memory may then change. Does nothing after a round without in-place channels.
+  /// Signals that the caller has finished reading in-place channels, and waits until other ranks have read this rank's
+  /// messages. The posted memory may then change. Does nothing after a round without in-place channels.
   void release();
 
-  /// Overlaps computation with communication. Calls prepare(i) for workers with remote receivers, then begin(), then prepare(i) for the
-  /// other workers while messages are in flight, then end(). On a device each group may run concurrently (Queue::take_turns).
+  /// Overlaps computation with communication. Calls prepare(i) for workers with remote receivers,
+  /// then begin(), then prepare(i) for the other workers while messages are in flight, then end().
+  /// On a device each group may run concurrently (Queue::take_turns).
   template <class Prepare, class Begin, class End>
   void overlap(int64_t phase, Prepare prepare, Begin begin, End end) const {
     const auto prepare_those = [&](bool with_remote_receivers) {
@@ -103,19 +105,20 @@ class Exchange {
 
   /// The number of rounds started so far. It is declared state, so a resumed run continues the count.
   int64_t rounds() const { return state_.global<int64_t>(rounds_)[0]; }
-  /// Resends the messages of an earlier round after a resume. The same messages are lost. Neither bytes nor rounds are counted.
+  /// Resends the messages of an earlier round after a resume. The same messages are lost.
+  /// Neither bytes nor rounds are counted.
   void repeat(int64_t round, int64_t phase, const std::vector<int>& channels);
   bool has_had_round(int channel) const { return channels_[static_cast<std::size_t>(channel)].plan != nullptr; }
 
   /// Whether a message of local worker `from` leaves this rank in that phase.
   bool crosses(int64_t phase, int from) const;
 
-  /// Returns the message from `from` to local worker `to` in the channel's last round. It is valid until the channel's next begin(). Throws
-  /// if the graph has no such edge, or between begin() and the first await() or end().
+  /// Returns the message from `from` to local worker `to` in the channel's last round. It is valid until the channel's
+  /// next begin(). Throws if the graph has no such edge, or between begin() and the first await() or end().
   Slice received(int channel, int from, int to) const;
 
-  /// Drops messages at the receiver with this probability, on all channels of a lane together. Losses are drawn by (seed, edge, lane,
-  /// round), so they do not depend on the number of ranks. Lost bytes still count as sent.
+  /// Drops messages at the receiver with this probability, on all channels of a lane together. Losses are drawn by
+  /// (seed, edge, lane, round), so they do not depend on the number of ranks. Lost bytes still count as sent.
   void lose_messages(double probability, uint64_t seed);
   bool loses_messages() const { return loss_probability_ > 0; }
   /// Whether the messages on this edge and lane are lost in `round`. Any rank can query any edge.
@@ -187,8 +190,8 @@ class Exchange {
   std::vector<int> active_channels_;  // non-empty between begin() and end()
   int64_t phase_ = 0;                 // of the last round
   bool is_timed_ = false;             // whether the round advances the virtual clock
-  std::vector<topology::Incoming>
-      arrivals_;  // [worker]: what the clock has of its messages from this rank, while in flight
+  // [worker]: what the clock has of its messages from this rank, while in flight.
+  std::vector<topology::Incoming> arrivals_;
   std::vector<topology::Incoming> remote_arrivals_;  // [neighbouring rank][local worker]: the same, from other ranks
   Traffic on_host_, on_device_;                      // of the last round
   bool is_readable_ = true, is_released_ = true;

@@ -45,8 +45,9 @@ TEST(Exchange, AnEmptyMessageIsNotALostOne) {
     const int channel =
         world.exchange.open({.name = "variable", .element_bytes = 8, .bound = 4, .fixed_length = false});
     for (int64_t step = 0; step < 2; ++step) {
+      // As from an empty std::vector.
       for (int i = world.placement.first(); i < world.placement.last(); ++i)
-        world.exchange.post(channel, i, {nullptr, 0});  // as from an empty std::vector
+        world.exchange.post(channel, i, {nullptr, 0});
       world.exchange.run(step, {channel});
       for (int i = world.placement.first(); i < world.placement.last(); ++i) {
         for (const int j : world.topology.graph(step).in(i)) {

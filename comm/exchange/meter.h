@@ -1,5 +1,5 @@
-// The cost of a run on this rank: bytes per directed edge, measured seconds per phase, and the virtual clock. Measured times never
-// affect training.
+// The cost of a run on this rank: bytes per directed edge, measured seconds per phase, and the virtual clock.
+// Measured times never affect training.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,8 @@
 
 namespace skewbench::exchange {
 
-/// Payload is the encoded size of the messages on an edge, independent of placement. Wire bytes are those sent between ranks. A vector
-/// with several receivers on one remote rank counts once, on the edge to the lowest of them.
+/// Payload is the encoded size of the messages on an edge, independent of placement. Wire bytes are those sent between
+/// ranks. A vector with several receivers on one remote rank counts once, on the edge to the lowest of them.
 struct EdgeBytes {
   int64_t payload = 0, wire = 0;
 };
@@ -22,7 +22,8 @@ struct EdgeBytes {
 class ByteLedger {
  public:
   EdgeBytes& on(int from, int to) { return edges_[{from, to}]; }
-  /// A worker's payload in all-reduces and all-gathers. It stands on the edge from the worker to itself, instead of on n - 1 edges.
+  /// A worker's payload in all-reduces and all-gathers. It stands on the edge from the worker to itself,
+  /// instead of on n - 1 edges.
   EdgeBytes& to_all(int from) { return on(from, from); }
   const std::map<topology::Edge, EdgeBytes>& edges() const { return edges_; }
 

@@ -15,14 +15,16 @@
 
 #include "comm/exchange/progress_beacon.h"
 
-// Open MPI 4's query only tells how the library was built (open-mpi/ompi#7963). This is its run-time switch, which conda-forge turns off.
+// Open MPI 4's query only tells how the library was built (open-mpi/ompi#7963).
+// This is its run-time switch, which conda-forge turns off.
 // Reading it through MPI_T would load every component, including those that the site has excluded.
 extern "C" [[gnu::weak]] bool opal_cuda_support;
 
 namespace skewbench::exchange {
 namespace {
 
-/// Collective. One rank that is told so switches the heartbeats off for all, since launchers do not pass every variable to other hosts.
+/// Collective. One rank that is told so switches the heartbeats off for all,
+/// since launchers do not pass every variable to other hosts.
 bool wants_heartbeats(const Communicator& communicator) {
   const char* const given = std::getenv("SKEWBENCH_HEARTBEATS");
   const std::string_view value = given && *given ? given : "on";
@@ -45,12 +47,12 @@ void check_mpi(int code, const char* call, const char* file, int line) {
 
 MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(patience) {
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
-  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh",
-         /*overwrite=*/0);  // a process without a launcher would insist on ssh, and never use it
+  // A process without a launcher would insist on ssh, and never use it.
+  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);
 #endif
   int thread_level = MPI_THREAD_SINGLE;
-  MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED,
-                           &thread_level));  // there are other threads, but they never call MPI
+  // There are other threads, but they never call MPI.
+  MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED, &thread_level));
   REQUIRE(thread_level >= MPI_THREAD_FUNNELED,
           "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));
@@ -58,8 +60,8 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   MPI_CALL(MPI_Comm_rank(MPI_COMM_WORLD, &rank));
   MPI_CALL(MPI_Comm_size(MPI_COMM_WORLD, &size));
   watchdog_.rank = rank;
-  // Detect singletons: the launcher started several processes, but MPI sees one. SLURM_NTASKS cannot be used, because it is also set for a
-  // single program in a job script.
+  // Detect singletons: the launcher started several processes, but MPI sees one.
+  // SLURM_NTASKS cannot be used, because it is also set for a single program in a job script.
   const bool is_srun_task = std::getenv("SLURM_STEP_NUM_TASKS") != nullptr;
   for (const char* name : {"OMPI_COMM_WORLD_SIZE", "PMI_SIZE", is_srun_task ? "SLURM_STEP_NUM_TASKS" : ""}) {
     const char* value = *name ? std::getenv(name) : nullptr;
@@ -81,8 +83,8 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   try {
     if (!wants_heartbeats(Communicator()) || size == 1) return;
   } catch (const Error&) {
-    std::signal(SIGTERM,
-                SIG_IGN);  // the launcher sends it when the first rank exits, and rank 0 has yet to print the error
+    // The launcher sends SIGTERM when the first rank exits, and rank 0 has yet to print the error.
+    std::signal(SIGTERM, SIG_IGN);
     MPI_Finalize();
     if (rank != 0) throw Error("");
     throw;
@@ -104,8 +106,8 @@ MpiSession::~MpiSession() {
 
 void abort_all_ranks() {
   std::fflush(stderr);
-  std::this_thread::sleep_for(
-      std::chrono::milliseconds(100));  // MPICH's launcher drops the output that it has not read by the abort
+  // MPICH's launcher drops the output that it has not read by the abort.
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));
   MPI_Abort(MPI_COMM_WORLD, 1);
   _exit(1);
 }

@@ -22,8 +22,8 @@ struct InMpi {
 #define MPI_CALL(call) \
   (::skewbench::exchange::InMpi(#call), ::skewbench::exchange::check_mpi((call), #call, __FILE__, __LINE__))
 
-/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds. Throws if the launcher belongs to another MPI
-/// library, which would silently start N independent one-rank runs.
+/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds.
+/// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.
 class MpiSession {
  public:
   MpiSession(int* argc, char*** argv, double patience = kPatience);
@@ -65,9 +65,9 @@ class Communicator {
 /// Collective. Returns the same answer on every rank.
 bool is_same_on_all_ranks(const Communicator& communicator, uint64_t value);
 
-/// Collective. Runs `action` on every rank. If it throws on any, all throw the Error of the lowest such rank. Use it during set-up, where a
-/// local error such as an unreadable file must stop all ranks without a hang. `action` must not communicate unless it throws on all ranks
-/// or on none.
+/// Collective. Runs `action` on every rank. If it throws on any, all throw the Error of the lowest such rank.
+/// Use it during set-up, where a local error such as an unreadable file must stop all ranks without a hang.
+/// `action` must not communicate unless it throws on all ranks or on none.
 void agree(const Communicator& communicator, const std::function<void()>& action);
 
 }  // namespace skewbench::exchange

@@ -1,8 +1,8 @@
-// Emulates the NCCL calls of transport_nccl.cc over MPI, so that the NCCL transport can be tested without a GPU. Linked only into
-// build/cuda_on_cpu, where each rank has its own emulated device.
+// Emulates the NCCL calls of transport_nccl.cc over MPI, so that the NCCL transport can be tested without a GPU.
+// Linked only into build/cuda_on_cpu, where each rank has its own emulated device.
 //
-// A group synchronises its stream, copies to the host and communicates. The copies back are only queued, so a stream that does not wait for
-// them reads stale data. A communicator must contain either all MPI ranks or one.
+// A group synchronises its stream, copies to the host and communicates. The copies back are only queued,
+// so a stream that does not wait for them reads stale data. A communicator must contain either all MPI ranks or one.
 #include <cuda_runtime_api.h>
 #include <mpi.h>
 #include <nccl.h>

@@ -26,7 +26,8 @@ struct PhaseSpan {
   Phase phase;
 };
 
-/// While it exists, it records the spans of all timers in this process, in the order in which they end. Throws if another one exists.
+/// While it exists, it records the spans of all timers in this process, in the order in which they end.
+/// Throws if another one exists.
 class Timeline {
  public:
   /// Keeps the first `capacity` spans.

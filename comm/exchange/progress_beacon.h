@@ -1,7 +1,7 @@
 // UDP heartbeats with which the watchdogs of a run (watchdog.h) report their ranks' progress to each other.
 //
-// MPI cannot carry them: the main thread may be blocked in it, and MPI_THREAD_MULTIPLE would change the timings that we measure.
-// If no datagram gets through, each watchdog judges by its own rank alone.
+// MPI cannot carry them: the main thread may be blocked in it, and MPI_THREAD_MULTIPLE would change the timings that we
+// measure. If no datagram gets through, each watchdog judges by its own rank alone.
 #pragma once
 
 #include <array>

@@ -10,7 +10,8 @@ namespace {
 
 constexpr std::size_t kNoEdge = SIZE_MAX;
 
-/// Lists each neighbouring rank once for every message of the busier direction. Both ranks of a pair arrive at the same count.
+/// Lists each neighbouring rank once for every message of the busier direction.
+/// Both ranks of a pair arrive at the same count.
 std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<int>& left_out) {
   struct Counts {
     std::size_t sent = 0, received = 0;
@@ -30,8 +31,8 @@ std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<
 RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out)
     : neighbours_(mirrored_neighbours(plan, left_out)), types_(neighbours_.size() + 1, MPI_BYTE) {
   const auto degree = static_cast<int>(neighbours_.size());
-  neighbours_.reserve(
-      types_.size());  // here and below: some libraries reject null arrays, even of a rank without neighbours
+  // Here and below: some libraries reject null arrays, even of a rank without neighbours.
+  neighbours_.reserve(types_.size());
   MPI_CALL(MPI_Dist_graph_create_adjacent(communicator.handle(), degree, neighbours_.data(), MPI_UNWEIGHTED, degree,
                                           neighbours_.data(), MPI_UNWEIGHTED, MPI_INFO_NULL, /*reorder=*/0, &handle_));
   for (std::size_t edge = 0; edge < neighbours_.size(); ++edge) sending_order_.push_back(edge);
@@ -45,7 +46,8 @@ RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, 
 
 RankGraph::~RankGraph() { MPI_Comm_free(&handle_); }
 
-/// Sends on each edge its number among its parallel edges, and returns where these numbers arrive. One that does not has kNoEdge.
+/// Sends on each edge its number among its parallel edges, and returns where these numbers arrive.
+/// One that does not has kNoEdge.
 std::vector<std::size_t> RankGraph::probe_receiving_order() const {
   const std::size_t degree = neighbours_.size();
   std::vector<std::size_t> numbers(degree, 0), arrived(degree, kNoEdge);

@@ -1,11 +1,11 @@
 // The graph of ranks along which a channel's messages travel, as an MPI distributed graph communicator.
 //
-// The graph has an edge for every message between two ranks, so one MPI_Ineighbor_alltoallw moves them all from the workers' own vectors,
-// without packing and without derived datatypes. Every edge exists in both directions, and an unused one carries 0 bytes: MPICH 4.0 loses
-// data where a rank's in-degree and out-degree differ.
+// The graph has an edge for every message between two ranks, so one MPI_Ineighbor_alltoallw moves them all from
+// the workers' own vectors, without packing and without derived datatypes. Every edge exists in both directions,
+// and an unused one carries 0 bytes: MPICH 4.0 loses data where a rank's in-degree and out-degree differ.
 //
-// Libraries disagree on which of two ranks' parallel edges belong together. Open MPI and MPICH 4.0 pair the first with the first, but
-// MPICH 4.2 and 4.3 pair it with the last. A first collective finds out.
+// Libraries disagree on which of two ranks' parallel edges belong together. Open MPI and MPICH 4.0 pair the first with
+// the first, but MPICH 4.2 and 4.3 pair it with the last. A first collective finds out.
 #pragma once
 
 #include <vector>
@@ -17,8 +17,8 @@ namespace skewbench::exchange {
 
 class RankGraph {
  public:
-  /// Collective. Leaves out the ranks in `left_out`, each of which must leave this rank out too. Throws on every rank if the MPI library
-  /// does not deliver the first collective.
+  /// Collective. Leaves out the ranks in `left_out`, each of which must leave this rank out too.
+  /// Throws on every rank if the MPI library does not deliver the first collective.
   RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out);
   ~RankGraph();
   RankGraph(const RankGraph&) = delete;
@@ -32,8 +32,8 @@ class RankGraph {
     } sent, received;
   };
 
-  /// Starts a neighbour collective; all ranks must do so in the same order. The lists hold some of the plan's messages, in the plan's
-  /// order and each below 2 GiB. Fills `arguments`, which must outlive the returned request.
+  /// Starts a neighbour collective; all ranks must do so in the same order. The lists hold some of the plan's messages,
+  /// in the plan's order and each below 2 GiB. Fills `arguments`, which must outlive the returned request.
   MPI_Request start(const std::vector<Message>& sends, const std::vector<Message>& receives,
                     Arguments& arguments) const;
 

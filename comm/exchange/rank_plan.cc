@@ -32,8 +32,8 @@ ChannelPlan::ChannelPlan(const topology::Graph& the_graph, const Placement& plac
     if (receives && !sends) incoming.push_back({placement.rank_of(edge.from), edge.from, edge.to});
   }
   const std::vector<Crossing> all_incoming = incoming;
-  // Each side sorts by the remote rank first, so both ranks of a pair see the same (from, to) order. Both merge the crossings that share a
-  // sending worker.
+  // Each side sorts by the remote rank first, so both ranks of a pair see the same (from, to) order.
+  // Both merge the crossings that share a sending worker.
   order_and_merge(outgoing, addressing);
   order_and_merge(incoming, addressing);
   for (const Crossing& crossing : all_incoming) {

@@ -1,4 +1,5 @@
-// Lists the messages that cross between ranks. Sender and receiver derive the same list from the graph and the placement.
+// Lists the messages that cross between ranks.
+// Sender and receiver derive the same list from the graph and the placement.
 #pragma once
 
 #include <vector>
@@ -22,7 +23,8 @@ struct ChannelPlan {
   const topology::Graph* graph = nullptr;
   std::vector<Crossing> outgoing, incoming;
   std::vector<int> arrival;  ///< [edge of graph]: position in `incoming` of the message to a local worker, -1 if none
-  /// Ledger entries, cached at first use: one per edge from a local worker, in graph order, and one per outgoing crossing.
+  /// Ledger entries, cached at first use: one per edge from a local worker, in graph order,
+  /// and one per outgoing crossing.
   mutable std::vector<EdgeBytes*> payload, wire;
 
   ChannelPlan(const topology::Graph& graph, const Placement& placement, Addressing addressing);

@@ -1,5 +1,5 @@
-// A transport moves messages between ranks, in host or device memory. Exchange and AllReduce are built on it. All transports deliver the
-// same bytes, so results do not depend on the choice. transport.cc has the table of transports.
+// A transport moves messages between ranks, in host or device memory. Exchange and AllReduce are built on it. All
+// transports deliver the same bytes, so results do not depend on the choice. transport.cc has the table of transports.
 //
 // In a round, call begin(), poll progress() until everything has arrived, read the messages, and poll release().
 #pragma once
@@ -52,12 +52,13 @@ class Transport {
   /// Whether a message from this rank and of this size can be read in the sender's memory, without a receive buffer.
   virtual bool reads_in_place(int, int64_t) const { return false; }
 
-  /// Starts sending, after all queued work that writes `sends`. Every rank calls it, even with empty lists. `receives` must stay valid
-  /// until await() returns. Neither this nor progress() waits for messages in flight, so that other workers can compute meanwhile.
+  /// Starts sending, after all queued work that writes `sends`. Every rank calls it, even with empty lists.
+  /// `receives` must stay valid until await() returns. Neither this nor progress() waits for messages in flight,
+  /// so that other workers can compute meanwhile.
   virtual void begin(const std::vector<Message>& sends, std::vector<Message>& receives) = 0;
 
-  /// Like begin(), for a round along a graph. Every rank passes the same channels in `routes`, and lists a route's messages in the order
-  /// of its plan. The first round of a plan may wait for all ranks.
+  /// Like begin(), for a round along a graph. Every rank passes the same channels in `routes`,
+  /// and lists a route's messages in the order of its plan. The first round of a plan may wait for all ranks.
   virtual void begin_along(const std::vector<Route>&, const std::vector<Message>& sends,
                            std::vector<Message>& receives) {
     begin(sends, receives);
@@ -65,12 +66,12 @@ class Transport {
   /// The name of the transport for the messages in host memory, if this one is on a device.
   virtual std::string transport_for_host() const { return "mpi"; }
 
-  /// Drives communication, so call it regularly. Returns how many leading bytes of every message have arrived, or kWhole once all are
-  /// complete. Device work queued after that sees the messages.
+  /// Drives communication, so call it regularly. Returns how many leading bytes of every message have arrived,
+  /// or kWhole once all are complete. Device work queued after that sees the messages.
   virtual int64_t progress() = 0;
 
-  /// Signals that this rank has read its messages, which invalidates those read in place. Poll it until it returns true: all receivers have
-  /// then read this rank's messages, and their memory may change.
+  /// Signals that this rank has read its messages, which invalidates those read in place.
+  /// Poll it until it returns true: all receivers have then read this rank's messages, and their memory may change.
   virtual bool release() = 0;
 
   /// Lists the pending messages for a hang report. A message may appear once per piece.
@@ -80,8 +81,9 @@ class Transport {
   int64_t await(int64_t bytes = kWhole - 1);
   void await_release();
 
-  /// Collective, between rounds. Replaces `count` values of type f32 or f64 by their sum over the ranks, with MPI_Allreduce or
-  /// ncclAllReduce. The library chooses the order of the additions. By default, values on a device pass through the host.
+  /// Collective, between rounds. Replaces `count` values of type f32 or f64 by their sum over the ranks,
+  /// with MPI_Allreduce or ncclAllReduce. The library chooses the order of the additions.
+  /// By default, values on a device pass through the host.
   virtual void sum_over_ranks(void* values, int64_t count, ScalarType type);
 
  private:
@@ -106,14 +108,15 @@ std::string why_unavailable(const Communicator& communicator, Memory memory, con
 /// Whether the transport reads vectors in shared host memory where it can.
 bool uses_arena(const std::string& name);
 
-/// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks, otherwise null.
+/// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks,
+/// otherwise null.
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
 
 /// Collective. Throws on every rank if the transport cannot be used. The communicator must outlive the transport.
 std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& name);
 
-/// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size limit does not
-/// apply. Tests may lower it, equally on all ranks.
+/// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size
+/// limit does not apply. Tests may lower it, equally on all ranks.
 int64_t& piece_bytes();
 
 /// Collective. Transport::sum_over_ranks() for values that MPI can read now.

@@ -28,7 +28,8 @@ TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   EXPECT_TRUE(transport->name().starts_with(expected)) << transport->name();
 }
 
-/// The emulator runs work only when something waits for it, and one operation per query. Stale data thus proves that nothing has waited.
+/// The emulator runs work only when something waits for it, and one operation per query.
+/// Stale data thus proves that nothing has waited.
 class Overlap : public testing::Test {
  protected:
   static constexpr int kMessages = 8;  // of one byte each

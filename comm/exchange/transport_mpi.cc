@@ -1,5 +1,6 @@
-// The transports that use MPI. mpi and staged send non-blocking point-to-point messages. neighbours sends the messages that follow a graph
-// with neighbour collectives (rank_graph.h), and the others point to point. All split long messages into pieces.
+// The transports that use MPI. mpi and staged send non-blocking point-to-point messages.
+// neighbours sends the messages that follow a graph with neighbour collectives (rank_graph.h),
+// and the others point to point. All split long messages into pieces.
 #include <algorithm>
 #include <climits>
 #include <deque>
@@ -21,8 +22,8 @@ class Staging {
  public:
   explicit Staging(device::Queue& queue) : queue_(queue) {}
 
-  /// Queues a copy of each distinct vector of `sends` to the host, after all queued work. Redirects both lists to host memory, which MPI
-  /// may use once the returned stream has reached this point.
+  /// Queues a copy of each distinct vector of `sends` to the host, after all queued work.
+  /// Redirects both lists to host memory, which MPI may use once the returned stream has reached this point.
   device::Stream download(std::vector<Message>& sends, std::vector<Message>& receives) {
     uploads_ = receives;
     int64_t bytes = 0;
@@ -83,8 +84,8 @@ std::vector<Message> pieces_of(const std::vector<Message>& messages, int route, 
   return pieces;
 }
 
-/// Messages are interleaved: the first piece of every message is sent before any second piece. MPI knows nothing of streams, so on a
-/// device a round first records an event, and progress() starts MPI once that has completed.
+/// Messages are interleaved: the first piece of every message is sent before any second piece. MPI knows nothing of
+/// streams, so on a device a round first records an event, and progress() starts MPI once that has completed.
 class MpiTransport : public Transport {
  public:
   struct Options {
@@ -227,8 +228,9 @@ class MpiTransport : public Transport {
     });
   }
 
-  /// Starts one collective for each piece of each route. All ranks must agree on their number, so it follows from the routes alone.
-  /// Messages of variable length are often far below their bound. They get the longest pieces, which saves empty collectives.
+  /// Starts one collective for each piece of each route. All ranks must agree on their number,
+  /// so it follows from the routes alone. Messages of variable length are often far below their bound.
+  /// They get the longest pieces, which saves empty collectives.
   void start_collectives(const std::vector<Message>& sends, const std::vector<Message>& receives) {
     std::size_t started = 0;
     bool has_more = !routes_.empty();

@@ -1,5 +1,5 @@
-// The transport nccl. A round is one group of sends and receives on a separate stream, so kernels can overlap with communication. Events
-// order the two streams, and the host waits for neither.
+// The transport nccl. A round is one group of sends and receives on a separate stream,
+// so kernels can overlap with communication. Events order the two streams, and the host waits for neither.
 #include "comm/exchange/transport.h"
 
 #include <cuda_runtime_api.h>

@@ -1,10 +1,11 @@
-// The transport shared: ranks on one host read each other's vectors in place. A sender publishes the offsets of its vectors in its arena
-// (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only. Other hosts are reached by the
-// transport neighbours.
+// The transport shared: ranks on one host read each other's vectors in place. A sender publishes the offsets of its
+// vectors in its arena (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only.
+// Other hosts are reached by the transport neighbours.
 //
-// Each pair of ranks counts its rounds. The sender increments `sent` when its list of offsets is complete. The receiver increments `read`
-// when it has finished reading. The sender waits for this before it changes the list or a vector (release). Data outside the arena is first
-// copied into it. Short messages are copied on both sides, which is faster than waiting for the acknowledgement.
+// Each pair of ranks counts its rounds. The sender increments `sent` when its list of offsets is complete.
+// The receiver increments `read` when it has finished reading. The sender waits for this before
+// it changes the list or a vector (release). Data outside the arena is first copied into it.
+// Short messages are copied on both sides, which is faster than waiting for the acknowledgement.
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>

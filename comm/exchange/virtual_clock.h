@@ -1,8 +1,8 @@
-// Simulated time of each worker, based on the machine and link speeds of the case. It allows time comparisons without the hardware.
-// Algorithms base their timing decisions on it, so results are the same on every machine.
+// Simulated time of each worker, based on the machine and link speeds of the case. It allows time comparisons without
+// the hardware. Algorithms base their timing decisions on it, so results are the same on every machine.
 //
-// A computation takes samples x seconds per sample. Updates, codecs and vector sums take no time. Messages, lost ones included, take the
-// time that comm/topology/timing.h gives them.
+// A computation takes samples x seconds per sample. Updates, codecs and vector sums take no time.
+// Messages, lost ones included, take the time that comm/topology/timing.h gives them.
 #pragma once
 
 #include <functional>
@@ -49,7 +49,8 @@ class VirtualClock {
   void send(int from, std::vector<topology::Outgoing>& messages);
   /// [worker]: the summary of what this rank has sent to it in this round. The ranks exchange these.
   std::span<topology::Incoming> sent() { return sent_; }
-  /// Lets the local workers wait for their messages. `remote` has their summaries from other ranks, as [rank][local worker].
+  /// Lets the local workers wait for their messages. `remote` has their summaries from other ranks,
+  /// as [rank][local worker].
   void end_round(std::span<const topology::Incoming> remote = {});
 
   /// Collective. Waits for the last worker, then adds the time of the collective.

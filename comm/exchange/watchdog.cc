@@ -27,7 +27,8 @@ namespace skewbench::exchange {
 namespace {
 
 constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the rest are only counted
-// Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher or a failure detector.
+// Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher
+// or a failure detector.
 constexpr int64_t kLeastTcpBytes = 1000;
 
 std::mutex answer_mutex;
@@ -56,8 +57,8 @@ int64_t nanoseconds_on(clockid_t clock) {
   return time.tv_sec * 1'000'000'000 + time.tv_nsec;
 }
 
-/// The payload that this process's open TCP sockets have received, or sent and had acknowledged. Keep-alives and retransmissions to a
-/// host that is gone add nothing. This shows progress within a message, which MPI does not.
+/// The payload that this process's open TCP sockets have received, or sent and had acknowledged. Keep-alives and
+/// retransmissions to a host that is gone add nothing. This shows progress within a message, which MPI does not.
 int64_t delivered_tcp_bytes() {
   int64_t bytes = 0;
   std::error_code error;
@@ -156,8 +157,8 @@ void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
   text += code == kTimeoutExitCode ? ": timed out\n" : "\n";
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
   }  // nowhere to report a failure
-  std::this_thread::sleep_for(
-      std::chrono::milliseconds(100));  // Open MPI's launcher drops unread output when the last rank exits
+  // Open MPI's launcher drops unread output when the last rank exits.
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));
   _exit(code);
 }
 

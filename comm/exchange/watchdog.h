@@ -1,8 +1,9 @@
 // The polling loop in which a rank waits for messages, and the watchdog thread that reports hangs.
 //
-// Once a second the watchdog checks whether the main thread is still in the same wait or MPI call. It makes no MPI calls itself. Ranks that
-// make progress notify all others (progress_beacon.h), so a long computation is not a hang. After `patience` seconds without a byte or a
-// notification, the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
+// Once a second the watchdog checks whether the main thread is still in the same wait or MPI call.
+// It makes no MPI calls itself. Ranks that make progress notify all others (progress_beacon.h),
+// so a long computation is not a hang. After `patience` seconds without a byte or a notification,
+// the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
 // SIGTERM triggers the same report, so killing one rank of a hung run shows the state of all others:
 //
 //   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
@@ -33,7 +34,8 @@ struct PendingMessage {
 constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)
 constexpr double kPatience = 600;      ///< seconds
 
-/// The main thread's current state. Only the main thread writes it, except for `report_requested`. Relaxed ordering suffices for a report.
+/// The main thread's current state. Only the main thread writes it, except for `report_requested`.
+/// Relaxed ordering suffices for a report.
 struct Activity {
   std::atomic<int64_t> step{-1};              ///< training step or benchmark round
   std::atomic<const char*> call{""};          ///< source text of the last MPI call
@@ -57,12 +59,12 @@ class ScopeCounter {
   std::atomic<uint64_t>& count_;
 };
 
-/// The number of polls before a waiting rank yields its core. The default is a few microseconds. If every rank has a core, MpiSession
-/// raises it to about a millisecond, because another program could keep a yielded core for several.
+/// The number of polls before a waiting rank yields its core. The default is a few microseconds. If every rank has
+/// a core, MpiSession raises it to about a millisecond, because another program could keep a yielded core for several.
 inline int polls_before_yielding = 64;
 
-/// Polls is_done(), which drives communication and must not block. `missing()` returns a std::vector<PendingMessage> and is called only at
-/// the watchdog's request. The overhead of a short wait is a few nanoseconds.
+/// Polls is_done(), which drives communication and must not block. `missing()` returns a std::vector<PendingMessage>
+/// and is called only at the watchdog's request. The overhead of a short wait is a few nanoseconds.
 template <class IsDone, class ListPending>
 void wait_until(IsDone is_done, ListPending missing) {
   const ScopeCounter inside(activity.waits);
@@ -72,8 +74,9 @@ void wait_until(IsDone is_done, ListPending missing) {
   }
 }
 
-/// Blocks a signal in this thread and in threads that it starts later. No signal handler may run inside oneDNN: the AVX2 matrix product of
-/// version 2.6 (Debian 12) points the stack pointer into the heap, where a handler's frame would overwrite other data.
+/// Blocks a signal in this thread and in threads that it starts later. No signal handler may run inside oneDNN:
+/// the AVX2 matrix product of version 2.6 (Debian 12) points the stack pointer into the heap,
+/// where a handler's frame would overwrite other data.
 void block_signal(int number);
 
 class ProgressBeacon;
@@ -90,8 +93,8 @@ class Watchdog {
   /// Connects this watchdog to those of the other ranks. Call it once.
   void connect(std::unique_ptr<ProgressBeacon> beacon);
 
-  /// Call it before printing a local error and aborting. If several ranks fail, it returns on one, and holds the others until that one has
-  /// ended the run. No rank then reports its state on SIGTERM.
+  /// Call it before printing a local error and aborting. If several ranks fail, it returns on one,
+  /// and holds the others until that one has ended the run. No rank then reports its state on SIGTERM.
   void await_turn_to_fail() const;
 
   std::atomic<int> rank{-1};  ///< -1 until MPI is initialised

@@ -153,8 +153,8 @@ TEST(Watchdog, EndsWhenTheOtherRankWaitsOrIsBlocked) {
 TEST(Sigterm, ReportsPendingMessages) {
   const auto end = [](const std::vector<PendingMessage>& missing) {
     Rank rank(0);
-    const auto signal_once = [is_sent =
-                                  false]() mutable {  // signal inside the wait, or the watchdog may sample too early
+    // Signal inside the wait, or the watchdog may sample too early.
+    const auto signal_once = [is_sent = false]() mutable {
       if (!is_sent && activity.waits % 2 == 1) is_sent = kill(getpid(), SIGTERM) == 0;
       return false;
     };

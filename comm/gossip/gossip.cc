@@ -1,5 +1,5 @@
-// One round of gossip averaging. begin() posts each worker's vector to the exchange. end() forms the weighted sums as messages arrive,
-// with the mixing weights computed in comm/topology/mixing_weights.cc.
+// One round of gossip averaging. begin() posts each worker's vector to the exchange. end() forms the weighted sums as
+// messages arrive, with the mixing weights computed in comm/topology/mixing_weights.cc.
 #include "comm/gossip/gossip.h"
 
 #include <algorithm>
@@ -44,8 +44,8 @@ void Gossip<T>::open_channels() {
       {.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
 }
 
-/// Lanes are strided, but messages to other ranks must be contiguous, so those are packed. Local receivers read the source itself, and the
-/// exchange only counts their bytes.
+/// Lanes are strided, but messages to other ranks must be contiguous, so those are packed.
+/// Local receivers read the source itself, and the exchange only counts their bytes.
 template <class T>
 void Gossip<T>::post_vectors() {
   const int lanes = exchange_.topology().lanes;
@@ -90,7 +90,8 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   exchange_.begin(phase, channels);
 }
 
-/// Returns worker i's mixing weights, with those of edges to or from absent workers on the diagonal. Valid until the next call.
+/// Returns worker i's mixing weights, with those of edges to or from absent workers on the diagonal.
+/// Valid until the next call.
 template <class T>
 const topology::MixingRow& Gossip<T>::row_without_absent(int lane, int i) {
   const topology::Topology& topology = exchange_.topology();
@@ -125,8 +126,8 @@ const topology::MixingRow& Gossip<T>::row(int lane, int i) {
     arrived_.weight.push_back(all.weight[k]);
   }
   if (arrived_.worker.size() == all.worker.size()) return all;
-  for (double& weight : arrived_.weight)
-    weight = kept > 0 ? weight * (sum / kept) : sum;  // kept == 0: only a zero self-weight is left
+  // kept == 0: only a zero self-weight is left.
+  for (double& weight : arrived_.weight) weight = kept > 0 ? weight * (sum / kept) : sum;
   return arrived_;
 }
 
@@ -139,7 +140,8 @@ mix::Input<T> Gossip<T>::input(int vector, int lane, int from, int to, int64_t b
   return {exchange_.received(channels_[at(vector, lane)], from, to).template as<T>() + begin, 1, weight};
 }
 
-/// Mixes elements [begin, end) of each lane. The lanes of a destination follow each other, so that it is written in one pass.
+/// Mixes elements [begin, end) of each lane. The lanes of a destination follow each other,
+/// so that it is written in one pass.
 template <class T>
 void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   const int lanes = exchange_.topology().lanes;

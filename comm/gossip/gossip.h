@@ -2,17 +2,19 @@
 //
 // Sources: Xiao & Boyd, "Fast linear iterations for distributed averaging", 2004, section 4 (the weights); Lian et al.,
 // "Can decentralized algorithms outperform centralized algorithms?", NeurIPS 2017 (as the averaging step of D-PSGD).
-// The sum runs by ascending worker id, including i, in the scalar type with fused multiply-adds (kernels/mix). The result is therefore
-// bit-identical on any number of ranks.
+// The sum runs by ascending worker id, including i, in the scalar type with fused multiply-adds (kernels/mix).
+// The result is therefore bit-identical on any number of ranks.
 //
-// If messages are lost, the remaining weights, including the worker's own, are rescaled to the original row sum. This follows
-// epfml/relaysgd since commit 0e7551a. Earlier versions left the self-weight out of the sum, and the published runs diverged.
+// If messages are lost, the remaining weights, including the worker's own, are rescaled to the original row sum.
+// This follows epfml/relaysgd since commit 0e7551a. Earlier versions left the self-weight out of the sum,
+// and the published runs diverged.
 //
-// An absent worker sends and receives nothing. The weights of its edges move to the diagonal at both ends, so symmetric weights still
-// preserve the mean. We found no published rule for this.
+// An absent worker sends and receives nothing. The weights of its edges move to the diagonal at both ends,
+// so symmetric weights still preserve the mean. We found no published rule for this.
 //
-// Column-stochastic weights (topology::push_weights) and a scalar `number` give push-sum (Kempe, Dobra, Gehrke, "Gossip-based computation
-// of aggregate information", FOCS 2003). x_i / number_i converges to the mean on any strongly connected graph.
+// Column-stochastic weights (topology::push_weights) and a scalar `number` give push-sum
+// (Kempe, Dobra, Gehrke, "Gossip-based computation of aggregate information", FOCS 2003).
+// x_i / number_i converges to the mean on any strongly connected graph.
 #pragma once
 
 #include <functional>
@@ -25,7 +27,8 @@
 
 namespace skewbench::gossip {
 
-/// Input and output vectors of the local workers. A destination must not overlap any source, because sources are read in place.
+/// Input and output vectors of the local workers. A destination must not overlap any source,
+/// because sources are read in place.
 template <class T>
 struct Averaged {
   exchange::VectorOf<const T> source;
@@ -35,21 +38,23 @@ struct Averaged {
 template <class T>
 class Gossip {
  public:
-  /// Averages the first `count` elements over the exchange's topology. Further elements, up to `length`, are copied from the source.
+  /// Averages the first `count` elements over the exchange's topology.
+  /// Further elements, up to `length`, are copied from the source.
   /// `weights` replaces the topology's mixing weights and is indexed [phase * lanes + lane].
   Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {},
          int64_t length = 0);
 
-  /// Before the first round: each round asks which workers are absent. Messages then go by edge, and are empty if either end is.
+  /// Before the first round: each round asks which workers are absent.
+  /// Messages then go by edge, and are empty if either end is.
   void leave_out(std::function<bool(int worker)> is_absent) { is_absent_ = std::move(is_absent); }
 
-  /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are in flight. The phase
-  /// defaults to the exchange's round count.
+  /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are
+  /// in flight. The phase defaults to the exchange's round count.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors,
                std::optional<int64_t> phase = {}, exchange::VectorOf<double> number = nullptr);
 
-  /// Collective. Runs a round on the graphs of `phase` mod period, with any number of vectors per worker. number(i) is an optional host
-  /// scalar that is mixed in place with the same weights. It requires a single lane.
+  /// Collective. Runs a round on the graphs of `phase` mod period, with any number of vectors per worker.
+  /// number(i) is an optional host scalar that is mixed in place with the same weights. It requires a single lane.
   void run(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number = nullptr);
 
  private:

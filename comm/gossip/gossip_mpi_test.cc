@@ -23,7 +23,8 @@ const exchange::TestTopology kCases[] = {{"ring", 16},          {"ring", 9},
                                          {"exponential", 8},    {"exponential_one_peer", 16},
                                          {"social_network", 32}};
 
-/// Compares six rounds with the reference. A second vector of ones must stay constant, because the weights sum to 1 even after losses.
+/// Compares six rounds with the reference. A second vector of ones must stay constant,
+/// because the weights sum to 1 even after losses.
 template <class T>
 void expect_same_bits(double loss) {
   constexpr int64_t kCount = 1037, kSteps = 6;
@@ -120,8 +121,8 @@ TEST(GossipReference, KeepsTheMeanAndContractsByTheSpectralRate) {
     const int n = 16;
     const auto topology = topology::make_topology(name, n);
     const auto spectrum = topology::spectrum(topology);
-    const double modulus =
-        std::max(spectrum.second, std::fabs(spectrum.smallest));  // the largest |lambda| other than 1
+    // The largest |lambda| other than 1.
+    const double modulus = std::max(spectrum.second, std::fabs(spectrum.smallest));
     auto x = random_vectors<double>(n, 0, 50), mixed = x;
     const auto mean_and_distance = [&](std::vector<double>& mean) {
       mean.assign(50, 0);

@@ -1,4 +1,5 @@
-// One round of RelaySum. add_messages() and form_counts() compute what each worker sends, and add_averages() averages what it receives.
+// One round of RelaySum. add_messages() and form_counts() compute what each worker sends,
+// and add_averages() averages what it receives.
 #include "comm/relaysum/relaysum.h"
 
 #include <fmt/format.h>
@@ -112,8 +113,8 @@ void RelaySum<T>::form_counts() {
   }
 }
 
-/// Adds elements [begin, end) of each m_ij to the sums: worker i's own value plus the messages of the previous round from all neighbours
-/// except j. Takes either the messages to other ranks, or those within this one.
+/// Adds elements [begin, end) of each m_ij to the sums: worker i's own value plus the messages of the previous round
+/// from all neighbours except j. Takes either the messages to other ranks, or those within this one.
 template <class T>
 void RelaySum<T>::add_messages(bool to_other_ranks, int64_t begin, int64_t end) {
   const exchange::Placement& placement = exchange_.placement();
@@ -137,8 +138,8 @@ void RelaySum<T>::add_messages(bool to_other_ranks, int64_t begin, int64_t end) 
   }
 }
 
-/// The host forms the messages within this rank together with the averages, which then find them and the sources in the cache. A device
-/// forms them first, while the other messages travel.
+/// The host forms the messages within this rank together with the averages,
+/// which then find them and the sources in the cache. A device forms them first, while the other messages travel.
 template <class T>
 void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
   const bool on_device = exchange_.memory().on_device();
@@ -155,14 +156,14 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
     begin = end;
   }
   exchange_.end();
-  // The next round reads these messages again, but releasing them is safe. Their senders overwrite this generation only two rounds later,
-  // after they have received this rank's next messages.
+  // The next round reads these messages again, but releasing them is safe.
+  // Their senders overwrite this generation only two rounds later, after they have received this rank's next messages.
   exchange_.release();
   ++exchange_.state().template global<int64_t>(rounds_)[0];
 }
 
-/// Adds x_i of every local worker to the sums, for elements [begin, end) of each lane. The lanes of a destination follow each other, so
-/// that it is written in one pass.
+/// Adds x_i of every local worker to the sums, for elements [begin, end) of each lane.
+/// The lanes of a destination follow each other, so that it is written in one pass.
 template <class T>
 void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
                                const exchange::VectorOf<const T>& reference) {

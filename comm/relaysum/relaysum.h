@@ -5,8 +5,8 @@
 //     m_ij = v_i + sum over k in N(i), k != j, of the m_ki received in the previous step,  c_ij = 1 + sum of those c_ki
 // and then forms, with C = 1 + sum_j c_ji over the counts just received,
 //     x_i = (v_i + sum_j m_ji + (n - C) * reference) / n.
-// On a tree, every value reaches i exactly once, delayed by its distance. C = n after `diameter` steps. Until then, `reference` replaces
-// the missing values. epfml/relaysgd uses the initial model by default.
+// On a tree, every value reaches i exactly once, delayed by its distance. C = n after `diameter` steps.
+// Until then, `reference` replaces the missing values. epfml/relaysgd uses the initial model by default.
 //
 // Sums run by ascending neighbour id in the scalar type, with weights 1/n and (n - C)/n applied by fused multiply-adds
 // (kernels/mix), so the result is the same to the bit on any number of ranks and in relaysum_ref.
@@ -26,17 +26,19 @@ void require_trees(const topology::Topology& topology);
 template <class T>
 class RelaySum {
  public:
-  /// Averages the first `count` elements, with one tree per lane. Declares two generations of messages per lane and edge in the exchange's
-  /// state, because neighbours read one while the next is formed. That state is sufficient to resume a run.
+  /// Averages the first `count` elements, with one tree per lane. Declares two generations of messages
+  /// per lane and edge in the exchange's state, because neighbours read one while the next is formed.
+  /// That state is sufficient to resume a run.
   RelaySum(exchange::Exchange& exchange, int64_t count);
 
-  /// Runs one round. source(i) is v_i. destination(i) receives x_i and must not overlap any source. reference(i) replaces missing values,
-  /// and a null vector means zero. If `reference` itself is empty, the sum is divided by C_i instead of n.
+  /// Runs one round. source(i) is v_i. destination(i) receives x_i and must not overlap any source.
+  /// reference(i) replaces missing values, and a null vector means zero.
+  /// If `reference` itself is empty, the sum is divided by C_i instead of n.
   void run(const exchange::VectorOf<const T>& source, const exchange::VectorOf<T>& destination,
            const exchange::VectorOf<const T>& reference);
 
-  /// The two halves of run(). Sources of workers with remote receivers (exchange.crosses()) must be ready at begin(), the others at end().
-  /// They must then stay unchanged until end() returns. reference(i) may equal destination(i).
+  /// The two halves of run(). Sources of workers with remote receivers (exchange.crosses()) must be ready at begin(),
+  /// the others at end(). They must then stay unchanged until end() returns. reference(i) may equal destination(i).
   void begin(exchange::VectorOf<const T> source);
   void end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
 
@@ -79,7 +81,8 @@ template <class T>
 class RelaySumReference {
  public:
   explicit RelaySumReference(const topology::Topology& topology);
-  /// Computes average[i] from value[i] and reference[i], all of the same length. Divides by C_i if `reference` is empty.
+  /// Computes average[i] from value[i] and reference[i], all of the same length.
+  /// Divides by C_i if `reference` is empty.
   void step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference,
             std::vector<std::vector<T>>& average,
             const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);

@@ -35,7 +35,8 @@ void expect_same_bits(double loss, bool has_reference) {
     RelaySum<T> relaysum(world.exchange, kCount);
     RelaySumReference<T> one_process(world.topology);
     for (int64_t round = 0; round < 16; ++round) {
-      // Inputs differ in every round, and sources are NaN until they are prepared. This exposes stale and premature reads.
+      // Inputs differ in every round, and sources are NaN until they are prepared.
+      // This exposes stale and premature reads.
       const auto value = random_vectors<T>(example.workers, round, kCount);
       const auto reference = random_vectors<T>(has_reference ? example.workers : 0, 900 + round, kCount);
       auto source = std::vector(value.size(), std::vector<T>(kCount, std::numeric_limits<T>::quiet_NaN())),
@@ -102,8 +103,8 @@ TEST(RelaySumReference, ExactMeanAfterDiameterStepsOnEveryTree) {
   }
 }
 
-// Every value v_j(s) enters x_i(t) once, at t = s + distance(i, j) - 1 (one hop is received in the step it is sent): a single
-// pulse at worker j shows up at worker i exactly then, divided by n.
+// Every value v_j(s) enters x_i(t) once, at t = s + distance(i, j) - 1 (one hop is received in the step it is sent):
+// a single pulse at worker j shows up at worker i exactly then, divided by n.
 TEST(RelaySumReference, AValueArrivesOnceAndAsLateAsItsDistance) {
   const int n = 8;
   const auto topology = topology::make_topology("chain", n);

@@ -1,6 +1,6 @@
-// Base-(k+1) graphs: a period of graphs with degree at most k whose mixing matrices multiply to the exact mean, for any number of workers.
-// Takezawa, Sato, Bao, Niwa, Yamada, "Beyond exponential graph", NeurIPS 2023. Workers are numbered as in yukiTakezawa/BaseGraph.
-// Below, `base` is k + 1.
+// Base-(k+1) graphs: a period of graphs with degree at most k whose mixing matrices multiply to the exact mean,
+// for any number of workers. Takezawa, Sato, Bao, Niwa, Yamada, "Beyond exponential graph", NeurIPS 2023.
+// Workers are numbered as in yukiTakezawa/BaseGraph. Below, `base` is k + 1.
 #include <algorithm>
 #include <numeric>
 
@@ -29,8 +29,8 @@ int product_of(std::span<const int> factors) {
   return std::accumulate(factors.begin(), factors.end(), 1, std::multiplies());
 }
 
-/// Adds one step of the paper's hyper-hypercube. The `count` workers from `first` form grids with the given sides, whose cells are `stride`
-/// ids apart. Each step averages exactly along one axis, cyclically.
+/// Adds one step of the paper's hyper-hypercube. The `count` workers from `first` form grids with the given sides,
+/// whose cells are `stride` ids apart. Each step averages exactly along one axis, cyclically.
 void average_along_axis(Phase& phase, int first, int count, std::span<const int> sides, size_t step, int stride = 1) {
   if (sides.empty()) return;
   const int side = sides[step % sides.size()];
@@ -46,7 +46,8 @@ struct DigitGroup {
   int size() const { return digit * block; }
 };
 
-/// Links each worker of the later groups to one worker in every block of groups[0]. The weight gives each block the global mean.
+/// Links each worker of the later groups to one worker in every block of groups[0].
+/// The weight gives each block the global mean.
 void balance_first_group(Phase& phase, std::span<const DigitGroup> groups, int n, int base) {
   const DigitGroup& group = groups[0];
   const double weight = static_cast<double>(group.block) / (n - group.first);
@@ -57,15 +58,17 @@ void balance_first_group(Phase& phase, std::span<const DigitGroup> groups, int n
       for (int b = 0; b < group.digit; ++b)
         phase.push_back({groups[later].first + i, group.first + b * group.block + unlinked, weight});
     }
-  // The other workers of the group average in cliques. Exactness does not need this, but in training their models drift apart.
+  // The other workers of the group average in cliques. Exactness does not need this,
+  // but in training their models drift apart.
   const auto worker = [&](int i) { return group.first + i / unlinked * group.block + i % unlinked; };
   for (int i = 0, count = group.digit * unlinked; i < count; ++i)
     for (int begin = i - i % base, j = begin; j < i; ++j)
       phase.push_back({worker(i), worker(j), 1.0 / std::min(base, count - begin)});
 }
 
-/// Returns the paper's Simple Base graph, for an n that is 1 or has a prime factor above the base. First every group averages internally.
-/// Then one group per step is balanced against the later ones, after which its blocks average internally.
+/// Returns the paper's Simple Base graph, for an n that is 1 or has a prime factor above the base.
+/// First every group averages internally. Then one group per step is balanced against the later ones,
+/// after which its blocks average internally.
 std::vector<Phase> simple_base_graph(int n, int base) {
   if (n == 1) return {};
   std::vector<DigitGroup> groups;  // largest first
@@ -89,7 +92,8 @@ std::vector<Phase> simple_base_graph(int n, int base) {
   return phases;
 }
 
-/// Splits n into rows whose length has no small factor. Averages within the rows and then across them, unless the simple graph is shorter.
+/// Splits n into rows whose length has no small factor. Averages within the rows and then across them,
+/// unless the simple graph is shorter.
 std::vector<Phase> base_phases(int n, int base) {
   if (n == 1) return {Phase()};
   const std::vector<int> sides = small_factors(n, base);

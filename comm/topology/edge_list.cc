@@ -70,7 +70,8 @@ const char* hint_for_line(std::string_view text, bool is_weighted) {
   return "";
 }
 
-/// Completes the weights of the edges by what each worker keeps of its own vector. Throws unless the result is doubly stochastic.
+/// Completes the weights of the edges by what each worker keeps of its own vector.
+/// Throws unless the result is doubly stochastic.
 MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& weight_of, const std::string& path) {
   MixingMatrix matrix;
   for (int i = 0; i < graph.workers(); ++i) {

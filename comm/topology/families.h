@@ -1,4 +1,5 @@
-// The graph families behind make_topology(). Each function takes a positive number of workers and throws if that size is unsupported.
+// The graph families behind make_topology(). Each function takes a positive number of workers and throws if
+// that size is unsupported.
 #pragma once
 
 #include <string>
@@ -31,15 +32,17 @@ Circulant exponential(int workers);
 /// Phase k: i sends to i + 2^k modulo n only. There is one phase for each k with 2^k < n, and at least one.
 std::vector<Circulant> exponential_one_peer(int workers);
 
-/// Returns the symmetric weights of the Base-B graph, one matrix per phase; an empty `argument` means B = 2. Degrees are below B, and the
-/// product of the at most 2 log_B n + 2 phases is 1/n everywhere. Throws for B < 2 or more than kMostWorkers.
+/// Returns the symmetric weights of the Base-B graph, one matrix per phase; an empty `argument` means B = 2.
+/// Degrees are below B, and the product of the at most 2 log_B n + 2 phases is 1/n everywhere.
+/// Throws for B < 2 or more than kMostWorkers.
 std::vector<MixingMatrix> base_graph(int workers, const std::string& argument);
 
-/// A connected simple graph in which all workers have the same number of neighbours, drawn nearly uniformly. `argument` is DEGREE or
-/// DEGREE:SEED. Throws if there is no such graph.
+/// A connected simple graph in which all workers have the same number of neighbours, drawn nearly uniformly.
+/// `argument` is DEGREE or DEGREE:SEED. Throws if there is no such graph.
 Graph random_regular(int workers, const std::string& argument);
 
-/// Adds the default seed to the name of a random graph: "random_regular:3" -> "random_regular:3:1". Other names are unchanged.
+/// Adds the default seed to the name of a random graph: "random_regular:3" -> "random_regular:3:1".
+/// Other names are unchanged.
 std::string with_explicit_seed(const std::string& name);
 
 /// 18 women and the 14 events that they attended (Davis, Gardner and Gardner, "Deep South", 1941): 32 workers, women
@@ -56,11 +59,13 @@ struct EdgeList {
   std::vector<MixingMatrix> weights{};  ///< one matrix, or none
 };
 
-/// Reads the edge list that make_topology describes. After a line "weighted", each edge is "i j w": worker j gives the weight w to the
-/// vector of i, and keeps what its edges leave of 1. Throws unless these weights are positive and doubly stochastic within 1e-9.
+/// Reads the edge list that make_topology describes. After a line "weighted", each edge is "i j w":
+/// worker j gives the weight w to the vector of i, and keeps what its edges leave of 1.
+/// Throws unless these weights are positive and doubly stochastic within 1e-9.
 EdgeList read_edge_list(const std::string& path, int workers);
 
-/// Returns one more than the highest id in an edge list, or nothing if it has no edge. Skips the lines that read_edge_list() rejects.
+/// Returns one more than the highest id in an edge list, or nothing if it has no edge.
+/// Skips the lines that read_edge_list() rejects.
 std::optional<int> workers_in_edge_list(const std::string& path);
 
 /// A topology whose circulant graphs are not expanded into edges, so that it can be very large.

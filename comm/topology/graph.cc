@@ -20,8 +20,8 @@ struct Reach {
   int64_t steps = 0;  ///< edges visited
 };
 
-/// Searches from `start`, along or against the edges. Stops once all workers are found, so the diameter of a dense graph costs O(n^2)
-/// instead of O(n^3).
+/// Searches from `start`, along or against the edges. Stops once all workers are found,
+/// so the diameter of a dense graph costs O(n^2) instead of O(n^3).
 Reach reach(const Graph& graph, int start, bool against_edges) {
   std::vector<int> hops(static_cast<size_t>(graph.workers()), -1);
   std::vector<int> queue = {start};

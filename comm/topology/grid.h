@@ -1,4 +1,5 @@
-// Translation-invariant (circulant) graphs and matrices: rings, tori, exponential and complete graphs, also when read from a file.
+// Translation-invariant (circulant) graphs and matrices: rings, tori, exponential and complete graphs,
+// also when read from a file.
 #pragma once
 
 #include <optional>
@@ -22,8 +23,8 @@ struct Grid {
   }
 };
 
-/// A graph in which worker w sends to moved(w, r) for each r in `receivers`, the sorted receivers of worker 0. This also represents graphs
-/// whose edge lists would not fit in memory.
+/// A graph in which worker w sends to moved(w, r) for each r in `receivers`, the sorted receivers of worker 0.
+/// This also represents graphs whose edge lists would not fit in memory.
 struct Circulant {
   Grid grid;
   std::vector<int> receivers;
@@ -32,7 +33,8 @@ struct Circulant {
   std::vector<int> senders() const;  ///< to worker 0, ascending
 };
 
-/// Returns the first grid on which `matches_worker_0(grid, worker)` holds for all workers: each has worker 0's neighbourhood, translated.
+/// Returns the first grid on which `matches_worker_0(grid, worker)` holds for all workers:
+/// each has worker 0's neighbourhood, translated.
 template <class Predicate>
 std::optional<Grid> find_invariant_grid(int workers, Predicate matches_worker_0) {
   for (int rows = 1; rows <= workers / rows; ++rows) {

@@ -1,5 +1,5 @@
-// Computes the mixing weights W of a topology. Each rule in kRules derives an edge's weight from the larger degree of its two workers, so W
-// is symmetric if the graph is. A worker's self-weight makes its row sum to 1.
+// Computes the mixing weights W of a topology. Each rule in kRules derives an edge's weight from the larger degree of
+// its two workers, so W is symmetric if the graph is. A worker's self-weight makes its row sum to 1.
 #include <algorithm>
 #include <cmath>
 

@@ -1,4 +1,5 @@
-// Mixing matrices against their definition; spectra against published figures, closed forms, each other and the power method.
+// Mixing matrices against their definition; spectra against published figures, closed forms,
+// each other and the power method.
 #include <gtest/gtest.h>
 
 #include <cmath>

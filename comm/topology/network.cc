@@ -31,7 +31,8 @@ double great_circle_km(const City& a, const City& b) {
   return 2 * kEarthRadiusKm * std::asin(std::sqrt(haversine));
 }
 
-/// The latency is that of Marfoq et al., "Throughput-optimal topology design for cross-silo federated learning", NeurIPS 2020.
+/// The latency is that of Marfoq et al., "Throughput-optimal topology design for cross-silo federated learning",
+/// NeurIPS 2020.
 Sites in_cities(const std::vector<City>& cities, double link_bandwidth, double site_bandwidth) {
   Sites network;
   for (const City& from : cities) {

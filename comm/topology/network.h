@@ -1,4 +1,5 @@
-// The simulated links between workers: who sits where, and how fast they can talk. timing.h says how long messages take on them.
+// The simulated links between workers: who sits where, and how fast they can talk.
+// timing.h says how long messages take on them.
 #pragma once
 
 #include <string>
@@ -55,21 +56,23 @@ class Network {
   SpreadValues latency_, bandwidth_;
 };
 
-/// Returns a network of list_networks(), or that of "file:PATH" or "PATH.csv". Throws if it lacks a link between two of the workers.
+/// Returns a network of list_networks(), or that of "file:PATH" or "PATH.csv".
+/// Throws if it lacks a link between two of the workers.
 Network make_network(const std::string& name, int workers);
 std::vector<Named> list_networks();
 
 /// Returns "file:PATH.csv" for "PATH.csv", and any other name as it is.
 std::string with_file_prefix(const std::string& name);
 
-/// Reads a file of links, as comm/topology/networks.md describes it. Throws with the line number for a wrong entry, and for a missing
-/// pair of the sites that the workers occupy.
+/// Reads a file of links, as comm/topology/networks.md describes it. Throws with the line number for a wrong entry,
+/// and for a missing pair of the sites that the workers occupy.
 Sites read_sites(const std::string& path, int workers);
 
 /// Returns the text of such a file, in which every worker has a site of its own.
 std::string links_text(const Network& network, int workers);
 
-/// Parses "10Gbit/s" or "1.25GB/s" into bytes per second. Throws an Error that names `what` unless it is positive and has a unit.
+/// Parses "10Gbit/s" or "1.25GB/s" into bytes per second.
+/// Throws an Error that names `what` unless it is positive and has a unit.
 double parse_bandwidth(std::string_view text, std::string_view what);
 
 }  // namespace skewbench::topology

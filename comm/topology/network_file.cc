@@ -1,9 +1,9 @@
 // Reads and writes a network as a CSV file:
 //
 //   from,to,latency,bandwidth,slowdown
-//   paris,lima,95ms,300Mbit/s            a link; it serves both directions unless the other one has a row too
-//   lima,*,,1Gbit/s,2.5                  optional: lima's uplink, and how much slower it computes
-//   *,lima,,2Gbit/s                      optional: its downlink. The default of both is its fastest link to another site.
+//   paris,lima,95ms,300Mbit/s    a link; it serves both directions unless the other one has a row too
+//   lima,*,,1Gbit/s,2.5          optional: lima's uplink, and how much slower it computes
+//   *,lima,,2Gbit/s              optional: its downlink. The default of both is its fastest link to another site.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -83,7 +83,8 @@ class LinkRows {
     return nullptr;
   }
 
-  /// A link within a site counts only if there is no other: between two processes of one host it is much faster than the host's card.
+  /// A link within a site counts only if there is no other: between two processes of one host it is much
+  /// faster than the host's card.
   double own_bandwidth(int site, bool is_uplink) const {
     if (const auto at = rows_.find(is_uplink ? std::pair{site, kAny} : std::pair{kAny, site}); at != rows_.end())
       return at->second.bandwidth;

@@ -77,11 +77,11 @@ TEST(Plan, LinesByHand) {
 }
 
 TEST(Plan, ConsensusInWholePeriodsOrNever) {
-  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01),
-            4);  // exact after one period
+  // Exact after one period.
+  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);
   EXPECT_EQ(gossip_steps(spectrum(outline("complete", 50), "metropolis"), 1, 1e-6), 1);
-  EXPECT_TRUE(
-      std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));  // even and odd workers swap
+  // Even and odd workers swap.
+  EXPECT_TRUE(std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));
   EXPECT_TRUE(std::isnan(gossip_steps({true, 0.5, std::nan("")}, 1, 0.01)));
   EXPECT_TRUE(std::isnan(gossip_steps({true, std::nan(""), 0}, 1, 0.01)));
 }

@@ -1,6 +1,7 @@
-// Random regular graphs, by the switch chain: start from any regular graph, and repeatedly replace two random edges a-b and c-d by a-c and
-// b-d, unless that gives a loop or a double edge. The chain tends to the uniform distribution (Cooper, Dyer, Greenhill, "Sampling regular
-// graphs and a peer-to-peer network", 2007). Unlike the pairing model, it takes any degree.
+// Random regular graphs, by the switch chain: start from any regular graph, and repeatedly replace two
+// random edges a-b and c-d by a-c and b-d, unless that gives a loop or a double edge. The chain tends to the
+// uniform distribution (Cooper, Dyer, Greenhill, "Sampling regular graphs and a peer-to-peer network", 2007).
+// Unlike the pairing model, it takes any degree.
 #include <algorithm>
 
 #include "comm/topology/families.h"
@@ -18,7 +19,8 @@ constexpr int64_t kSwitchesPerPair = 10;
 /// An undirected regular graph whose edges can be switched.
 class SwitchChain {
  public:
-  /// Puts the workers on a circle in random order. Each is linked to the nearest ones, and to the opposite one if the degree is odd.
+  /// Puts the workers on a circle in random order. Each is linked to the nearest ones,
+  /// and to the opposite one if the degree is odd.
   SwitchChain(int workers, int degree, Random order)
       : workers_(workers), is_linked_(static_cast<std::size_t>(workers * workers)) {
     const std::vector<int64_t> circle = permutation(workers, order);

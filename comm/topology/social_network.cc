@@ -51,8 +51,8 @@ Graph social_network_tree(int workers, const std::string& root) {
   REQUIRE(start >= 0 && start < workers, "the root of social_network_tree must be in 0..{}, not {}", workers - 1,
           start);
 
-  // A breadth-first search over ascending neighbours visits workers in the lexicographic order of their first shortest paths. Its search
-  // tree is therefore the required tree.
+  // A breadth-first search over ascending neighbours visits workers in the lexicographic order of their first shortest
+  // paths. Its search tree is therefore the required tree.
   std::vector<Edge> pairs;
   std::vector<int> queue = {static_cast<int>(start)};
   std::vector<bool> found(static_cast<size_t>(workers), false);

@@ -1,6 +1,6 @@
-// Spectra of mixing matrices. A circulant matrix has Fourier modes as eigenvectors, so each eigenvalue is a sum over one row. A chain's
-// matrix is tridiagonal. Other matrices are reduced to tridiagonal form by the Lanczos method, with bounded work. The extreme eigenvalues
-// of a tridiagonal matrix are found by bisection with Sturm counts.
+// Spectra of mixing matrices. A circulant matrix has Fourier modes as eigenvectors, so each eigenvalue is a sum over
+// one row. A chain's matrix is tridiagonal. Other matrices are reduced to tridiagonal form by the Lanczos method,
+// with bounded work. The extreme eigenvalues of a tridiagonal matrix are found by bisection with Sturm counts.
 #include <algorithm>
 #include <cmath>
 #include <complex>
@@ -50,14 +50,15 @@ std::optional<Grid> grid_of(Steps steps) {
   });
 }
 
-/// The modes exp(2 pi i (a r / rows + b c / columns)) are eigenvectors of every step. The eigenvalues are the Fourier transform of row 0.
+/// The modes exp(2 pi i (a r / rows + b c / columns)) are eigenvectors of every step.
+/// The eigenvalues are the Fourier transform of row 0.
 Spectrum spectrum_on_grid(const std::vector<MixingRow>& steps, const Grid& grid, bool is_symmetric) {
   const int64_t n = int64_t{grid.rows} * grid.columns;
   const auto& weight = steps[0].weight;
+  // Complete graph: all non-constant modes have the same eigenvalue.
   if (steps.size() == 1 && std::ssize(weight) == n &&
       std::all_of(weight.begin() + 1, weight.end(), [&](double each) { return each == weight[1]; }))
-    return {true, weight[0] - weight[1],
-            weight[0] - weight[1]};  // complete graph: all non-constant modes have the same eigenvalue
+    return {true, weight[0] - weight[1], weight[0] - weight[1]};
   std::vector<std::complex<double>> roots;
   for (int64_t k = 0; k < n; ++k)
     roots.push_back(std::polar(1.0, 2 * std::numbers::pi * static_cast<double>(k) / static_cast<double>(n)));
@@ -114,8 +115,9 @@ double eigenvalue(const Tridiagonal& t, size_t rank) {
   return high;
 }
 
-/// Bounds the distance from `value`, an eigenvalue of T, to the spectrum of the original matrix. `beta` is the next Lanczos coupling. The
-/// bound is the residual of the eigenvector, which is computed from the last entry upwards, the direction in which it grows.
+/// Bounds the distance from `value`, an eigenvalue of T, to the spectrum of the original matrix.
+/// `beta` is the next Lanczos coupling. The bound is the residual of the eigenvector,
+/// which is computed from the last entry upwards, the direction in which it grows.
 double distance_to_spectrum(const Tridiagonal& t, double beta, double value) {
   double entry = 1, under = 0, last = 1, squares = 1;
   for (size_t i = t.diagonal.size() - 1; i > 0; --i) {
@@ -146,8 +148,8 @@ void multiply(const MixingMatrix& matrix, bool transposed, const double* x, doub
   }
 }
 
-/// A symmetric matrix with the wanted eigenvalues: W itself, or [0 B'; B 0] for the product B of all steps, whose eigenvalues are
-/// the singular values of B and their negatives.
+/// A symmetric matrix with the wanted eigenvalues: W itself, or [0 B'; B 0] for the product B of all steps,
+/// whose eigenvalues are the singular values of B and their negatives.
 struct Operator {
   Steps steps;
   bool is_symmetric;

@@ -39,8 +39,8 @@ struct RouteTimer {
       if (transfer > slowest) slowest = transfer, its_latency = latency;
     }
     const double rounds = (is_mean ? 2. : 1.) * (workers - 1);
-    return std::max(rounds * sum / distinct(),
-                    its_latency + rounds * slowest);  // the slowest link must carry all slices
+    // The slowest link must carry all slices.
+    return std::max(rounds * sum / distinct(), its_latency + rounds * slowest);
   }
 
   double tree() const {
@@ -97,8 +97,8 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
     for (; at < messages.size() && messages[at].to == to; ++at) bytes += messages[at].bytes;
     if (bytes == 0) continue;
     const double begins_at = start + network.link(from, to).latency;
-    const double transfer =
-        transfer_seconds(network, from, to, bytes, sent, /*received=*/0);  // Incoming::due() adds the downlink
+    // Incoming::due() adds the downlink.
+    const double transfer = transfer_seconds(network, from, to, bytes, sent, /*received=*/0);
     incoming[static_cast<std::size_t>(to)].merge({begins_at, begins_at + transfer, bytes});
     left = std::max(left, start + transfer);
   }

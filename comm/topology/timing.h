@@ -1,13 +1,14 @@
 // How long messages take on a network. The virtual clock of a run and `topology --compare` both use this model.
 //
-//   a message    takes its latency plus the longest of three times: its bytes over the link, all its sender's bytes of the round over
-//                the uplink, and all its receiver's over the downlink (Marfoq et al., NeurIPS 2020). So latencies overlap. All bytes for
-//                one receiver in a round form one message, and an empty one is free.
+//   a message    takes its latency plus the longest of three times: its bytes over the link, all its sender's bytes of
+//                the round over the uplink, and all its receiver's over the downlink (Marfoq et al., NeurIPS 2020). So
+//                latencies overlap. All bytes for one receiver in a round form one message, and an empty one is free.
 //   a sender     computes on while its messages travel. Those of its next round leave when these have left.
 //   a receiver   waits until all its messages of the round are due.
-//   a collective starts when the last worker is ready, and ends for all at once. Route lists the ways in which it can travel.
-// Asynchronous messages have no rounds. They queue for their sender's uplink and their receiver's downlink, in the order of sending.
-// Their latency comes after both queues, so that a message from afar keeps no link waiting.
+//   a collective starts when the last worker is ready, and ends for all at once.
+//                Route lists the ways in which it can travel.
+// Asynchronous messages have no rounds. They queue for their sender's uplink and their receiver's downlink,
+// in the order of sending. Their latency comes after both queues, so that a message from afar keeps no link waiting.
 #pragma once
 
 #include <optional>
@@ -38,24 +39,27 @@ struct Incoming {
   double due(double downlink) const;  ///< in seconds, like the two times above
 };
 
-/// Sends one worker's messages of a round at the time `start`, and adds them to incoming[receiver]. Several for one receiver are joined.
-/// Returns when they have left.
+/// Sends one worker's messages of a round at the time `start`, and adds them to incoming[receiver].
+/// Several for one receiver are joined. Returns when they have left.
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages,
                   std::span<Incoming> incoming);
 
-/// Returns when an asynchronous message arrives that is ready at the time `start`, which must not decrease from call to call.
-/// `uplink_free` and `downlink_free` are the times at which the sender's uplink and the receiver's downlink have carried all earlier
-/// messages. They are advanced.
+/// Returns when an asynchronous message arrives that is ready at the time `start`,
+/// which must not decrease from call to call.
+/// `uplink_free` and `downlink_free` are the times at which the sender's uplink and the receiver's downlink have
+/// carried all earlier messages. They are advanced.
 double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
                     double& downlink_free);
 
-/// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and then sends a
-/// vector of `bytes` along its edges.
+/// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and
+/// then sends a vector of `bytes` along its edges.
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute);
 
 /// The way of a collective.
-///   ring  n - 1 rounds from worker i to i + 1, each with one slice of 1/n. A slice passes every link, so a round takes their mean time.
-///   tree  ceil(log2 n) rounds over doubling distances, so that each slice has a binomial tree of its own (Bruck et al. 1997)
+///   ring  n - 1 rounds from worker i to i + 1, each with one slice of 1/n.
+///         A slice passes every link, so a round takes their mean time.
+///   tree  ceil(log2 n) rounds over doubling distances, so that each slice has a binomial tree of its own
+///         (Bruck et al. 1997)
 ///   hub   one round to a worker, and one back
 /// A mean goes through the rounds of a ring or tree twice: to sum the slices, and to spread them.
 struct Route {

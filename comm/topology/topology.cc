@@ -21,7 +21,8 @@ struct Family {
   std::vector<MixingMatrix> (*weights)(int workers, const std::string& argument) = nullptr;
 };
 
-/// The graphs do not depend on `order`. It tells the driver how to number the coordinates (bench/train/tasks/pytorch_order.h).
+/// The graphs do not depend on `order`.
+/// It tells the driver how to number the coordinates (bench/train/tasks/pytorch_order.h).
 Graphs double_binary_trees(int workers, const std::string& order) {
   REQUIRE(order.empty() || order == "pytorch", "double_binary_trees takes only the argument 'pytorch', not '{}'",
           order);

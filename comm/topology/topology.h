@@ -29,8 +29,8 @@ class Graph {
  public:
   /// Takes the edges in any order. Rejects fewer than one worker, ids outside 0..workers-1, self loops and duplicates.
   Graph(int workers, std::vector<Edge> edges);
-  /// The graph of all pairs. It takes no memory until edges(), out(), in() or edge_index() needs its edges, which an all-reduce never does.
-  /// Those calls throw if there are more than kMostEdges.
+  /// The graph of all pairs. It takes no memory until edges(), out(), in() or edge_index() needs its edges,
+  /// which an all-reduce never does. Those calls throw if there are more than kMostEdges.
   static Graph complete(int workers);
 
   int workers() const { return workers_; }
@@ -48,8 +48,8 @@ class Graph {
   bool is_symmetric() const;  ///< every edge has its reverse
   bool is_connected() const;  ///< strongly: every worker reaches every other
   bool is_tree() const;       ///< symmetric, connected, without cycles; one worker alone is a tree
-  /// The longest shortest path in hops: 0 for one worker, -1 if not strongly connected. Returns nothing if the search exceeds about a
-  /// second. This happens above roughly 10,000 workers, except for trees and circulant graphs.
+  /// The longest shortest path in hops: 0 for one worker, -1 if not strongly connected. Returns nothing if the search
+  /// exceeds about a second. This happens above roughly 10,000 workers, except for trees and circulant graphs.
   std::optional<int> diameter() const;
   int min_degree() const;  ///< smallest number of receivers of a worker
   int max_degree() const;  ///< largest number of receivers of a worker
@@ -86,8 +86,8 @@ struct Topology {
   int lanes = 1;
   int period = 1;
   std::vector<Graph> graphs;  ///< [phase * lanes + lane], phase in 0..period-1
-  mutable std::vector<MixingMatrix>
-      weights;  ///< likewise; read them with mixing(), which computes those of `complete` at first use
+  /// Likewise; read them with mixing(), which computes those of `complete` at first use.
+  mutable std::vector<MixingMatrix> weights;
   std::string weight_rule = "metropolis";  ///< for mixing_matrix()
   std::string sentence;                    ///< a short description
 
@@ -99,49 +99,52 @@ struct Topology {
   const MixingMatrix& mixing(int64_t step, int lane = 0) const;
 };
 
-/// Builds a topology from list_topologies(). Throws for unknown names, unsupported sizes and files with a disconnected graph.
+/// Builds a topology from list_topologies().
+/// Throws for unknown names, unsupported sizes and files with a disconnected graph.
 ///
 /// Small sizes: one worker has no edges; a ring of two workers is a single pair, as are the chain and the star of two.
 ///
-/// "file:PATH" reads an edge list with one "i j" or "i,j" per line. '#' starts a comment. Edges are undirected unless the first line is
-/// "directed". Duplicate edges are rejected, including reversed ones in an undirected file.
+/// "file:PATH" reads an edge list with one "i j" or "i,j" per line. '#' starts a comment. Edges are undirected unless
+/// the first line is "directed". Duplicate edges are rejected, including reversed ones in an undirected file.
 ///
 /// `weights` selects the rule for mixing_matrix().
 Topology make_topology(const std::string& name, int workers, const std::string& weights = "metropolis");
 
-/// Returns the number of workers of a graph that has only one size: the social network, its tree, or an edge list. Throws if that file
-/// cannot be read.
+/// Returns the number of workers of a graph that has only one size: the social network, its tree, or an edge list.
+/// Throws if that file cannot be read.
 std::optional<int> fixed_size(const std::string& name);
 
 /// Lists the topologies with their descriptions; an argument is shown as in "file:PATH".
 std::vector<Named> list_topologies();
 
-/// Computes doubly stochastic weights, with w_ii = 1 - sum_j w_ij. Throws for an unknown rule, a negative w_ii, or if why_no_weights()
-/// gives a reason. With d the larger degree of an edge's two workers, the rules are:
+/// Computes doubly stochastic weights, with w_ii = 1 - sum_j w_ij. Throws for an unknown rule, a negative w_ii,
+/// or if why_no_weights() gives a reason. With d the larger degree of an edge's two workers, the rules are:
 ///   metropolis  1 / (d + 1) (Metropolis-Hastings; relaysgd topologies.py, gossip_matrix); "lazy" is half of that
-///   max_degree  1 / d (ChocoSGD on the social network); w_ii = 0 if no neighbour has a larger degree than i, as on a ring
+///   max_degree  1 / d (ChocoSGD on the social network);
+///               w_ii = 0 if no neighbour has a larger degree than i, as on a ring
 ///   edge:W      the constant W
 MixingMatrix mixing_matrix(const Graph& graph, const std::string& weights = "metropolis");
 
-/// Explains why a directed graph with unequal in-degrees or out-degrees has no such weights. Empty for all other graphs.
+/// Explains why a directed graph with unequal in-degrees or out-degrees has no such weights.
+/// Empty for all other graphs.
 std::string why_no_weights(const Graph& graph);
 
 /// Lists the weight rules with their descriptions.
 std::vector<Named> list_weights();
 
-/// Computes push-sum weights, one matrix per graph, for any directed topology. Each worker splits its vector equally between itself and its
-/// receivers. Columns therefore sum to 1, but rows need not.
+/// Computes push-sum weights, one matrix per graph, for any directed topology. Each worker splits its vector equally
+/// between itself and its receivers. Columns therefore sum to 1, but rows need not.
 std::vector<MixingMatrix> push_weights(const Topology& topology);
 
 /// Whether w_ij equals w_ji for all workers.
 bool has_symmetric_weights(const MixingMatrix& matrix);
 
-/// The convergence rate of one period of doubly stochastic mixing steps, W = W_{p-1} ... W_1 W_0. For a single symmetric step, `second` is
-/// the second largest signed eigenvalue. Otherwise it is the second largest singular value, the 2-norm of W - 11'/n, which bounds the
-/// contraction.
+/// The convergence rate of one period of doubly stochastic mixing steps, W = W_{p-1} ... W_1 W_0.
+/// For a single symmetric step, `second` is the second largest signed eigenvalue.
+/// Otherwise it is the second largest singular value, the 2-norm of W - 11'/n, which bounds the contraction.
 ///
-/// Circulant graphs (ring, torus, exponential) and chains are solved directly at any size. Other graphs get about a second of work. Values
-/// that are not resolved to seven digits of the gap are NaN.
+/// Circulant graphs (ring, torus, exponential) and chains are solved directly at any size.
+/// Other graphs get about a second of work. Values that are not resolved to seven digits of the gap are NaN.
 struct Spectrum {
   bool is_symmetric = true;
   double second = 0;            ///< lambda_2 or sigma_2; 0 for one worker

@@ -1,5 +1,5 @@
-// Describes a topology: `topology NAME WORKERS [--weights RULE] [--edges]`, `topology --list`. Also predicts the cost of all topologies:
-// `topology --compare --workers 1000000 --latency 25us --bandwidth 10GB/s --model 40MB`.
+// Describes a topology: `topology NAME WORKERS [--weights RULE] [--edges]`, `topology --list`. Also predicts the cost
+// of all topologies: `topology --compare --workers 1000000 --latency 25us --bandwidth 10GB/s --model 40MB`.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
@@ -19,7 +19,8 @@ namespace {
 using namespace skewbench;
 using namespace skewbench::topology;
 
-/// Formats four significant digits, because large graphs have small gaps. Prints rounding noise as 0 and unresolved values as "?".
+/// Formats four significant digits, because large graphs have small gaps.
+/// Prints rounding noise as 0 and unresolved values as "?".
 std::string number(double value) {
   return std::isnan(value) ? "?" : fmt::format("{:.4g}", std::fabs(value) < 1e-12 ? 0.0 : value);
 }

@@ -1,14 +1,15 @@
 // AD-PSGD: asynchronous gossip in pairs. Each worker i repeats at its own speed, and waits for no round:
 //   y = x_i,  g = gradient at y          takes the time of a batch, in which others may change x_i
-//   x_i = x_j = (x_i + x_j) / 2          for a random neighbour j; takes the time of a model there and one back, while j computes on
+//   x_i = x_j = (x_i + x_j) / 2          for a random neighbour j; takes the time of a model there and one back,
+//                                        while j computes on
 //   x_i = sgd_step(x_i) with g
-// A worker counts by its steps per second, so under skew it minimises another loss. With rate=step_time, worker i's learning rate is
-// multiplied by t_i mean_j(1 / t_j), where t_i is the time of its step on free links. That evens it out, and keeps the mean rate of
-// updates.
+// A worker counts by its steps per second, so under skew it minimises another loss. With rate=step_time,
+// worker i's learning rate is multiplied by t_i mean_j(1 / t_j), where t_i is the time of its step on free links.
+// That evens it out, and keeps the mean rate of updates.
 //
-// Lian et al., "Asynchronous decentralized parallel stochastic gradient descent", ICML 2018, in the order of
-// facebookresearch/stochastic_gradient_push. Real workers need a bipartite graph against deadlock. Here the last two lines are one event,
-// at the end of the exchange, so any undirected graph will do. rate=step_time is our own.
+// Lian et al., "Asynchronous decentralized parallel stochastic gradient descent", ICML 2018, in the order
+// of facebookresearch/stochastic_gradient_push. Real workers need a bipartite graph against deadlock. Here the last two
+// lines are one event, at the end of the exchange, so any undirected graph will do. rate=step_time is our own.
 #include "bench/train/algorithms/asynchronous.h"
 
 namespace skewbench::train {

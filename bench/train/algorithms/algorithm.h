@@ -1,7 +1,8 @@
-// The interface and registry of training algorithms. Each algorithm is one file, with its update rule first and its registration last.
+// The interface and registry of training algorithms. Each algorithm is one file,
+// with its update rule first and its registration last.
 //
-// Every rank runs the same algorithm code on its local workers. The constructor must declare all data that outlives a step in the state
-// table. Vectors, LocalStep and the schemes do this automatically.
+// Every rank runs the same algorithm code on its local workers. The constructor must declare all data that outlives
+// a step in the state table. Vectors, LocalStep and the schemes do this automatically.
 #pragma once
 
 #include <functional>
@@ -54,7 +55,8 @@ enum class Codecs {
   differences,  ///< the error becomes part of the next message, so error feedback is built in
 };
 
-/// A parameter that the algorithm reads in every step, so that a controller such as skewscout can change it during training.
+/// A parameter that the algorithm reads in every step, so that a controller such as skewscout can
+/// change it during training.
 struct TunableParameter {
   std::string parameter;
   std::vector<std::string> values;  ///< ordered from most to least communication; includes the default
@@ -67,8 +69,8 @@ struct Rejection {
   std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
 };
 
-inline constexpr const char* kOwnMomentum =
-    "its update rule has momentum built in, so omit the option";  ///< a common reason
+/// A common reason for a rejection.
+inline constexpr const char* kOwnMomentum = "its update rule has momentum built in, so omit the option";
 
 /// A method from the literature that is a special case of an algorithm, or another name for it.
 struct Alias {
@@ -88,8 +90,8 @@ struct AlgorithmEntry {
   std::string own_topology;  ///< taken if the default does not fit, and in tests; must exist for any number of workers
   std::vector<Parameter> parameters{};
   std::vector<Rejection> rejects{};
-  const char* before_mixing =
-      nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
+  /// Name of the vectors that still hold the local step's result after step(), for --eval-point.
+  const char* before_mixing = nullptr;
   bool tolerates_message_loss = false;   ///< allows --drop; set it if the source defines how to handle a lost message
   bool tolerates_absence = false;        ///< allows --absence
   bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on the virtual clock
@@ -117,10 +119,12 @@ struct ChosenAlgorithm {
 };
 ChosenAlgorithm find_algorithm(const std::string& text);
 
-/// Returns why the algorithm, or the one below it, rejects a value of an option, otherwise "". `value` must not be the default.
+/// Returns why the algorithm, or the one below it, rejects a value of an option, otherwise "".
+/// `value` must not be the default.
 std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value);
 
-/// Throws if the algorithm does not support the topology. Returns a warning if its mixing weights may cause divergence, otherwise "".
+/// Throws if the algorithm does not support the topology.
+/// Returns a warning if its mixing weights may cause divergence, otherwise "".
 std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology);
 
 /// Throws if the algorithm does not support the codec. Returns a warning if the codec causes divergence, otherwise "".

@@ -1,5 +1,6 @@
-// Tests every registered algorithm and parameter value against its reference formula (formulas.h). Each case runs 20 steps on quadratics in
-// double, with a tolerance of 1e-12 of the largest element. The cases are derived from the registrations.
+// Tests every registered algorithm and parameter value against its reference formula (formulas.h).
+// Each case runs 20 steps on quadratics in double, with a tolerance of 1e-12 of the largest element.
+// The cases are derived from the registrations.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
@@ -151,7 +152,8 @@ TEST_P(EveryAlgorithm, UsesOrRejectsMixingWeights) {
   }
 }
 
-// A formula that ignores an option agrees with code that ignores it, so MatchesItsFormula cannot see a missing rejection.
+// A formula that ignores an option agrees with code that ignores it, so MatchesItsFormula cannot
+// see a missing rejection.
 TEST_P(EveryAlgorithm, UsesOrRejectsOptimizers) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   for (const std::string& algorithm : variations(entry)) {
@@ -204,8 +206,8 @@ bool all_agree(Context<T>& ctx, int64_t begin, int64_t end) {
   return agree;
 }
 
-// The statistic is a variance whose batch value is 1 on one worker and 0 on the others. It must take part in every average of the
-// parameters, but in no correction or momentum, which could make it negative.
+// The statistic is a variance whose batch value is 1 on one worker and 0 on the others.
+// It must take part in every average of the parameters, but in no correction or momentum, which could make it negative.
 TEST_P(EveryAlgorithm, MixedStatisticsAreAveragedLikeParameters) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   const exchange::Communicator alone(MPI_COMM_SELF);
@@ -263,7 +265,8 @@ TEST(Algorithms, GossipMixesStatisticsWithTheMixingWeights) {
   expect_equal(mixed.run(9, true), statistics(mixed, mixed.world.w(), 9));
 }
 
-// One step with tensors of 7 and 3 doubles and 7 receivers. An index has 4 bytes, and messages are padded to whole doubles.
+// One step with tensors of 7 and 3 doubles and 7 receivers.
+// An index has 4 bytes, and messages are padded to whole doubles.
 TEST(Algorithms, SparseMessagesHaveTheExpectedSize) {
   for (const auto& [algorithm, doubles] :
        {std::pair{"dgc:share=0.5,stage=0", 4 + 2},           // 3 and 1, with 4 indices
@@ -302,8 +305,8 @@ double largest_distance(const Matrix& x, const Vector& optimum) {
 }
 
 TEST(Algorithms, HeterogeneityBiasesOnlyPlainGossip) {
-  // All algorithms run to convergence at the same constant rate. Each worker's optimum is about zeta = 1 from the common one. Gossip keeps
-  // an error of the order of lr zeta / gap; the others reach rounding error.
+  // All algorithms run to convergence at the same constant rate. Each worker's optimum is about zeta = 1 from the
+  // common one. Gossip keeps an error of the order of lr zeta / gap; the others reach rounding error.
   const auto error = [](const std::string& name) {
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.1/momentum=0"));
     return largest_distance(problem.run(3000), quadratics_optimum(problem.data));
@@ -370,9 +373,8 @@ TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
   expect_equal(problem.run(20, false, nullptr, "half_step"), problem.world.keep("x"));
 }
 
-TEST(
-    Algorithms,
-    ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {  // W x - x is not exactly 0, and these rules divide it by the rate
+// W x - x is not exactly 0, and these rules divide it by the rate.
+TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
   for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
     AlgorithmEntry entry = find_algorithm(name).entry;
     entry.own_topology = "star";
@@ -432,8 +434,8 @@ TEST(Algorithms, MomentumOverGossipWarnsWhereItDiverges) {
   for (const char* name : {"decentlam", "dpa", "qg_gutm"})
     for (const std::string graph : {"ring", "torus", "exponential", "base"}) {
       AlgorithmEntry entry = find_algorithm(name).entry;
-      if (entry.name == "dpa" && (graph == "base" || graph == "exponential"))
-        continue;  // rejected; stable despite the warning
+      // The first is rejected, and the second is stable despite the warning.
+      if (entry.name == "dpa" && (graph == "base" || graph == "exponential")) continue;
       entry.own_topology = graph;
       Problem problem(case_of(entry, name, 16, "0/lr=0.01/momentum=0.95"), 3);
       const Matrix x = problem.run(600, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));

@@ -2,10 +2,12 @@
 //   g   = 1/n sum_i g_i(x_i)       in worker order (comm/all_reduce)
 //   x_i = sgd_step(x_i, g)         identical on all workers, so models and momenta stay equal
 //
-// With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed). The residual excludes the
-// learning rate, as in epfml/powersgd. Algorithm 1 of EF-SGD (Karimireddy et al. 2019) includes it.
+// With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed).
+// The residual excludes the learning rate, as in epfml/powersgd.
+// Algorithm 1 of EF-SGD (Karimireddy et al. 2019) includes it.
 //
-// --clip-norm clips each g_i before the mean. With PyTorch's DistributedDataParallel, clip_grad_norm_ clips the mean instead.
+// --clip-norm clips each g_i before the mean. With PyTorch's DistributedDataParallel,
+// clip_grad_norm_ clips the mean instead.
 //
 // epfml/relaysgd averages the parameters after local steps instead, which is the same rule in exact arithmetic.
 #include "bench/train/algorithms/algorithm.h"

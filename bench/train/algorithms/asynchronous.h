@@ -1,13 +1,16 @@
 // The base of asynchronous algorithms, whose workers wait for no round.
 //
-// Every worker has at most one pending event, such as the end of a gradient or the arrival of a message. Events happen in the order of
-// (virtual time, worker). Their times do not depend on the data, so every rank plans the events of all workers.
+// Every worker has at most one pending event, such as the end of a gradient or the arrival of a message.
+// Events happen in the order of (virtual time, worker). Their times do not depend on the data,
+// so every rank plans the events of all workers.
 //
-// A step of the driver has the next batches in time, as many as there are busy workers, whichever compute them. So epochs and the
-// learning rate follow the samples drawn, and an evaluation or a checkpoint sees all that has happened up to one virtual time.
+// A step of the driver has the next batches in time, as many as there are busy workers, whichever compute them.
+// So epochs and the learning rate follow the samples drawn, and an evaluation or a checkpoint sees all that has
+// happened up to one virtual time.
 //
-// A step is planned first and then run. Planning puts the work of each event into the earliest wave that follows the work it depends on. A
-// wave is one round of the exchange, with empty messages on idle edges. The result is that of running the events one by one.
+// A step is planned first and then run. Planning puts the work of each event into the earliest wave that
+// follows the work it depends on. A wave is one round of the exchange, with empty messages on idle edges.
+// The result is that of running the events one by one.
 #pragma once
 
 #include <cmath>

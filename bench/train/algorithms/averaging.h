@@ -1,4 +1,5 @@
-// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers. Gossip is in step_halves.h.
+// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers.
+// Gossip is in step_halves.h.
 #pragma once
 
 #include <optional>
@@ -11,14 +12,15 @@
 
 namespace skewbench::train {
 
-/// RelaySum averaging on a tree. Every worker's value arrives exactly once, delayed by its distance (comm/relaysum/relaysum.h).
+/// RelaySum averaging on a tree. Every worker's value arrives exactly once,
+/// delayed by its distance (comm/relaysum/relaysum.h).
 template <class T>
 class RelayAverage {
  public:
   explicit RelayAverage(Context<T>& ctx) : ctx_(ctx), relay_(ctx.exchange(), ctx.exchanged()) {}
 
-  /// Calls prepare(i) to write source(i), then sets destination(i) to the mean of all values. reference(i) replaces missing values (null
-  /// means zero). Without a reference, the mean covers only the values that have arrived.
+  /// Calls prepare(i) to write source(i), then sets destination(i) to the mean of all values. reference(i) replaces
+  /// missing values (null means zero). Without a reference, the mean covers only the values that have arrived.
   template <class Prepare>
   void average(Prepare prepare, const Vectors<T>& source, const Vectors<T>& destination,
                const exchange::VectorOf<const T>& reference) {
@@ -32,7 +34,8 @@ class RelayAverage {
   relaysum::RelaySum<T> relay_;
 };
 
-/// The mean by all-reduce. With a codec, each worker sends its message to all others, and every rank decodes and sums them.
+/// The mean by all-reduce. With a codec, each worker sends its message to all others,
+/// and every rank decodes and sums them.
 template <class T>
 class MeanOfAll {
  public:
@@ -52,7 +55,8 @@ class MeanOfAll {
     for (int j = 0; j < ctx.workers(); ++j) row.worker.push_back(j);
   }
 
-  /// Returns sum_j weight[j] source(j) over all workers: ctx.exchanged() elements, valid until the next call. Throws with a codec.
+  /// Returns sum_j weight[j] source(j) over all workers: ctx.exchanged() elements, valid until the next call.
+  /// Throws with a codec.
   const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
     REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.spelling());
     return all_reduce_->combine(weight, source);

@@ -22,8 +22,8 @@ struct CentralSgd : Algorithm {
     ctx.zero(mean, ctx.exchanged());
     server.reduce(gradient, mean);
     if (server.is_here()) ctx.copy(mean, gradient(0), ctx.exchanged());
-    ctx.for_each_worker(
-        [&](int i) { local.update(i, gradient(i), ctx.x(i)); });  // for i > 0 only the running statistics survive
+    // For i > 0 only the running statistics survive.
+    ctx.for_each_worker([&](int i) { local.update(i, gradient(i), ctx.x(i)); });
     server.broadcast(ctx.exchanged());
   }
 };

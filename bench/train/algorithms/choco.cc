@@ -1,14 +1,15 @@
-// CHOCO-SGD, gossip of compressed differences. Every worker i keeps an estimate of its model that all its neighbours know, hat_i, and
-// s_i = sum_j w_ij hat_j:
+// CHOCO-SGD, gossip of compressed differences.
+// Every worker i keeps an estimate of its model that all its neighbours know, hat_i, and s_i = sum_j w_ij hat_j:
 //   h_i = sgd_step(x_i)
-//   x_i = h_i + step (s_i - hat_i)                                        order=gossip_first: with the estimates of the previous step
+//   x_i = h_i + step (s_i - hat_i)          order=gossip_first: with the estimates of the previous step
 //   q_i = C(x_i - hat_i) to the neighbours;  hat_i += q_i;  s_i += sum_j w_ij q_j
 // order=compress_first: q_i = C(h_i - hat_i) and the estimates come first, x_i from them.
 // With every=H, only every H-th step gossips, and the others end with x_i = h_i.
 //
-// Koloskova, Stich, Jaggi, "Decentralized stochastic optimization and gossip algorithms with compressed communication", ICML 2019, has
-// compress_first (as recalled, not checked); both programs of epfml/ChocoSGD gossip first. Estimates start at zero in its deep-learning
-// program, at the initial model in its convex one. Without a codec and with compress_first it is D-PSGD with (1 - step) I + step W.
+// Koloskova, Stich, Jaggi, "Decentralized stochastic optimization and gossip algorithms with compressed communication",
+// ICML 2019, has compress_first (as recalled, not checked); both programs of epfml/ChocoSGD gossip first.
+// Estimates start at zero in its deep-learning program, at the initial model in its convex one.
+// Without a codec and with compress_first it is D-PSGD with (1 - step) I + step W.
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/compressed/compressed.h"
 

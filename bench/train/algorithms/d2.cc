@@ -2,13 +2,17 @@
 //   h_i = sgd_step(x_i)
 //   x_i = sum_j w_ij (h_j + mu c_j)
 //   c_i = x_i - h_i                         the corrections' sum is 0
-// Tang et al., "D2: Decentralized training over decentralized data", ICML 2018: x = W (2 x - x' - lr (g - g')), ' being the step before.
-// Three implementations agree at a constant learning rate. When the rate changes by a factor q, they use different c_i:
-//   update       c_i                        epfml/relaysgd algorithms.py d2, used in published runs; also with local momentum
-//   difference   c_i + (1 - q) (h'_i - x'_i)    epfml/quasi-global-momentum decentralized_d2.py: both gradients times the current rate
-//   slope        q c_i                      decentralized_d2_v1.py there: differences of models are divided by the rate that made them
-// mu < 1 is Global Update Tracking (GUT; Aketi et al., NeurIPS 2023), and mu = 0 is D-PSGD. GUT's code evaluates the message h_i + mu c_i,
-// and treats a change of the rate like qg_gutm with --momentum 0.
+// Tang et al., "D2: Decentralized training over decentralized data", ICML 2018:
+// x = W (2 x - x' - lr (g - g')), ' being the step before. Three implementations agree at a constant learning rate.
+// When the rate changes by a factor q, they use different c_i:
+//   update       c_i                           epfml/relaysgd algorithms.py d2, used in published runs;
+//                                              also with local momentum
+//   difference   c_i + (1 - q) (h'_i - x'_i)   epfml/quasi-global-momentum decentralized_d2.py:
+//                                              both gradients times the current rate
+//   slope        q c_i                         decentralized_d2_v1.py there:
+//                                              differences of models are divided by the rate that made them
+// mu < 1 is Global Update Tracking (GUT; Aketi et al., NeurIPS 2023), and mu = 0 is D-PSGD.
+// GUT's code evaluates the message h_i + mu c_i, and treats a change of the rate like qg_gutm with --momentum 0.
 // W needs eigenvalues above -1 / (1 + 2 mu). With --weights lazy, (W + I) / 2, D2 is exact diffusion.
 #include <cmath>
 #include <optional>
@@ -19,9 +23,9 @@ namespace skewbench::train {
 
 namespace {
 
-/// Returns the mixing weights, truncated to 12 bits for float. The corrections accumulate the rounding error of the mean model, and
-/// multiplying a float by 1/3 rounds with a bias: 2e-8 of the model per step, which grew an MLP's norm by 43 % in 6,000 steps. With shorter
-/// weights, products round up as often as down and rows sum to exactly 1.
+/// Returns the mixing weights, truncated to 12 bits for float. The corrections accumulate the rounding error of the
+/// mean model, and multiplying a float by 1/3 rounds with a bias: 2e-8 of the model per step, which grew an MLP's norm
+/// by 43 % in 6,000 steps. With shorter weights, products round up as often as down and rows sum to exactly 1.
 template <class T>
 std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology) {
   std::vector<topology::MixingMatrix> weights;

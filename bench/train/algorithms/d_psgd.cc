@@ -25,8 +25,9 @@ struct DPsgd : Algorithm {
       ctx.for_each_worker_in_parallel([&](int i) { local.take(i, half(i)), ctx.copy(half(i), ctx.x(i)); });
       return;
     }
-    // The local step is a callback so that computation overlaps communication. average() first calls it for the workers that send to
-    // other ranks, starts their messages, and calls it for the remaining workers while the messages are in flight.
+    // The local step is a callback so that computation overlaps communication.
+    // average() first calls it for the workers that send to other ranks, starts their messages,
+    // and calls it for the remaining workers while the messages are in flight.
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
   }
 };

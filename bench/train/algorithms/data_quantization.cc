@@ -3,15 +3,17 @@
 //   g   = 1/n sum_i grad f(x; q_i)                                            on worker 0
 //   x   = sgd_step(x, g)                                                      broadcast uncompressed
 // --codec C: workers also compute and send C(grad f(x; b_i) - grad f(x; q_i)), whose mean is added to g.
-// select s < 1: a sample with loss l in a batch with mean loss m is sent with probability p = min(1, s (1 + l/m) / 2) and weight 1/p.
+// select s < 1: a sample with loss l in a batch with mean loss m is sent with probability
+// p = min(1, s (1 + l/m) / 2) and weight 1/p.
 // cache=on: worker 0 caches the samples, and a repeated sample is sent as its index.
 //
-// Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv 2012.07913. ONLY THE ABSTRACT WAS AVAILABLE. It
-// describes quantised samples, an optional compressed gradient correction and importance sampling. The levels (sample_messages.h),
-// probabilities, protocol and cache are ours, so this reproduces none of the paper's numbers.
+// Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv 2012.07913.
+// ONLY THE ABSTRACT WAS AVAILABLE. It describes quantised samples, an optional compressed gradient correction
+// and importance sampling. The levels (sample_messages.h), probabilities, protocol and cache are ours,
+// so this reproduces none of the paper's numbers.
 //
-// Worker 0 computes the running statistics as means over the workers' quantised batches, and always broadcasts them with the model.
-// Importance sampling would bias them, so it requires a network without running statistics.
+// Worker 0 computes the running statistics as means over the workers' quantised batches, and always broadcasts them
+// with the model. Importance sampling would bias them, so it requires a network without running statistics.
 #include <numeric>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -89,7 +91,8 @@ struct DataQuantization : Algorithm {
     return 0;
   }
 
-  /// Samples a batch by importance. The weights make the mean over the selection an unbiased estimate of the batch mean.
+  /// Samples a batch by importance. The weights make the mean over the selection an unbiased
+  /// estimate of the batch mean.
   Samples chosen(int worker, const Batch& batch) {
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)

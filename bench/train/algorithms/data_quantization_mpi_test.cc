@@ -1,4 +1,5 @@
-// Tests data_quantization against a softmax regression reference in double, against central_sgd, and against hand-counted bytes.
+// Tests data_quantization against a softmax regression reference in double, against central_sgd,
+// and against hand-counted bytes.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
@@ -113,8 +114,8 @@ TEST(DataQuantization, MatchesItsFormula) {
   }
 }
 
-TEST(DataQuantization,
-     EightBitsLoseNothing) {  // the server computes exactly the gradients that the workers would have sent
+// The server computes exactly the gradients that the workers would have sent.
+TEST(DataQuantization, EightBitsLoseNothing) {
   for (const char* model : {"logistic/none", "mlp/none"}) {
     const Outcome samples = outcome_of(settings_of("data_quantization:bits=8", model)),
                   gradients = outcome_of(settings_of("central_sgd", model));
@@ -134,10 +135,10 @@ TEST(DataQuantization, WorkersSendSamplesAndTheServerItsModel) {
 }
 
 TEST(DataQuantization, ACachedSampleIsSentOnce) {
-  const Outcome outcome =
-      outcome_of(settings_of("data_quantization:bits=8,cache=on"));  // each batch is the worker's whole shard
-  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8,
-                later = 12 * (1 + 7) / 8;  // 60 indices take the minimum of 7 bits
+  // Each batch is the worker's whole shard.
+  const Outcome outcome = outcome_of(settings_of("data_quantization:bits=8,cache=on"));
+  // 60 indices take the minimum of 7 bits.
+  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8, later = 12 * (1 + 7) / 8;
   for (int i = 1; i < kWorkers; ++i)
     EXPECT_EQ(outcome.payload[static_cast<std::size_t>(i)], first + (kSteps - 1) * later);
 }

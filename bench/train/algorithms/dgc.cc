@@ -2,17 +2,18 @@
 // form=quagmire, all tensors alike:
 //   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                  only sent coordinates move x_i
 //   S_i = the max(1, floor(share n)) largest |v_i| of each tensor of n
-//   x_i = x_i + sum_j v_j on S_j,  v_i = m_i = 0 on S_i           m_i: the step's momentum, unless masking=off
+//   x_i = x_i + sum_j v_j on S_j,  v_i = m_i = 0 on S_i          m_i: the step's momentum, unless masking=off
 // form=official:
-//   v_i = v_i + d_i                                              d_i: direction of the step by the gradient without weight decay
+//   v_i = v_i + d_i                                d_i: direction of the step by the gradient without weight decay
 //   S_i = the ceil(share n) largest |v_i| of each weight tensor, and all of biases and norms, whose m_i is not masked
-//   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j),  v_i = m_i = 0 on S_i           e_i: weight decay, with its own momentum unless AdamW
+//   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j)    e_i: weight decay, with its own momentum unless AdamW
+//   v_i = m_i = 0 on S_i
 //
-// Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp), with tensors
-// instead of table slices. It sums the updates, so n workers move n times as far as all_reduce_sgd. official follows
-// synxlin/deep-gradient-compression (dgc/compression.py, dgc/optim/sgd.py), with exact top-k instead of a sampled threshold. Neither clips
-// gradients in its runs; --clip-norm C/sqrt(n) is the paper's local clipping to C. A coordinate costs 8 bytes here and 12 there, or 6
-// with --fp16 values.
+// Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml,
+// src/server/tablet-server.cpp), with tensors instead of table slices. It sums the updates, so n workers move n times
+// as far as all_reduce_sgd. official follows synxlin/deep-gradient-compression (dgc/compression.py, dgc/optim/sgd.py),
+// with exact top-k instead of a sampled threshold. Neither clips gradients in its runs; --clip-norm C/sqrt(n) is the
+// paper's local clipping to C. A coordinate costs 8 bytes here and 12 there, or 6 with --fp16 values.
 // Warm-up shares: quagmire 0.25, 0.0625, 0.015625, 0.004; official share^(1/6) .. share^(5/6).
 #include <array>
 #include <cmath>
@@ -27,8 +28,8 @@ struct Dgc : Algorithm {
   explicit Dgc(Context<T>& c) : ctx(c) {}
   Context<T>& ctx;
   const bool is_official = ctx.parameters().word("form") == "official";
-  const double share =
-      ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // weight of a worker's step in quagmire
+  // Weight of a worker's step in quagmire.
+  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;
   LocalStep<T> local{ctx};
   SparseUpdates<T> updates{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"),
@@ -104,8 +105,7 @@ const Registered<Dgc> dgc{
                      "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"}},
      .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"}},
      .has_own_weights = true,
-     .tunable = {"stage",
-                 {"8", "4", "3", "2", "1", "0.5", "0.2",
-                  "0.1"}}}};  // 8 to 1: SkewScout's list, from memory; the rest is for short runs
+     // 8 to 1: SkewScout's list, from memory; the rest is for short runs.
+     .tunable = {"stage", {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};
 
 }  // namespace skewbench::train

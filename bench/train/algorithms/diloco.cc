@@ -2,9 +2,9 @@
 //   d = z - sum_j p_j x_j
 //   m = outer_momentum m + d
 //   z = x_i = z - outer_rate (d + outer_momentum m)
-// Douillard et al., arXiv 2311.08105, algorithm 1. The defaults are those of exo-explore/gym; the paper's rounds have 500 steps. Both take
-// the local steps with --optimizer adamw. The schedule does not apply to the outer rate. Mixed running statistics are only averaged,
-// because an outer step could make a variance negative.
+// Douillard et al., arXiv 2311.08105, algorithm 1. The defaults are those of exo-explore/gym; the paper's rounds
+// have 500 steps. Both take the local steps with --optimizer adamw. The schedule does not apply to the outer rate.
+// Mixed running statistics are only averaged, because an outer step could make a variance negative.
 #include "bench/train/algorithms/local_rounds.h"
 
 namespace skewbench::train {

@@ -1,11 +1,13 @@
-// DPA, Decentralized Primal Averaging. y_i trains with quasi-global momentum, and the model x_i is a moving average of it:
+// DPA, Decentralized Primal Averaging. y_i trains with quasi-global momentum,
+// and the model x_i is a moving average of it:
 //   v_i = sum_j w_ij (y_j - lr (beta u_j + g_j))       g_j is the gradient at b y_j + (1 - b) x_j
 //   u_i = (1 - beta2) u_i + beta2 (y_i - v_i) / lr     skipped at a rate of 0
 //   y_i = v_i
 //   x_i = sum_j w_ij ((1 - a) x_j + a y_j)             a second round of messages
-// NeurIPS 2026; Diyako754/DPA models/dpa.py. The defaults are those of test.sh there for Fashion-MNIST at alpha 0.1, which also uses
-// --momentum 0.95 --epochs 100 --lr-schedule ramp:25. Running statistics skip the moving average.
-// At small rates W needs eigenvalues above -1 / (1 + 2 beta beta2 / (2 - beta2)). The warning assumes the worst case, beta = 1.
+// NeurIPS 2026; Diyako754/DPA models/dpa.py. The defaults are those of test.sh there for Fashion-MNIST at alpha 0.1,
+// which also uses --momentum 0.95 --epochs 100 --lr-schedule ramp:25. Running statistics skip the moving average.
+// At small rates W needs eigenvalues above -1 / (1 + 2 beta beta2 / (2 - beta2)).
+// The warning assumes the worst case, beta = 1.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -27,7 +29,8 @@ struct Dpa : Algorithm {
     gossip.average([&](int i) { follow_iterate(i, a); }, {{sent, ctx.x}});
   }
 
-  /// Returns a or b at the end of this step. It moves geometrically from NAME_start to NAME_end in NAME_epochs, rounded to whole steps.
+  /// Returns a or b at the end of this step. It moves geometrically from NAME_start to NAME_end in NAME_epochs,
+  /// rounded to whole steps.
   double scheduled(const std::string& name) const {
     const auto of = [&](const char* suffix) { return ctx.parameters().number(name + suffix); };
     const double done = static_cast<double>(ctx.step() + 1), steps = std::round(ctx.samples().steps_in(of("_epochs")));
@@ -45,8 +48,8 @@ struct Dpa : Algorithm {
     if (ctx.lr() > 0)
       ctx.combine_parameters({{1 - beta2, momentum(i)}, {beta2, y(i), Context<T>::Times::per_rate}}, momentum(i));
     ctx.copy(averaged(i), y(i));
-    ctx.combine_parameters({{1 - a, ctx.x(i)}, {a, y(i)}},
-                           sent(i));  // keeps the running statistics of the first round's message
+    // Keeps the running statistics of the first round's message.
+    ctx.combine_parameters({{1 - a, ctx.x(i)}, {a, y(i)}}, sent(i));
   }
 };
 

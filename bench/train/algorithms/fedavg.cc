@@ -3,15 +3,18 @@
 //   x_i = z + (x_i - z) sum_j p_j a_j / a_i                       after the round, if nova=on
 //   z = x_i = sum_j p_j x_j                                       in worker order
 //
-// McMahan et al., AISTATS 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp). They use 50 steps
-// in run_cifar10_exps.sh and sweep 5 to 1000. The mean model moves at the given learning rate, like all_reduce_sgd. All other algorithms in
-// that repository sum their updates and move n times as fast.
+// McMahan et al., AISTATS 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml,
+// src/server/tablet-server.cpp). They use 50 steps in run_cifar10_exps.sh and sweep 5 to 1000.
+// The mean model moves at the given learning rate, like all_reduce_sgd.
+// All other algorithms in that repository sum their updates and move n times as fast.
 //
-// FedProx: Li et al., MLSys 2020 (litian96/FedProx, flearn/optimizer/pgd.py). The proximal term is not part of the reported loss.
+// FedProx: Li et al., MLSys 2020 (litian96/FedProx, flearn/optimizer/pgd.py).
+// The proximal term is not part of the reported loss.
 //
-// FedNova: Wang et al., NeurIPS 2020. The reach a_i is the distance that a constant gradient of 1 would have moved worker i in the round,
-// so more steps earn a worker no extra weight. Only rounds by epochs have unequal reaches. With a constant rate, heavy ball and
-// momentum=reset this is JYWa/FedNova, distoptim/FedNova.py. With mu > 0 that code puts the numbers of steps in the numerator instead.
+// FedNova: Wang et al., NeurIPS 2020. The reach a_i is the distance that a constant gradient of 1 would have moved
+// worker i in the round, so more steps earn a worker no extra weight. Only rounds by epochs have unequal reaches.
+// With a constant rate, heavy ball and momentum=reset this is JYWa/FedNova, distoptim/FedNova.py.
+// With mu > 0 that code puts the numbers of steps in the numerator instead.
 #include "bench/train/algorithms/local_rounds.h"
 
 namespace skewbench::train {
@@ -31,9 +34,8 @@ struct FedAvg : LocalRounds<T> {
     LocalRounds<T>::local_step(i, optimizer);
     if (!is_nova) return;
     const double g = 1 - mu * reach(i), m = reach_momentum(i) = optimizer.momentum * reach_momentum(i) + g;
-    reach(i) += optimizer.lr * (ctx.hyper().is_adam  ? 1
-                                : optimizer.nesterov ? g + optimizer.momentum * m
-                                                     : m);  // Adam moves by the rate
+    // Adam moves by the rate.
+    reach(i) += optimizer.lr * (ctx.hyper().is_adam ? 1 : optimizer.nesterov ? g + optimizer.momentum * m : m);
   }
 
   const T* end_round() override {

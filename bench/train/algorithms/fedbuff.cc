@@ -1,13 +1,16 @@
-// FedBuff: asynchronous federated learning with a buffer at the server, which has the model z. `busy` workers train at any time:
+// FedBuff: asynchronous federated learning with a buffer at the server, which has the model z.
+// `busy` workers train at any time:
 //   worker   takes z, makes `every` local steps from it to y, and sends d = z_taken - y
 //   server   B += (1 + s)^-discount d          s: the updates of z since that worker took it
 //            z -= server_rate B / K,  B = 0    after every K = `buffer` arrivals
 //            then sends z to a random idle worker, which may be the same
-// All workers are evaluated with z. Mixed running statistics become the plain mean of the K that arrived, because a stale difference could
-// make a variance negative. The server is worker 0. It trains too, and its own messages are free.
+// All workers are evaluated with z. Mixed running statistics become the plain mean of the K that arrived,
+// because a stale difference could make a variance negative. The server is worker 0.
+// It trains too, and its own messages are free.
 //
-// Nguyen et al., "Federated learning with buffered asynchronous aggregation", AISTATS 2022. The rule follows facebookresearch/FLSim, which
-// however sums instead of dividing by K. That division and K = 10 are the paper's, from memory. The discount is FedScale's.
+// Nguyen et al., "Federated learning with buffered asynchronous aggregation", AISTATS 2022.
+// The rule follows facebookresearch/FLSim, which however sums instead of dividing by K.
+// That division and K = 10 are the paper's, from memory. The discount is FedScale's.
 #include "bench/train/algorithms/asynchronous.h"
 #include "comm/all_reduce/all_reduce.h"
 
@@ -45,8 +48,8 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   const int64_t every = ctx.parameters().count("every"), capacity = ctx.parameters().count("buffer");
   const bool resets = ctx.parameters().word("momentum") == "reset";
   LocalStep<T> local{ctx};
-  Vectors<T> trained = ctx.vectors("local_model"),
-             taken = ctx.vectors("taken_model");  // y; and z_taken, which becomes d
+  // y; and z_taken, which becomes d.
+  Vectors<T> trained = ctx.vectors("local_model"), taken = ctx.vectors("taken_model");
   const int buffer =
       ctx.state().declare_edges("server_buffer", scalar_type<T>(), ctx.layout().size(), {{kServer, kServer}});
   const ForAllWorkers<int64_t> steps_left{ctx, "steps_left"}, taken_version{ctx, "taken_version"};

@@ -2,15 +2,15 @@
 //   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                      v_i: the unsent updates
 //   S_i = coordinates where |v_i / h_i| > T                          always where h_i is 0
 //   x_i = h_i + sum over j != i of v_j on S_j,  v_i = 0 on S_i
-// `updates=mean` scales every h - x by 1/n. Mixed running statistics are averaged in every step: n decreases that were each held back until
-// they reached T would make a variance negative.
+// `updates=mean` scales every h - x by 1/n. Mixed running statistics are averaged in every step:
+// n decreases that were each held back until they reached T would make a variance negative.
 //
-// Hsieh et al., NSDI 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp). That code sums the
-// updates, so n workers move n times as far as all_reduce_sgd, and its configurations divide the learning rate by n. It uses T = 0.2 in
-// run_cifar10_exps.sh and sweeps 0.02 to 0.3. The threshold follows the learning rate schedule; NSDI's T / sqrt(t) is from memory. A
-// coordinate costs 8 bytes here and 12 there (64-bit indices). If half of the vector is significant (there: a third of a table), all of v_i
-// is sent without indices. Momentum follows --momentum-kind. Caffe uses heavy_ball with the learning rate inside, which differs just after
-// the rate changes.
+// Hsieh et al., NSDI 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp).
+// That code sums the updates, so n workers move n times as far as all_reduce_sgd, and its configurations divide the
+// learning rate by n. It uses T = 0.2 in run_cifar10_exps.sh and sweeps 0.02 to 0.3. The threshold follows the learning
+// rate schedule; NSDI's T / sqrt(t) is from memory. A coordinate costs 8 bytes here and 12 there (64-bit indices). If
+// half of the vector is significant (there: a third of a table), all of v_i is sent without indices. Momentum follows
+// --momentum-kind. Caffe uses heavy_ball with the learning rate inside, which differs just after the rate changes.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/sparse_updates.h"
 

@@ -2,13 +2,17 @@
 //   y_i = g_i + c_i
 //   c_i = sum_j w_ij y_j - g_i              the corrections' sum is 0, so the sum of all y_i is that of all g_i
 // and steps along y_i:
-//   form=relaysgd   x_i = sum_j w_ij (x_j + y_j), tracking the update u_i = sgd_step(x_i) - x_i (with rate and momentum) instead of g_i:
+//   form=relaysgd   x_i = sum_j w_ij (x_j + y_j),
+//                   tracking the update u_i = sgd_step(x_i) - x_i (with rate and momentum) instead of g_i:
 //                   epfml/relaysgd algorithms.py gradient_tracking, which has no published deep learning results
-//   form=qg         x_i = sum_j w_ij x_j - lr d(y_i), with momentum applied to y_i and weight decay included in g_i:
+//   form=qg         x_i = sum_j w_ij x_j - lr d(y_i),
+//                   with momentum applied to y_i and weight decay included in g_i:
 //                   epfml/quasi-global-momentum decentralized_sgd_with_gradient_tracking.py
-//   form=momentum   x_i = sum_j w_ij x_j - lr y_i, tracking m_i = beta m_i + g_i instead of g_i. One all-reduce of the first gradients
-//                   initialises m_i = -c_i = (g_i - mean g) / (1 - beta), and the first step reuses them. Takezawa et al., "Momentum
-//                   Tracking", TMLR 2023, as in Diyako754/DPA models/momentum_tracking.py with paper_init
+//   form=momentum   x_i = sum_j w_ij x_j - lr y_i,
+//                   tracking m_i = beta m_i + g_i instead of g_i. One all-reduce of the first gradients initialises
+//                   m_i = -c_i = (g_i - mean g) / (1 - beta), and the first step reuses them.
+//                   Takezawa et al., "Momentum Tracking", TMLR 2023,
+//                   as in Diyako754/DPA models/momentum_tracking.py with paper_init
 // Both vectors are sent in one round, so --drop loses them together. epfml/relaysgd loses them independently.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"

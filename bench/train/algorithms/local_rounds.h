@@ -1,16 +1,18 @@
-// Rounds of local training between two exact averages. Moments are never averaged, and momentum=reset clears them after each round.
+// Rounds of local training between two exact averages. Moments are never averaged,
+// and momentum=reset clears them after each round.
 //
 // With every=K a round has K steps, and all workers have the same weight p_i = 1/n.
-// With epochs=E a round is that of McMahan et al.: every worker makes E passes over its own shard, each ending with a short batch if
-// needed, and p_i is its share of all samples. The round has as many steps as E passes over a shard of the mean size. A worker's batches
-// are spread evenly over those steps, so it may take several in one step, or none. The training loss weights all samples equally. If all
-// workers take part, it divides by the nominal samples of the steps, which may differ from those of a round by up to one step.
-// With last=merge the short batch joins the one before it. With last=drop it is drawn with that one, but not trained on. A shard that is
-// smaller than a batch is always one batch.
+// With epochs=E a round is that of McMahan et al.: every worker makes E passes over its own shard,
+// each ending with a short batch if needed, and p_i is its share of all samples. The round has as many
+// steps as E passes over a shard of the mean size. A worker's batches are spread evenly over those steps,
+// so it may take several in one step, or none. The training loss weights all samples equally. If all workers take part,
+// it divides by the nominal samples of the steps, which may differ from those of a round by up to one step.
+// With last=merge the short batch joins the one before it. With last=drop it is drawn with that one,
+// but not trained on. A shard that is smaller than a batch is always one batch.
 //
-// With fraction < 1 or --absence, a round has only some workers as members (participation.h), and the mean weighs them by p_i / sum p_j.
-// The others neither compute nor send, and keep their moments. They are evaluated with the common model. A round without members only takes
-// its time.
+// With fraction < 1 or --absence, a round has only some workers as members (participation.h),
+// and the mean weighs them by p_i / sum p_j. The others neither compute nor send, and keep their moments.
+// They are evaluated with the common model. A round without members only takes its time.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
@@ -19,7 +21,8 @@
 
 namespace skewbench::train {
 
-/// Returns the parameters that LocalRounds reads, followed by the algorithm's `own`. `every` is the default length of a round.
+/// Returns the parameters that LocalRounds reads, followed by the algorithm's `own`.
+/// `every` is the default length of a round.
 inline std::vector<Parameter> round_parameters(const char* every, std::vector<Parameter> own) {
   own.insert(
       own.begin(),
@@ -39,8 +42,8 @@ class LocalRounds : public Algorithm {
  public:
   /// Throws if the parameters set both `every` and `epochs`, or if the task cannot train on a shard.
   explicit LocalRounds(Context<T>& c) : ctx(c) {
-    const std::string& spelling =
-        ctx.parameters().spelling();  // `every`, or a wrapping algorithm, would come before `epochs`
+    // `every`, or a wrapping algorithm, would come before `epochs`.
+    const std::string& spelling = ctx.parameters().spelling();
     REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos,
             "{} sets the length of a round by every, so omit epochs", spelling);
     const int64_t every = ctx.parameters().count("every");
@@ -135,7 +138,8 @@ class LocalRounds : public Algorithm {
     return mean_.among(round_.members, source, weights);
   }
 
-  /// Collective. The same for a number. Among members it travels with the vectors: it costs its bytes up and down, but no time.
+  /// Collective. The same for a number. Among members it travels with the vectors:
+  /// it costs its bytes up and down, but no time.
   double mean_of_numbers(const std::function<double(int)>& number) {
     std::vector<double> terms;
     ctx.for_each_worker([&](int i) { terms.push_back(share(i) * number(i)); });

@@ -1,7 +1,7 @@
 // A parameter server on worker 0 of a star. It averages the workers' vectors and broadcasts its model.
 //
-// Worker 0 also has a shard. Its own vector passes through the same codec but costs no bytes. Its payload is therefore the downlink, and
-// the other workers' payload is the uplink.
+// Worker 0 also has a shard. Its own vector passes through the same codec but costs no bytes.
+// Its payload is therefore the downlink, and the other workers' payload is the uplink.
 #pragma once
 
 #include "bench/train/step/context.h"
@@ -24,7 +24,8 @@ class ParameterServer {
 
   bool is_here() const { return ctx_.first() == 0; }  ///< whether this rank hosts the server
 
-  /// On the server, sum += 1/n sum_i C(vector(i)) over the exchanged elements, in worker order. C is --codec, with its error feedback.
+  /// On the server, sum += 1/n sum_i C(vector(i)) over the exchanged elements, in worker order.
+  /// C is --codec, with its error feedback.
   void reduce(const Vectors<T>& vector, T* sum) {
     vectors_.run(/*phase=*/0, vector);
     vectors_.add({{mean_, [sum](int) { return sum; }}});

@@ -18,8 +18,9 @@ struct Round {
   bool has(int worker) const { return std::ranges::binary_search(members, worker); }
 };
 
-/// Returns `wanted` of the workers that miss no step of the round, drawn uniformly without replacement; or all of those, if they are not
-/// more. Without absence it takes time in proportion to `wanted`, however many workers there are.
+/// Returns `wanted` of the workers that miss no step of the round, drawn uniformly without replacement;
+/// or all of those, if they are not more. Without absence it takes time in proportion to `wanted`,
+/// however many workers there are.
 inline std::vector<int> sample_members(const Round& round, int workers, int wanted, const Absence& absence,
                                        uint64_t seed) {
   const auto is_present = [&](int i) { return !absence.misses_any(i, round.begin, round.end); };

@@ -1,5 +1,6 @@
-// Python advances the generators of this rank's workers to their next `yield`, and asks for gradients on the way. The ranks then check that
-// all workers yield alike, and carry the messages as they do for any other algorithm. This repeats until the generators end.
+// Python advances the generators of this rank's workers to their next `yield`, and asks for gradients on the way.
+// The ranks then check that all workers yield alike, and carry the messages as they do for any other algorithm.
+// This repeats until the generators end.
 #include "bench/train/algorithms/python_algorithm.h"
 
 #include <fmt/ranges.h>
@@ -29,7 +30,8 @@ struct Yield {
   bool operator==(const Yield&) const = default;
 };
 
-/// The part of a worker's step that needs the task and the optimiser. A step has one batch, which its first gradient draws.
+/// The part of a worker's step that needs the task and the optimiser.
+/// A step has one batch, which its first gradient draws.
 template <class T>
 class LocalWork {
  public:
@@ -133,7 +135,8 @@ class PythonAlgorithm : public Algorithm {
   PythonProcess* python() override { return &python_; }
 
  private:
-  /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum. Worker 0's rank reports it.
+  /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum.
+  /// Worker 0's rank reports it.
   std::string warn_of_unchanged_state() {
     std::string state;
     on_all_ranks([&] {
@@ -154,7 +157,8 @@ class PythonAlgorithm : public Algorithm {
                        option, settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
   }
 
-  /// Collective. Runs every local worker up to its next `yield`. All ranks throw if one fails, or if the workers do not yield alike.
+  /// Collective. Runs every local worker up to its next `yield`.
+  /// All ranks throw if one fails, or if the workers do not yield alike.
   Yield advance(const std::string& request) {
     std::istringstream reply;
     on_all_ranks([&] { reply = call(request); });

@@ -11,7 +11,8 @@ struct Settings;
 /// Says which options and topologies such an algorithm supports. It is not in algorithm_table().
 const AlgorithmEntry& python_algorithm_entry();
 
-/// Starts Python and loads the file. The context's memory must be an arena. Throws with the user's traceback if that fails.
+/// Starts Python and loads the file. The context's memory must be an arena.
+/// Throws with the user's traceback if that fails.
 template <class T>
 std::unique_ptr<Algorithm> make_python_algorithm(Context<T>& ctx, const Settings& settings);
 

@@ -1,18 +1,19 @@
 // Quasi-global momentum, QG-DSGDm-N:
-//   h_i = x_i - lr d_i,  d_i = g_i + beta m'_i,  m'_i = beta m_i + g_i      (heavy ball: d_i = m'_i); m_i itself is kept
+//   m'_i = beta m_i + g_i                           m_i itself is kept
+//   h_i = x_i - lr d_i,  d_i = g_i + beta m'_i      heavy ball: d_i = m'_i
 //   y_i = sum_j w_ij h_j
-//   m_i = mu m_i + (1 - mu) (x_i - y_i) / lr                                the momentum follows the averaged models
+//   m_i = mu m_i + (1 - mu) (x_i - y_i) / lr        the momentum follows the averaged models
 //   x_i = y_i
 // and QG-Adam, with --optimizer adam: h_i is Adam's step with m'_i and v'_i, and
 //   u_i = (x_i - y_i) / (|x_i - y_i| + 1e-8)
 //   m_i = mu m_i + (1 - mu) u_i,  v_i = 0.999 v_i + 0.001 u_i^2
 //
-// Lin et al., ICML 2021, arXiv 2102.04761, algorithm 1; epfml/quasi-global-momentum decentralized_qg_sgd.py with its
-// default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). As in epfml/relaysgd algorithms.py the divisor is max(lr, 1e-8), because a
-// warm-up starts at lr = 0. A tensor's learning-rate multiplier is part of its lr.
-// QG-Adam follows decentralized_qg_adam.py: m'_i = beta m_i + g_i without the factor 1 - beta, which the author confirms for the paper's
-// runs (that repository's issue 1). It uses beta for mu; both are 0.9. The later default, decentralized_qg_adam_v2.py, has a local first
-// moment like Adam's, and only v_i follows the averaged models.
+// Lin et al., ICML 2021, arXiv 2102.04761, algorithm 1; epfml/quasi-global-momentum decentralized_qg_sgd.py with
+// its default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). As in epfml/relaysgd algorithms.py the divisor is
+// max(lr, 1e-8), because a warm-up starts at lr = 0. A tensor's learning-rate multiplier is part of its lr.
+// QG-Adam follows decentralized_qg_adam.py: m'_i = beta m_i + g_i without the factor 1 - beta, which the author
+// confirms for the paper's runs (that repository's issue 1). It uses beta for mu; both are 0.9. The later default,
+// decentralized_qg_adam_v2.py, has a local first moment like Adam's, and only v_i follows the averaged models.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -52,7 +53,8 @@ struct QgDsgdmN : Algorithm {
     ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
-  /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient. The learning rate of 0 skips the step.
+  /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient.
+  /// The learning rate of 0 skips the step.
   void follow(int i, double length) {
     T* u = ctx.x(i);
     ctx.combine_parameters({{1 / (length + 1e-8), u}}, u);

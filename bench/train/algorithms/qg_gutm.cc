@@ -1,11 +1,13 @@
-// QG-GUTm, Global Update Tracking with quasi-global momentum. The gossip step counts as part of the gradient. ' is the step before.
+// QG-GUTm, Global Update Tracking with quasi-global momentum. The gossip step counts as part of the gradient.
+// ' is the step before.
 //   d_i = g_i + (h_i - x_i) / lr'                   h_i is the model before the last mixing
 //   y_i = d_i - mu d'_i - mu (x_i - r'_i) / lr',    r_i = x_i + (1 + beta) (h_i - x_i)
 //   m_i = beta m_i + y_i,  h_i = h_i - lr m_i
 //   x_i = sum_j w_ij h_j
-// Aketi et al., "Global update tracking", NeurIPS 2023; aparna-aketi/global_update_tracking models/gut.py and gossip/distributed.py.
-// That code also divides by the previous rate, and evaluates h_i (--eval-point before_mixing). Terms whose lr' is 0 are omitted.
-// Without momentum and at a constant rate, this is d2 with the same mu. Like d2, it needs a symmetric and constant W.
+// Aketi et al., "Global update tracking", NeurIPS 2023; aparna-aketi/global_update_tracking models/gut.py and
+// gossip/distributed.py. That code also divides by the previous rate, and evaluates h_i (--eval-point before_mixing).
+// Terms whose lr' is 0 are omitted. Without momentum and at a constant rate, this is d2 with the same mu.
+// Like d2, it needs a symmetric and constant W.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -17,8 +19,8 @@ struct QgGutm : Algorithm {
   const double mu = ctx.parameters().number("mu");
   GossipAverage<T> gossip{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), momentum = ctx.vectors("momentum");
-  Vectors<T> gap = ctx.vectors("gap"), direction = ctx.vectors("direction"),
-             reference = ctx.vectors("reference");  // h - x, d, r
+  // h - x, d, r.
+  Vectors<T> gap = ctx.vectors("gap"), direction = ctx.vectors("direction"), reference = ctx.vectors("reference");
 
   void step() override {
     gossip.average([&](int i) { prepare(i, ctx.x(i), direction(i), reference(i)); }, {{half, ctx.x}});

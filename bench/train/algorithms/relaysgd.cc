@@ -1,14 +1,17 @@
 // RelaySGD ("relaysum-model"):
-//   h_i = sgd_step(x_i)                                       local, with the worker's own momentum, or none
-//   x_i = (h_i + sum of the relayed h_j + (n - C_i) r_i) / n   h_j is delayed by its distance (comm/relaysum/relaysum.h)
+//   h_i = sgd_step(x_i)                                        local, with the worker's own momentum, or none
+//   x_i = (h_i + sum of the relayed h_j + (n - C_i) r_i) / n   h_j is delayed by its distance
+//                                                              (comm/relaysum/relaysum.h)
 //
-// In each step, a worker sends every tree neighbour one model-sized vector and an 8-byte count. The vector is h_i plus the messages that
-// its other neighbours sent in the previous step, and the count is the number of models in that sum. C_i is 1 plus the counts received. On
-// double_binary_trees, each tree carries half of the coordinates; double_binary_trees:pytorch gives it the same half as the authors do.
+// In each step, a worker sends every tree neighbour one model-sized vector and an 8-byte count. The vector is h_i plus
+// the messages that its other neighbours sent in the previous step, and the count is the number of models in that sum.
+// C_i is 1 plus the counts received. On double_binary_trees, each tree carries half of the coordinates;
+// double_binary_trees:pytorch gives it the same half as the authors do.
 //
-// Vogels et al., NeurIPS 2021, arXiv 2110.04175, algorithm 1; epfml/relaysgd algorithms.py relaysum_model. r_i replaces models that are
-// missing in the first `diameter` steps or after message loss. The paper's table 2 uses the initial model, and table 5 (message loss) the
-// worker's previous average. The paper's listing and the repository's README use h_i.
+// Vogels et al., NeurIPS 2021, arXiv 2110.04175, algorithm 1; epfml/relaysgd algorithms.py relaysum_model.
+// r_i replaces models that are missing in the first `diameter` steps or after message loss.
+// The paper's table 2 uses the initial model, and table 5 (message loss) the worker's previous average.
+// The paper's listing and the repository's README use h_i.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 

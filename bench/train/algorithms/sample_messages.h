@@ -2,12 +2,14 @@
 //
 // Each byte v of a sample is quantised to `bits` bits:
 //   q = round(v (2^bits - 1) / 255),   decoded as round(255 q / (2^bits - 1)),   rounding halves up
-// 8 bits are lossless, black and white are always exact, and the error is at most 127.5 / (2^bits - 1) + 0.5. The levels are ours, because
-// only the abstract of Hanna et al. ("Quantizing data for distributed learning") was available.
+// 8 bits are lossless, black and white are always exact, and the error is at most 127.5 / (2^bits - 1) + 0.5.
+// The levels are ours, because only the abstract of Hanna et al. ("Quantizing data for distributed learning")
+// was available.
 //
-// A message is a bit stream, least significant bit first, padded to a whole byte. Its length determines the sample count. Each sample has
-// an optional float weight, a label of ceil(log2 classes) bits, and its levels. With a cache, a flag bit precedes the label. If it is set,
-// only the sample's index in the training set follows, in max(7, ceil(log2 n)) bits.
+// A message is a bit stream, least significant bit first, padded to a whole byte.
+// Its length determines the sample count. Each sample has an optional float weight,
+// a label of ceil(log2 classes) bits, and its levels. With a cache, a flag bit precedes the label.
+// If it is set, only the sample's index in the training set follows, in max(7, ceil(log2 n)) bits.
 #pragma once
 
 #include <algorithm>
@@ -43,8 +45,8 @@ struct Samples {
 
 class SampleMessages {
  public:
-  /// Quantises to 1 to 8 bits per byte; multi-byte values require 8. To model a cache at the receiver, pass the training set as `cache`. It
-  /// must outlive this object.
+  /// Quantises to 1 to 8 bits per byte; multi-byte values require 8.
+  /// To model a cache at the receiver, pass the training set as `cache`. It must outlive this object.
   SampleMessages(const partitions::SampleShape& shape, int classes, int64_t bits, bool has_weights = false,
                  const partitions::Split* cache = nullptr)
       : shape_(shape), bits_(static_cast<int>(bits)), label_bits_(std::bit_width(static_cast<unsigned>(classes - 1))),
@@ -68,8 +70,8 @@ class SampleMessages {
     return (count * bits_of_sample() + 7) / 8;
   }  ///< message size for `count` samples
 
-  /// Encodes a batch. Throws if its augmentation is still pending (--augment on a device). With a cache, `sent` has one bit per training
-  /// sample, which is set once the sample has been sent.
+  /// Encodes a batch. Throws if its augmentation is still pending (--augment on a device).
+  /// With a cache, `sent` has one bit per training sample, which is set once the sample has been sent.
   std::vector<std::byte> encode(const Batch& batch, std::span<int32_t> sent = {}) const {
     REQUIRE(!batch.changes,
             "cannot send {} samples before the device has augmented them: --augment requires --device host here",

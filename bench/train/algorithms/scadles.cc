@@ -1,11 +1,13 @@
 // ScaDLES: synchronous SGD on streams, with batch sizes proportional to the stream rates.
-//   b_i = S_i                        one second of the worker's stream (--stream), or all buffered samples; --batch without streams
+//   b_i = S_i                        one second of the worker's stream (--stream), or all buffered samples;
+//                                    --batch without streams
 //   g   = sum_i b_i / B g_i          B = sum_i b_i
 //   x   = sgd_step(x, g)             at the rate lr min(cap, B / (n --batch))
 // Optionally, workers share samples (Injection) and sparsify gradients when the error is small (AdaptiveTopK).
 //
-// Tyagi and Swany, IEEE Big Data 2022, arXiv 2301.08897; sahiltyagi4/ScaDLES. Most of that code's scripts fix b_i at 64, and receivers draw
-// the labels they get. Here senders are drawn, as in the paper. A worker's weight counts only its own samples.
+// Tyagi and Swany, IEEE Big Data 2022, arXiv 2301.08897; sahiltyagi4/ScaDLES.
+// Most of that code's scripts fix b_i at 64, and receivers draw the labels they get.
+// Here senders are drawn, as in the paper. A worker's weight counts only its own samples.
 #include <algorithm>
 #include <cmath>
 #include <optional>
@@ -19,8 +21,8 @@
 
 namespace skewbench::train {
 
-/// Data injection, a remedy for workers that see few classes. In each step, ceil(sharers n) random workers send the first ceil(shared b_i)
-/// samples of their batch to all others, at 8 bits per pixel and with labels.
+/// Data injection, a remedy for workers that see few classes. In each step, ceil(sharers n) random workers send the
+/// first ceil(shared b_i) samples of their batch to all others, at 8 bits per pixel and with labels.
 template <class T>
 class Injection {
  public:
@@ -80,11 +82,11 @@ class Injection {
 };
 
 /// Computes the weighted mean gradient from the largest coordinates only, in steps where the error is small.
-///   loss_i = (|g_i|^2 - |top(g_i)|^2) / |g_i|^2         form=paper
-///   loss_i = ||g_i| - |top(g_i + r_i)|| / |g_i|         form=code, r_i: the residual, which is also kept in dense steps
-/// All workers sparsify if the moving average of loss_i is at most delta on at least int(n/2) of them. This vote comes from the code, as
-/// the paper does not say how to mix sparse and dense messages. Nor does it give the averaging factor, which is 1/10 here. The code
-/// averages from the start of the epoch.
+///   loss_i = (|g_i|^2 - |top(g_i)|^2) / |g_i|^2    form=paper
+///   loss_i = ||g_i| - |top(g_i + r_i)|| / |g_i|    form=code, r_i: the residual, which is also kept in dense steps
+/// All workers sparsify if the moving average of loss_i is at most delta on at least int(n/2) of them.
+/// This vote comes from the code, as the paper does not say how to mix sparse and dense messages.
+/// Nor does it give the averaging factor, which is 1/10 here. The code averages from the start of the epoch.
 template <class T>
 class AdaptiveTopK {
  public:
@@ -100,7 +102,8 @@ class AdaptiveTopK {
     ctx.record("steps_cut", "steps so far that sent only the top-k coordinates", [this](int i) { return of(i)[1]; });
   }
 
-  /// Returns sum_i weight[i] gradient(i) in the first ctx.exchanged() elements of ctx.gradient(), or null in a dense step.
+  /// Returns sum_i weight[i] gradient(i) in the first ctx.exchanged() elements of ctx.gradient(),
+  /// or null in a dense step.
   const T* sum_of(const Vectors<T>& gradient, const std::vector<double>& weight) {
     T* const sum = ctx_.gradient();  // serves as the zero vector until the end
     ctx_.zero(sum, ctx_.layout().size());

@@ -1,12 +1,15 @@
-// SCAFFOLD: control variates cancel the drift of the local steps. A round of local_rounds.h starts from the common model z:
+// SCAFFOLD: control variates cancel the drift of the local steps.
+// A round of local_rounds.h starts from the common model z:
 //   x_i = x_i - lr (g_i - c_i + c)                   in every local step
 //   c_i = c_i - c + (z - x_i) / sum lr               after the round; equal to sum lr g_i / sum lr
 //   c = sum_j p_j c_j,  z = x_i = sum_j p_j x_j      two all-reduces
 // If only some workers take part, they send the changes of their c_i, so that c remains the mean over all workers.
-// Karimireddy et al., ICML 2020, option II with a global rate of 1. The paper has plain SGD, for which these two forms are the same:
-//   corrects=gradient   the optimiser gets g_i - c_i + c, and c_i is the mean gradient. The optimum is a fixed point with any momentum.
-//   corrects=step       x_i = sgd_step(x_i) - lr (c - c_i), and c_i is the optimiser's mean direction. This follows NIID-Bench, which
-//                       however does not weight c by shard size and also corrects running statistics.
+// Karimireddy et al., ICML 2020, option II with a global rate of 1.
+// The paper has plain SGD, for which these two forms are the same:
+//   corrects=gradient   the optimiser gets g_i - c_i + c, and c_i is the mean gradient.
+//                       The optimum is a fixed point with any momentum.
+//   corrects=step       x_i = sgd_step(x_i) - lr (c - c_i), and c_i is the optimiser's mean direction. This follows
+//                       NIID-Bench, which however does not weight c by shard size and also corrects running statistics.
 #include "bench/train/algorithms/local_rounds.h"
 
 namespace skewbench::train {
@@ -29,9 +32,8 @@ struct Scaffold : LocalRounds<T> {
       ctx.combine_parameters({{1, g}, {-1, control(i)}, {1, mean_control}}, g);
     }
     LocalRounds<T>::local_step(i, optimizer);
-    if (corrects_step)
-      ctx.combine_parameters({{lr, control(i)}, {-lr, mean_control}, {1, x}},
-                             x);  // c_i includes the tensor's multiplier
+    // c_i includes the tensor's multiplier.
+    if (corrects_step) ctx.combine_parameters({{lr, control(i)}, {-lr, mean_control}, {1, x}}, x);
     rate_sum(i) += lr;
   }
 

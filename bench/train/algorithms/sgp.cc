@@ -4,10 +4,11 @@
 //   x_i = y_i / w_i
 // With every=H, only every H-th step has the second line, and t below counts those steps.
 //
-// Assran, Loizou, Ballas, Rabbat, "Stochastic gradient push for distributed deep learning", ICML 2019, algorithm 1; epfml/relaysgd
-// algorithms.py push_sum, whose graph is exponential_one_peer: there w_i stays 1, and a lost message leaves a worker its own y_i.
-// With e exchanges per step, exchange k of step t should use the graph of phase e t + k. The published runs (e = 2) used t (e + k), because
-// of a misplaced bracket in 2 ** (i * (steps + j) % d). As a result, two steps of 16 workers do not average exactly.
+// Assran, Loizou, Ballas, Rabbat, "Stochastic gradient push for distributed deep learning", ICML 2019, algorithm 1;
+// epfml/relaysgd algorithms.py push_sum, whose graph is exponential_one_peer: there w_i stays 1, and a lost message
+// leaves a worker its own y_i. With e exchanges per step, exchange k of step t should use the graph of phase e t + k.
+// The published runs (e = 2) used t (e + k), because of a misplaced bracket in 2 ** (i * (steps + j) % d).
+// As a result, two steps of 16 workers do not average exactly.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {

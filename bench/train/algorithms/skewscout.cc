@@ -1,12 +1,12 @@
-// SkewScout: a controller that tunes the parameter theta of the algorithm `over` by the accuracy that models lose on other shards.
-// Before every `travel`-th step, each model is sent to the next worker in a ring, and
+// SkewScout: a controller that tunes the parameter theta of the algorithm `over` by the accuracy that models lose on
+// other shards. Before every `travel`-th step, each model is sent to the next worker in a ring, and
 //   L = 1/n sum_i (accuracy of x_i - accuracy of x_(i-1), both on the same training samples of worker i)
 //   J(theta) = loss_weight max(0, L - bound) + bytes_weight C / M     C: bytes per worker and step since the last probe
 //   theta = an adjacent value in the list, if its expected J is lower   M: bytes of sending a whole model to all others
 //
-// Hsieh et al., ICML 2020; their public code has no controller. Model travelling, the estimate and the goal are from the paper. J, its
-// weights and bound, the lists and hill climbing are recalled from it. The interval, the sample count and the expected J are ours. Probes
-// come before a step, because fedavg's models are equal after a step that averages.
+// Hsieh et al., ICML 2020; their public code has no controller. Model travelling, the estimate and the goal are from
+// the paper. J, its weights and bound, the lists and hill climbing are recalled from it. The interval, the sample count
+// and the expected J are ours. Probes come before a step, because fedavg's models are equal after a step that averages.
 #include <cmath>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -14,7 +14,8 @@
 
 namespace skewbench::train {
 
-/// Measures the accuracy loss on other shards: each model moves one place along a ring and is compared with the receiver's.
+/// Measures the accuracy loss on other shards: each model moves one place along a ring and is
+/// compared with the receiver's.
 template <class T>
 class TravellingModels {
  public:
@@ -31,8 +32,8 @@ class TravellingModels {
     double loss = 0;  ///< L above, as a fraction
     double sent = 0;  ///< mean bytes per worker since the last probe, excluding the probes' own payload
   };
-  /// Collective; needs at least two workers. Draws `samples` samples per worker without affecting the training batches. Equal models lose
-  /// exactly 0. Tasks without classes use the mean loss instead of the accuracy.
+  /// Collective; needs at least two workers. Draws `samples` samples per worker without affecting the training batches.
+  /// Equal models lose exactly 0. Tasks without classes use the mean loss instead of the accuracy.
   Probe travel(int64_t samples) {
     const auto sent = [&](int i) { return ctx_.meter().ledger.sent_by(i).payload; };
     const auto before = [&](int i) -> int64_t& { return ctx_.state().template worker<int64_t>(sent_, i)[0]; };
@@ -92,8 +93,8 @@ struct SkewScout : Algorithm {
   TravellingModels<T> models{ctx};
   int64_t& theta = ctx.template shared_record<int64_t>("theta")[0];  // index into the list
   double& loss = ctx.template shared_record<double>("accuracy_loss")[0];
-  const std::span<double> seen =
-      ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // the last J of each value
+  // The last J of each value.
+  const std::span<double> seen = ctx.template shared_record<double>("objective", std::ssize(tunable.values));
   static constexpr double kNever = -1;
 
   int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
@@ -113,7 +114,8 @@ struct SkewScout : Algorithm {
     algorithm->step();
   }
 
-  /// Returns the last J seen. An untried value gets 0 in the helpful direction (looser while L <= bound), else one model more than now.
+  /// Returns the last J seen. An untried value gets 0 in the helpful direction (looser while L <= bound),
+  /// else one model more than now.
   double expected(int64_t to) const {
     const bool helps = (to > theta) == (loss <= number("bound"));
     return seen[place(to)] != kNever ? seen[place(to)] : helps ? 0 : seen[place(theta)] + number("bytes_weight");

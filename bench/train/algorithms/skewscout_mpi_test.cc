@@ -1,4 +1,5 @@
-// Tests SkewScout against hand calculations: the sequence of thetas, the bytes of a probe, and that probes do not affect training.
+// Tests SkewScout against hand calculations: the sequence of thetas, the bytes of a probe,
+// and that probes do not affect training.
 // ranks: 1 2
 #include <gtest/gtest.h>
 
@@ -17,7 +18,8 @@ Outcome after(int steps, const std::string& algorithm) {
                *exchange::test_communicator(), {.steps = steps, .steps_per_epoch = 5, .evaluate = false});
 }
 
-/// Expects `times` the payload of `extra`, plus for each probe one model to the next worker, and two numbers to all others.
+/// Expects `times` the payload of `extra`, plus for each probe one model to the next worker,
+/// and two numbers to all others.
 void expect_payload(const Outcome& got, int64_t probes, const Outcome& extra, int64_t times = 1) {
   for (std::size_t i = 0; i < kWorkers; ++i)
     EXPECT_EQ(got.payload[i], probes * (4 * std::ssize(got.x[0]) + (kWorkers - 1) * 2 * 8) + times * extra.payload[i]);
@@ -35,8 +37,8 @@ Outcome expect_thetas(const std::string& algorithm, const std::vector<double>& w
 
 TEST(SkewScout, TightensWhileTheLossIsBeyondTheBound) {
   const std::vector<double> want = {50, 50, 50, 20, 20, 20, 20, 10, 10, 10, 10, 5, 5, 5, 5};
-  const Outcome got =
-      expect_thetas("skewscout:over=fedavg,travel=4,bound=0", want);  // with one class each, every probe finds a loss
+  // With one class each, every probe finds a loss.
+  const Outcome got = expect_thetas("skewscout:over=fedavg,travel=4,bound=0", want);
   EXPECT_GT(got.recorded.at("accuracy_loss")[0], 0);
   expect_payload(got, 3, after(1, "fedavg:every=1"), 2);  // averages after 10 and 15 steps
 }
@@ -45,8 +47,8 @@ TEST(SkewScout, LoosensWhileItIsWithin) {
   // Steps 4, 9 and 19 end with an average. The probes of steps 4 and 19 see no traffic, so no theta can be better.
   const std::vector<double> want = {5,  5,  5,  5,  5,  5,  5,  5,  5,  10, 10, 10, 10,
                                     10, 20, 20, 20, 20, 20, 20, 20, 20, 20, 20, 50};
-  const Outcome got =
-      expect_thetas("skewscout:over=fedavg,travel=5,bound=1,every=5", want);  // the loss cannot exceed 1
+  // The loss cannot exceed 1.
+  const Outcome got = expect_thetas("skewscout:over=fedavg,travel=5,bound=1,every=5", want);
   expect_payload(got, 5, after(1, "fedavg:every=1"), 3);
 }
 

@@ -2,9 +2,10 @@
 //   m = sum_i x_i / n
 //   u = beta u + (z - m) / lr
 //   z = z - alpha lr u,  x_i = z            z starts as the common initial model, u as 0
-// Wang et al., "SlowMo: Improving communication-efficient distributed SGD with slow momentum", ICLR 2020, arXiv 1910.00643, algorithm 1.
-// The rule follows epfml/quasi-global-momentum decentralized_sgd.py (fires=first). The defaults every = 48, beta = 0.5 and alpha = 1 are
-// from the authors' code (facebookresearch/fairscale, SlowMoDistributedDataParallel; fires=last). Local momenta are kept.
+// Wang et al., "SlowMo: Improving communication-efficient distributed SGD with slow momentum", ICLR 2020,
+// arXiv 1910.00643, algorithm 1. The rule follows epfml/quasi-global-momentum decentralized_sgd.py (fires=first).
+// The defaults every = 48, beta = 0.5 and alpha = 1 are from the authors' code
+// (facebookresearch/fairscale, SlowMoDistributedDataParallel; fires=last). Local momenta are kept.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 
@@ -28,8 +29,8 @@ struct SlowMo : Algorithm {
   void step() override {
     ++since_average;
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
-    if (ctx.step() % every != fires_at || ctx.lr() == 0)
-      return;  // nothing moves at a learning rate of 0, and we divide by it
+    // Nothing moves at a learning rate of 0, and we divide by it.
+    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();

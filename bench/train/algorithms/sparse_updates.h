@@ -1,7 +1,7 @@
 // Broadcasts selected coordinates of every worker's vector, for Gaia and DGC.
 //
-// A message holds the values of all parts, then their int32 indices within each part: 64 bits per float coordinate. A part that is sent
-// whole has no indices. The receiver either knows the parts or infers them from the message length.
+// A message holds the values of all parts, then their int32 indices within each part: 64 bits per float coordinate.
+// A part that is sent whole has no indices. The receiver either knows the parts or infers them from the message length.
 // All workers select with the same scratch memory, so only accumulate() may run in parallel.
 #pragma once
 
@@ -36,19 +36,20 @@ class SparseUpdates {
         {.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
-  /// sum += share (to - from) over the exchanged elements. Running statistics always get the weight 1/n, because a sum over workers
-  /// could make a variance negative.
+  /// sum += share (to - from) over the exchanged elements. Running statistics always get the weight 1/n,
+  /// because a sum over workers could make a variance negative.
   void accumulate(double share, const T* from, const T* to, T* sum) {
     const int64_t begin = ctx_.layout().statistics_begin();
-    const auto add_to = [&](int64_t at, int64_t count,
-                            T weight) {  // this order keeps the difference of close vectors exact
+    // This order keeps the difference of close vectors exact.
+    const auto add_to = [&](int64_t at, int64_t count, T weight) {
       mix({{to + at, 1, weight}, {from + at, 1, -weight}, {sum + at, 1, 1}}, count, sum + at);
     };
     add_to(0, begin, static_cast<T>(share));
     if (ctx_.exchanged() > begin) add_to(begin, ctx_.exchanged() - begin, T{1} / static_cast<T>(ctx_.workers()));
   }
 
-  /// Moves the largest coordinates of each part from v into the worker's next message, leaving zeros. Doubles are compared as floats.
+  /// Moves the largest coordinates of each part from v into the worker's next message, leaving zeros.
+  /// Doubles are compared as floats.
   void take_largest(int worker, const std::vector<SparsePart>& parts, T* v) {
     int32_t* indices = indices_.data();
     for (const SparsePart& part : parts) {
@@ -65,8 +66,9 @@ class SparseUpdates {
     take(worker, parts, v);
   }
 
-  /// Moves the coordinates with |v / w| > threshold into the message (kernels/quantize/sparse.h). If at least half of the parameters
-  /// qualify, it takes the whole vector, which needs no more bytes. Mixed running statistics are always taken.
+  /// Moves the coordinates with |v / w| > threshold into the message (kernels/quantize/sparse.h).
+  /// If at least half of the parameters qualify, it takes the whole vector, which needs no more bytes.
+  /// Mixed running statistics are always taken.
   void take_significant(int worker, double threshold, const T* w, T* v) {
     const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count;
     int64_t found = 0;
@@ -163,9 +165,9 @@ class SparseUpdates {
     for (const SparsePart& part : parts) values += part.k, indices += part.is_whole ? 0 : part.k;
     Message& message = of(worker);
     message.length = elements(values, indices);
+    // Headroom makes reallocation rare.
     if (message.data.size() < message.length)
-      message.data.at_least(
-          std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // headroom makes reallocation rare
+      message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));
     T* const data = message.data.data();
     memory_.copy(data + values, indices_.data(), 4 * indices);
     walk(parts, data, [&](const SparsePart& part, const T* at, const int32_t* chosen) {

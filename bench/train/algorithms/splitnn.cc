@@ -1,12 +1,14 @@
-// SplitNN: every worker holds the first layers a, and a server (worker 0 of a star) holds the remaining layers b. Workers take turns:
+// SplitNN: every worker holds the first layers a, and a server (worker 0 of a star) holds the remaining layers b.
+// Workers take turns:
 //   h         = first(a; samples of j)             on worker j; up, with the labels
 //   g_b, dh   = gradient of loss(last(b; h))       on the server; dh down
 //   g_a       = gradient by dh                     on worker j
 //   a, b      = sgd_step(a, g_a), sgd_step(b, g_b) locally; then a moves to the next worker via the server
 //
-// Vepakomma, Gupta, Swedish, Raskar, "Split learning for health", arXiv 1812.00564. THE PAPER WAS NOT AVAILABLE, so this is the vanilla
-// form as others describe it. We also pass on the first layers' optimiser state and running statistics. A step therefore equals n ordinary
-// steps of the whole network, one per worker. The server has a shard too, and its own turn sends nothing.
+// Vepakomma, Gupta, Swedish, Raskar, "Split learning for health", arXiv 1812.00564.
+// THE PAPER WAS NOT AVAILABLE, so this is the vanilla form as others describe it.
+// We also pass on the first layers' optimiser state and running statistics. A step therefore equals n ordinary steps of
+// the whole network, one per worker. The server has a shard too, and its own turn sends nothing.
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/network.h"

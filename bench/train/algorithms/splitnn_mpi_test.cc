@@ -1,4 +1,5 @@
-// Tests that a split network matches the whole network, trained on the workers' batches in turn, bit for bit. Also checks byte counts.
+// Tests that a split network matches the whole network, trained on the workers' batches in turn, bit for bit.
+// Also checks byte counts.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 

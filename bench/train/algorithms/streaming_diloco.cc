@@ -1,14 +1,16 @@
-// Streaming DiLoCo: DiLoCo by fragments of the model, each of which travels while the workers compute on. With H = `every` and P fragments,
-// fragment p = 0 .. P - 1 is due after the steps (p + 1) H / P + k H:
+// Streaming DiLoCo: DiLoCo by fragments of the model, each of which travels while the workers compute on.
+// With H = `every` and P fragments, fragment p = 0 .. P - 1 is due after the steps (p + 1) H / P + k H:
 //   a_p = mean_i x_ip                                     `delay` steps before, in the background
 //   d = z_p - a_p,  m_p = outer_momentum m_p + d          when due; the workers wait if a_p has not arrived
 //   z_p = z_p - outer_rate (d + outer_momentum m_p)
 //   x_ip = (1 - alpha) z_p + alpha x_ip
-// alpha = 0 discards what the fragment has learnt during the delay. With one fragment, no delay and alpha = 0 these are the bits of diloco.
+// alpha = 0 discards what the fragment has learnt during the delay.
+// With one fragment, no delay and alpha = 0 these are the bits of diloco.
 //
-// Douillard et al., "Streaming DiLoCo with overlapping communication", 2025, as in pytorch/torchft, whose default is alpha = 0. The paper
-// has 0.5, from memory. Their fragments are groups of layers; ours are consecutive ranges with equally many parameters, so any model has
-// them. Mixed running statistics travel with the last fragment, and take a_p in place of z_p.
+// Douillard et al., "Streaming DiLoCo with overlapping communication", 2025, as in pytorch/torchft,
+// whose default is alpha = 0. The paper has 0.5, from memory. Their fragments are groups of layers;
+// ours are consecutive ranges with equally many parameters, so any model has them.
+// Mixed running statistics travel with the last fragment, and take a_p in place of z_p.
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/all_reduce/all_reduce.h"
 

@@ -1,4 +1,5 @@
-// Tests sampled, absent and asynchronous workers and delayed means: bytes, virtual times, counts and references at uneven speeds.
+// Tests sampled, absent and asynchronous workers and delayed means: bytes, virtual times,
+// counts and references at uneven speeds.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
@@ -79,8 +80,8 @@ TEST(Participation, ARoundTakesItsSlowestMemberAndTheWayThroughTheHub) {
   const Vector took_part = run.recorded("rounds");
   double slowest = 0;
   for (std::size_t i = 0; i < 6; ++i) slowest = std::max(slowest, took_part[i] * std::pow(2, i));
-  EXPECT_DOUBLE_EQ(run.seconds(),
-                   3 * slowest + 2 * (0.25 + 3 - took_part[5]));  // a model takes the hub's links one second
+  // A model takes the hub's links one second.
+  EXPECT_DOUBLE_EQ(run.seconds(), 3 * slowest + 2 * (0.25 + 3 - took_part[5]));
 }
 
 TEST(Participation, EpochsCountTheSamplesThatUnequalShardsDraw) {
@@ -255,7 +256,8 @@ TEST(Asynchrony, ARateByStepTimeRemovesTheBiasOfUnevenSpeeds) {
 }
 
 TEST(Asynchrony, FedBuffsMessagesQueueAtTheServer) {
-  // Workers 1 and 2 send at 1 s, and their models arrive at 2 and 3 s. The answers take until 3 and 4 s, the next batches until 4 and 5 s.
+  // Workers 1 and 2 send at 1 s, and their models arrive at 2 and 3 s.
+  // The answers take until 3 and 4 s, the next batches until 4 and 5 s.
   SteppedRun run(on_quadratics("fedbuff:every=1,buffer=2", 3, "/sample-time=1000,1,1/latency=0/bandwidth=256"), 1);
   EXPECT_EQ(run.seconds(), 4);
   EXPECT_EQ(run.payload(), (std::vector<int64_t>{2 * kModelBytes, kModelBytes, kModelBytes}));

@@ -1,8 +1,10 @@
-// The AlexNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020) for 32x32 images: 765,738 parameters.
+// The AlexNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020) for 32x32 images:
+// 765,738 parameters.
 //
-// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/alexnet_train_val.prototxt.template. Weights use Caffe's Xavier
-// initialisation, uniform in +-sqrt(3 / inputs). The last layer and all biases start at 0. All biases but the last have twice the
-// learning rate. The source has no norm; here --norm adds one after every convolution, in place of its bias.
+// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/alexnet_train_val.prototxt.template.
+// Weights use Caffe's Xavier initialisation, uniform in +-sqrt(3 / inputs).
+// The last layer and all biases start at 0. All biases but the last have twice the learning rate.
+// The source has no norm; here --norm adds one after every convolution, in place of its bias.
 #include "bench/train/models/models.h"
 
 namespace skewbench::train {

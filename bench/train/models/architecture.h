@@ -142,7 +142,8 @@ class Architecture {
   int norm(const std::string& name, int input, const NormOptions& options) {
     return norm_->append(*this, name, input, options);
   }
-  /// Appends convolution, norm, optional residual addition and optional ReLU. The convolution has a bias only if there is no norm.
+  /// Appends convolution, norm, optional residual addition and optional ReLU.
+  /// The convolution has a bias only if there is no norm.
   int conv_norm(const std::string& name, int input, ConvOptions options, int residual = -1);
   int pool(const std::string& name, int input, const PoolOptions& options);
   int response_norm(const std::string& name, int input, int64_t size, float alpha, float beta);  ///< across channels
@@ -154,8 +155,8 @@ class Architecture {
   int add_norm(const std::string& name, int input, const NormOptions& options, LayerFactory factory,
                NormLayer::Statistics statistics);
 
-  /// Replaces the published initialisation of weights by uniform +-1/sqrt(fan-in), which needs no long warm-up. Biases change only if
-  /// `with_biases`; norms never do.
+  /// Replaces the published initialisation of weights by uniform +-1/sqrt(fan-in), which needs no long warm-up.
+  /// Biases change only if `with_biases`; norms never do.
   void start_from_fan_in(bool with_biases = false);
 
   /// Appends the running statistics as the last range of the layout. The last activation holds the logits.
@@ -170,7 +171,8 @@ class Architecture {
   /// True if that also holds in evaluation.
   bool couples_evaluated_samples() const { return couples_evaluated_samples_; }
 
-  /// Returns the first norm whose batch statistics have one value for each sample, in training or in evaluation. Null if there is none.
+  /// Returns the first norm whose batch statistics have one value for each sample, in training or in evaluation.
+  /// Null if there is none.
   const LayerNode* batch_norm_of_one_pixel(bool is_evaluation) const;
 
   const Layout& layout() const { return layout_; }
@@ -182,9 +184,9 @@ class Architecture {
   /// A point where the network can be split. Only one activation crosses it, and the layers before it need no labels.
   struct Cut {
     int layers;  ///< layers before the cut
-    int64_t parameters,
-        statistics;  ///< their tensors are in [0, parameters) and [layout().statistics_begin(), statistics)
-    double work;     ///< their share of flops_per_sample()
+    /// Their tensors are in [0, parameters) and [layout().statistics_begin(), statistics).
+    int64_t parameters, statistics;
+    double work;  ///< their share of flops_per_sample()
   };
   /// Returns the last cut within the first max_layers layers. A cut after the first layer is always possible.
   Cut cut(int64_t max_layers) const;
@@ -195,8 +197,8 @@ class Architecture {
   uint64_t layer_seed = 0;  ///< seed of dropout
   double run_samples = 0;   ///< samples per worker in the whole run, for scheduled layers; 0: no schedule
 
-  /// Training FLOPs: three times the forward FLOPs of convolutions and linear layers, less the input gradient of layers that read the
-  /// images. Taps on the padding count.
+  /// Training FLOPs: three times the forward FLOPs of convolutions and linear layers,
+  /// less the input gradient of layers that read the images. Taps on the padding count.
   double flops_per_sample() const { return flops_per_sample(&conv2d::Problem::flops_forward, nodes_.size()); }
   /// Lower bounds without the work that a kernel can skip, on a device and on the host.
   double least_host_flops_per_sample() const {

@@ -1,7 +1,8 @@
 // Moves a network's inputs to a device and its losses back, with one copy each. A CUDA graph may contain both copies.
 //
-// A graph always copies from and to the same page-locked memory, which the host must leave alone until the graph has run. Each worker
-// therefore alternates between two staging buffers, and the host waits only for the worker's last batch but one.
+// A graph always copies from and to the same page-locked memory, which the host must leave
+// alone until the graph has run. Each worker therefore alternates between two staging buffers,
+// and the host waits only for the worker's last batch but one.
 #pragma once
 
 #include <cstring>
@@ -12,14 +13,16 @@
 
 namespace skewbench::train {
 
-/// A batch takes stage(), upload(), its computation, download() and add_later(). A graph may replace the three in the middle.
+/// A batch takes stage(), upload(), its computation, download() and add_later().
+/// A graph may replace the three in the middle.
 template <class T>
 class DeviceTransfers {
  public:
   using Result = softmax_cross_entropy::Evaluation;
   explicit DeviceTransfers(Memory memory) : memory_(memory) {}
 
-  /// Copies the samples and the update's options to the worker's next staging buffer, and points them at their places on the device.
+  /// Copies the samples and the update's options to the worker's next staging buffer,
+  /// and points them at their places on the device.
   /// `update` may be null. `results` is the device memory that download() copies.
   void stage(LabelledImages<T>& samples, const Shape& image, sgd::BasicStep<T>* update,
              std::span<const Result> results) {
@@ -69,7 +72,8 @@ class DeviceTransfers {
     return out;
   }
 
-  /// Ends the batch. Its results are added to `loss` and `counts`, last one first, by settle() at the latest. `counts` may be null.
+  /// Ends the batch. Its results are added to `loss` and `counts`, last one first, by settle() at the latest.
+  /// `counts` may be null.
   void add_later(double* loss, Result* counts) {
     current_->done.record(stream_);
     current_->results = {reinterpret_cast<const Result*>(staged_ + input_bytes_), results_.size()};

@@ -1,9 +1,10 @@
-// The GoogLeNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020): BVLC's Inception v1 for 32x32 images.
+// The GoogLeNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020):
+// BVLC's Inception v1 for 32x32 images.
 //
-// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/googlenet_train_val.prototxt.template. Weights use Caffe's Xavier
-// initialisation, uniform in +-sqrt(3 / inputs). Biases start at 0.2, have twice the learning rate and do not decay. Auxiliary
-// classifiers after blocks 4a and 4d add their losses with weight 0.3 in training. The source has response norms; here any other --norm
-// follows every convolution and replaces its bias.
+// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/googlenet_train_val.prototxt.template. Weights
+// use Caffe's Xavier initialisation, uniform in +-sqrt(3 / inputs). Biases start at 0.2, have twice the learning
+// rate and do not decay. Auxiliary classifiers after blocks 4a and 4d add their losses with weight 0.3 in training.
+// The source has response norms; here any other --norm follows every convolution and replaces its bias.
 #include <algorithm>
 
 #include "bench/train/models/models.h"

@@ -31,7 +31,8 @@ struct Backend {
   bool is_reference = false;
 };
 
-/// The position of a forward pass in the run. It keys the layers' random numbers, so they do not depend on ranks or micro-batches.
+/// The position of a forward pass in the run. It keys the layers' random numbers,
+/// so they do not depend on ranks or micro-batches.
 struct Pass {
   bool is_evaluation = false;
   int worker = 0;

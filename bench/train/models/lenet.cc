@@ -1,13 +1,17 @@
 // The LeNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020), which is Caffe's
 // cifar10_full: three 5x5 convolutions of 32, 32 and 64 channels with 3/2 pooling in ceil mode, and one linear layer.
 //
-// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/{lenet,bnlenet,gnlenet}_train_val.prototxt.template.
-//   none         conv1 - max pool - ReLU - LRN;  conv2 - ReLU - average pool - LRN;  conv3 - ReLU - average pool;  linear
-//   batch, group conv1 - max pool - norm - ReLU; conv2 - norm - ReLU - average pool; conv3 - norm - ReLU - average pool;
-//                linear; convolutions without bias, norms without scale and shift, two groups
-// The response norm spans 3 channels (Caffe's default; the source comments out norm_region), with alpha 5e-5 and beta 0.75. The linear
-// bias never decays. With `none`, the biases of conv1, conv2 and the linear layer also have twice the learning rate, and the linear
-// weights have 250 times the weight decay.
+// Source: kevinhsieh/non_iid_dml,
+// apps/caffe/examples/cifar10/5parts/{lenet,bnlenet,gnlenet}_train_val.prototxt.template.
+//   none                                   batch, group
+//   conv1 - max pool - ReLU - LRN          conv1 - max pool - norm - ReLU
+//   conv2 - ReLU - average pool - LRN      conv2 - norm - ReLU - average pool
+//   conv3 - ReLU - average pool            conv3 - norm - ReLU - average pool
+//   linear                                 linear
+// With `batch` and `group`, convolutions have no bias, and norms have no scale and shift. There are two groups.
+// The response norm spans 3 channels (Caffe's default; the source comments out norm_region), with alpha 5e-5 and
+// beta 0.75. The linear bias never decays. With `none`, the biases of conv1, conv2 and the linear layer also have twice
+// the learning rate, and the linear weights have 250 times the weight decay.
 #include "bench/train/models/models.h"
 
 namespace skewbench::train {

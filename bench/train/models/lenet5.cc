@@ -3,7 +3,8 @@
 //   lenet5           the first convolution pads by 2; 61,706 parameters at 28x28x1. Source: Diyako754/DPA
 //   lenet5_unpadded  44,426 parameters. Source: SimpleCNNMNIST of Xtra-Computing/NIID-Bench
 //
-// Weights and biases start uniform in +-1/sqrt(fan-in), as in PyTorch. The sources have no norm; here one follows each convolution.
+// Weights and biases start uniform in +-1/sqrt(fan-in), as in PyTorch. The sources have no norm;
+// here one follows each convolution.
 #include <algorithm>
 
 #include "bench/train/models/models.h"
@@ -20,9 +21,8 @@ void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
     const bool has_norm = net.has_norm();
     at = net.conv_norm(name, at, {.channels = channels, .size = 5, .pad = pad, .relu = has_norm});
     at = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 2, .stride = 2});
-    return has_norm
-               ? at
-               : net.relu(name + ".relu", at);  // ReLU commutes with the maximum and has a quarter of the work after it
+    // ReLU commutes with the maximum and has a quarter of the work after it.
+    return has_norm ? at : net.relu(name + ".relu", at);
   };
 
   int at = stage("stage1", 0, 6, padding);

@@ -1,4 +1,5 @@
-// A network's construction and entry points. A training step enters at enqueue_gradient(), or on a device at enqueue_step().
+// A network's construction and entry points. A training step enters at enqueue_gradient(),
+// or on a device at enqueue_step().
 #include "bench/train/models/network.h"
 
 #include <algorithm>
@@ -141,9 +142,9 @@ void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages
       n, architecture_.couples_samples() ? n : architecture_.micro_batch,
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
-        network.gradient_of(
-            samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()), losses_.data(),
-            replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);  // a device adds to it later
+        // A device adds to the loss later.
+        network.gradient_of(samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()),
+                            losses_.data(), replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);
       },
       [&](int64_t first, int64_t count) {
         add_parts(first, count, 0, layout().statistics_begin(), gradient);

@@ -1,9 +1,10 @@
 // Runs a network on a batch: computes loss and gradient for a flat parameter vector, or evaluates it.
 //
-// If samples are independent (no batch norm, or a frozen one), a batch is split into micro-batches. Each runs forward and backward before
-// the next, so its activations stay in the cache, and each thread takes one. If batch norm needs the whole batch, threads split only the
-// convolutions and linear layers, which are most of the work. Gradients are always added in the same order, whatever the thread count. A
-// device splits a batch only to limit memory use. There, each stream has a copy of the network, and a micro-batch is one CUDA graph.
+// If samples are independent (no batch norm, or a frozen one), a batch is split into micro-batches.
+// Each runs forward and backward before the next, so its activations stay in the cache, and each thread takes one.
+// If batch norm needs the whole batch, threads split only the convolutions and linear layers,
+// which are most of the work. Gradients are always added in the same order, whatever the thread count. A device splits
+// a batch only to limit memory use. There, each stream has a copy of the network, and a micro-batch is one CUDA graph.
 #pragma once
 
 #include <algorithm>
@@ -62,8 +63,8 @@ struct LayerSeconds {
   double forward = 0, backward = 0;
 };
 
-/// One network serves all workers of a rank in turn. Results depend only on parameters, samples and position in the run, not on earlier
-/// calls. T is float; T = double always runs the references and exists for the gradient tests.
+/// One network serves all workers of a rank in turn. Results depend only on parameters, samples and position in the
+/// run, not on earlier calls. T is float; T = double always runs the references and exists for the gradient tests.
 template <class T>
 class BasicNetwork : public Task<T> {
  public:
@@ -95,12 +96,13 @@ class BasicNetwork : public Task<T> {
 
   int64_t bytes_per_stream(int64_t batch) const override;
 
-  /// Returns sum_i w_i loss_i / n and writes its gradient [layout().size()], with zero gaps. The range of a running statistic receives
-  /// the batch's mean or unbiased variance, or its current value if frozen. images is [n,h,w,c]; labels, weights and losses are [n], and
-  /// the last two may be null. Throws for n < 1 or a label out of range.
+  /// Returns sum_i w_i loss_i / n and writes its gradient [layout().size()], with zero gaps. The range of a running
+  /// statistic receives the batch's mean or unbiased variance, or its current value if frozen. images is [n,h,w,c];
+  /// labels, weights and losses are [n], and the last two may be null. Throws for n < 1 or a label out of range.
   double loss_and_gradient(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
                            const T* weights, T* gradient, T* losses);
-  /// The asynchronous form. `loss` is valid after settle() and must live until then. The samples may be reused immediately.
+  /// The asynchronous form. `loss` is valid after settle() and must live until then.
+  /// The samples may be reused immediately.
   void enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss);
   /// See Task::enqueue_step(). Returns false on the host, and for more than one micro-batch.
   bool enqueue_step(const LabelledImages<T>& samples, T* gradient, sgd::BasicStep<T> update, double& loss);
@@ -112,19 +114,21 @@ class BasicNetwork : public Task<T> {
   bool enqueue_step(const Batch& batch, T* gradient, const sgd::BasicStep<T>& update, double& loss) override;
   Evaluation evaluate(const T* parameters, const Batch& samples) override;
 
-  // Split learning (Architecture::cut) takes three calls per batch, without micro-batches. No other call may come between them. Each
-  // writes only the gradient tensors of its own layers. They must not be called inside Queue::take_turns().
+  // Split learning (Architecture::cut) takes three calls per batch, without micro-batches.
+  // No other call may come between them. Each writes only the gradient tensors of its own layers.
+  // They must not be called inside Queue::take_turns().
 
   /// Returns the activation at the cut, [count, size].
   const T* forward_to(int cut, const T* parameters, const LabelledImages<T>& samples);
-  /// Runs the layers after the cut, forward and backward. Returns the gradient at the cut. `loss` is valid after settle().
+  /// Runs the layers after the cut, forward and backward. Returns the gradient at the cut.
+  /// `loss` is valid after settle().
   const T* learn_from(int cut, const T* parameters, const T* activation, const LabelledImages<T>& labels, T* gradient,
                       double& loss);
   /// Backpropagates that gradient through the layers before the cut.
   void backward_from(int cut, const T* cut_gradient, int64_t count, T* gradient);
 
-  /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any. `hits` is null, or receives [n]
-  /// whether each sample was classified correctly.
+  /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any.
+  /// `hits` is null, or receives [n] whether each sample was classified correctly.
   Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels,
                       uint8_t* hits = nullptr);
 
@@ -195,8 +199,8 @@ class BasicNetwork : public Task<T> {
   InputTransform transform_;
   Backend backend_;
   std::unique_ptr<DeviceTransfers<T>> transfers_;  // null on the host
-  Buffer<softmax_cross_entropy::Evaluation> results_{
-      memory(), std::ssize(architecture_.nodes())};  // [node]; 0 except for classifiers
+  // [node]; 0 except for classifiers.
+  Buffer<softmax_cross_entropy::Evaluation> results_{memory(), std::ssize(architecture_.nodes())};
   Buffer<T> mean_, scale_;
   std::vector<Node> nodes_;
   std::vector<Buffer<T>> activations_;

@@ -1,4 +1,5 @@
-// Runs a network's passes on a device's streams, as routines and CUDA graphs. Part of network.cc, which instantiates these templates.
+// Runs a network's passes on a device's streams, as routines and CUDA graphs.
+// Part of network.cc, which instantiates these templates.
 #pragma once
 
 #include "bench/train/models/device_transfers.h"
@@ -12,8 +13,8 @@ void BasicNetwork<T>::settle() {
   for (const auto& other : on_other_streams_) other.second->settle();
 }
 
-/// Calls work(samples) with the samples in the backend's memory. On a device, the upload, work(), the update and the download form one
-/// routine, so work() may depend only on the job, the samples and the layers' parameters.
+/// Calls work(samples) with the samples in the backend's memory. On a device, the upload, work(), the update and the
+/// download form one routine, so work() may depend only on the job, the samples and the layers' parameters.
 template <class T>
 template <class Action>
 void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
@@ -65,7 +66,8 @@ BasicNetwork<T>& BasicNetwork<T>::on_stream() {
   return *on_other_streams_[turn];
 }
 
-// Counts the activations and the gradient twice, to allow for activation gradients, workspaces and the gradient of a micro-batch.
+// Counts the activations and the gradient twice, to allow for activation gradients,
+// workspaces and the gradient of a micro-batch.
 template <class T>
 int64_t BasicNetwork<T>::bytes_per_stream(int64_t batch) const {
   const int64_t samples = architecture_.couples_samples() ? batch : std::min(batch, architecture_.micro_batch);

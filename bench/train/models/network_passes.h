@@ -1,4 +1,5 @@
-// A network's forward pass, loss and backward pass, layer by layer. Part of network.cc, which instantiates these templates.
+// A network's forward pass, loss and backward pass, layer by layer.
+// Part of network.cc, which instantiates these templates.
 #pragma once
 
 #include <chrono>
@@ -82,7 +83,8 @@ void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
   backend_.run(elementwise::BasicAdd<T>{count, sum, term, sum});
 }
 
-/// The training loss. Adds it to `loss` (on a device, settle() does) and writes the gradient of the classifier's logits.
+/// The training loss.
+/// Adds it to `loss` (on a device, settle() does) and writes the gradient of the classifier's logits.
 template <class T>
 void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses,
                                double& loss) {

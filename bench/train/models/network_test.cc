@@ -77,8 +77,8 @@ TEST(Network, InitialParametersAreAsPublished) {
   EXPECT_NE(parameters, again);
   const Tensor &second = net.layout().tensor(2), &third = net.layout().tensor(4);  // the same deviation, other draws
   EXPECT_NE(parameters[static_cast<std::size_t>(second.offset)], parameters[static_cast<std::size_t>(third.offset)]);
-  const double deviations[] = {1e-4, 0, 0.01, 0,
-                               0.01, 0, 0.01, 0};  // weight, bias of three convolutions and the linear layer
+  // Weight, bias of three convolutions and the linear layer.
+  const double deviations[] = {1e-4, 0, 0.01, 0, 0.01, 0, 0.01, 0};
   int64_t next = 0;
   for (std::size_t t = 0; t < net.layout().tensors().size(); ++t) {
     const Tensor& tensor = net.layout().tensors()[t];
@@ -93,11 +93,11 @@ TEST(Network, InitialParametersAreAsPublished) {
   }
 }
 
-// Central differences with the double reference. If the left and right slopes differ, the step crosses a kink of a ReLU or a maximum.
-// Such coordinates are skipped, but must be rare.
+// Central differences with the double reference. If the left and right slopes differ,
+// the step crosses a kink of a ReLU or a maximum. Such coordinates are skipped, but must be rare.
 TEST(Network, GradientMatchesFiniteDifferences) {
-  constexpr double kStep =
-      1e-7;  // a ResNet has 40,000 ReLUs; with a larger step, a tenth of the coordinates would cross a kink
+  // A ResNet has 40,000 ReLUs; with a larger step, a tenth of the coordinates would cross a kink.
+  constexpr double kStep = 1e-7;
   constexpr int kCoordinates = 2;  // per tensor
   int64_t checked = 0, kinks = 0;
   for (const Case& c : kTiny) {
@@ -179,7 +179,8 @@ TEST(Network, GapsOfTheGradientAreZero) {
   }
 }
 
-// Only the order of additions differs: of gradients over micro-batches, and of sums inside a plan for another batch size.
+// Only the order of additions differs: of gradients over micro-batches,
+// and of sums inside a plan for another batch size.
 TEST(Network, MicroBatchesChangeOnlyTheRounding) {
   for (const Case& c : kReal) {
     if (architecture_of(c).couples_samples()) continue;
@@ -249,8 +250,8 @@ TEST(Network, EvaluationAgreesWithTraining) {
     const HostResult<float> result = run(network, parameters, samples, false);
     double tolerance = 1e-5;
     if (network.architecture().couples_samples() && !network.architecture().couples_evaluated_samples()) {
-      // With the batch statistics as running ones, evaluation equals training except for the variance's factor 1 + 1 / (rows - 1). These
-      // cases have at least 9 * 16 rows.
+      // With the batch statistics as running ones, evaluation equals training except for the variance's
+      // factor 1 + 1 / (rows - 1). These cases have at least 9 * 16 rows.
       std::copy(result.gradient.begin() + network.layout().statistics_begin(), result.gradient.end(),
                 parameters.begin() + network.layout().statistics_begin());
       tolerance = 0.05;
@@ -282,7 +283,8 @@ TEST(Network, EvaluationTakesEachSampleByItself) {
 }
 
 TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
-  // With an identity filter, the input of LeNet's first norm is the maximum of each pooling window, which is easy to compute here.
+  // With an identity filter, the input of LeNet's first norm is the maximum of each pooling window,
+  // which is easy to compute here.
   const Case c{"lenet", "batch", {12, 12, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   AlignedVector<float> parameters = random_parameters<float>(network.layout(), 9);

@@ -1,4 +1,5 @@
-// Splits a network's batch over threads, and adds the gradients in a fixed order. Part of network.cc, which instantiates these templates.
+// Splits a network's batch over threads, and adds the gradients in a fixed order.
+// Part of network.cc, which instantiates these templates.
 #pragma once
 
 #include <omp.h>
@@ -27,14 +28,15 @@ void BasicNetwork<T>::in_parallel(int64_t count, Action action) {
   if (error) std::rethrow_exception(error);
 }
 
-/// Splits the samples into parts of `step` and calls part(thread, first sample, count) in rounds of one part per thread. After each
-/// round, after(begin, end) receives the range of threads whose results must be added to those of the first part.
+/// Splits the samples into parts of `step` and calls part(thread, first sample, count) in rounds of one part
+/// per thread. After each round, after(begin, end) receives the range of threads whose results must be added to
+/// those of the first part.
 template <class T>
 template <class Part, class After>
 void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After after) {
   const int64_t parts = (samples + step - 1) / step;
-  const int64_t threads =
-      omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);  // in a nested call the replicas are busy
+  // In a nested call the replicas are busy.
+  const int64_t threads = omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);
   for (int64_t done = 0; done < parts; done += threads) {
     const int64_t count = std::min(threads, parts - done);
     in_parallel(count, [&](int64_t thread) {
@@ -45,7 +47,8 @@ void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After a
   }
 }
 
-/// Adds [begin, end) of the part_ of threads first .. count-1 to `gradient`, in that order. Running statistics come from the first part.
+/// Adds [begin, end) of the part_ of threads first .. count-1 to `gradient`, in that order.
+/// Running statistics come from the first part.
 template <class T>
 void BasicNetwork<T>::add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient) {
   if (first == count) return;

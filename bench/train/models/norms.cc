@@ -71,15 +71,16 @@ struct EvoNorm : Layer<T>, LayerContext {
   bool gradient_in_place() const override { return true; }
 };
 
-/// EvoNorm always has a scale and a shift, and replaces the ReLU. Its kernels take no residual, so a separate layer adds it.
+/// EvoNorm always has a scale and a shift, and replaces the ReLU.
+/// Its kernels take no residual, so a separate layer adds it.
 int append_evo_norm(Architecture& net, const std::string& name, int input, const NormOptions& options) {
   evo_norm::check(evo_norm_problem(net.shape(input)));
   const int output = net.add_norm(name, input, {.affine = true}, kFactory<EvoNorm>, Statistics::per_sample);
   return options.residual < 0 ? output : net.relu(name + ".join", output, options.residual);
 }
 
-/// The schedule of kevinhsieh/non_iid_dml (5parts/brnlenet_train_val), scaled from its 64,000 steps to the run. It is plain batch norm
-/// for 20,000 steps. The limit of r then rises to 4 by step 40,000, and that of d to 6 by step 30,000.
+/// The schedule of kevinhsieh/non_iid_dml (5parts/brnlenet_train_val), scaled from its 64,000 steps to the run. It is
+/// plain batch norm for 20,000 steps. The limit of r then rises to 4 by step 40,000, and that of d to 6 by step 30,000.
 batch_norm::RenormLimits renorm_limits(double progress) {
   const auto ramp = [progress](double begin, double end) {
     return std::clamp((64000 * progress - begin) / (end - begin), 0.0, 1.0);
@@ -153,8 +154,8 @@ int append_batch_norm(Architecture& net, const std::string& name, int input, con
   return net.add_norm(name, input, options, kFactory<BatchNorm>, statistics);
 }
 
-/// Follows epfml/quasi-global-momentum. Its batch norms evaluate with batch statistics, so accuracy depends on how the test samples
-/// are grouped into batches of 32.
+/// Follows epfml/quasi-global-momentum. Its batch norms evaluate with batch statistics,
+/// so accuracy depends on how the test samples are grouped into batches of 32.
 int append_evo_norm_first(Architecture& net, const std::string& name, int input, const NormOptions& options) {
   const bool precedes_relu = options.relu && options.residual < 0;
   return precedes_relu ? append_evo_norm(net, name, input, options)

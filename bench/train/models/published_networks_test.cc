@@ -1,4 +1,5 @@
-// Tests of the papers' networks, which are too large to check tensor by tensor, and of layers that depend on the position in the run.
+// Tests of the papers' networks, which are too large to check tensor by tensor,
+// and of layers that depend on the position in the run.
 #include <cstdlib>
 
 #include "bench/train/models/network.h"
@@ -22,7 +23,8 @@ INSTANTIATE_TEST_SUITE_P(Smallest, PublishedNetworks, testing::ValuesIn(kPublish
 
 int64_t few(const Case& c) { return architecture_of(c).couples_samples() ? 3 : 1; }
 
-// Checks one directional derivative. The random direction is scaled so that all tensors contribute equally, so an error in any shows.
+// Checks one directional derivative. The random direction is scaled so that all tensors contribute equally,
+// so an error in any shows.
 TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
   const Case& c = GetParam();
   BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
@@ -154,7 +156,8 @@ TEST(AuthorsRules, Resnet152OfScadles) {
   });
 }
 
-/// The convolutions of all models at the sizes of the suite's datasets, each once. A layer with a norm has neither bias nor ReLU.
+/// The convolutions of all models at the sizes of the suite's datasets, each once.
+/// A layer with a norm has neither bias nor ReLU.
 std::vector<ConvLayer> convolutions_of_all_models() {
   std::vector<ConvLayer> layers;
   for (const Model& model : model_table())
@@ -174,7 +177,8 @@ std::vector<ConvLayer> convolutions_of_all_models() {
   return layers;
 }
 
-// oneDNN's reference kernels take over 100 ms a call. The sizes are a micro-batch, what --batch 9 leaves over, and a whole batch.
+// oneDNN's reference kernels take over 100 ms a call. The sizes are a micro-batch, what --batch 9 leaves over,
+// and a whole batch.
 TEST(Convolutions, NoModelGetsAReferenceKernel) {
   for (const ConvLayer& layer : convolutions_of_all_models()) {
     const conv2d::Problem& of = layer.problem;

@@ -1,16 +1,17 @@
-// Residual networks (He et al., 2016). A basic block has two 3x3 convolutions. A bottleneck block has a 1x1, a 3x3 and a 1x1 with four
-// times the channels. If a block changes the shape, its shortcut is a 1x1 convolution with a norm.
+// Residual networks (He et al., 2016). A basic block has two 3x3 convolutions. A bottleneck block has a 1x1, a 3x3 and
+// a 1x1 with four times the channels. If a block changes the shape, its shortcut is a 1x1 convolution with a norm.
 //
-//   resnet20           for 32x32 images, as the quasi-global momentum and RelaySum papers train it: 16, 32 and 64 channels, three blocks
-//                      each. epfml/relaysgd, tasks/models/resnet20.py (from epfml/ChocoSGD); group norm of two groups from
-//                      epfml/quasi-global-momentum
-//   resnet18, 50, 152  torchvision's: 11,689,512, 25,557,032 and 60,192,808 parameters with 1,000 classes. Images below 64 pixels
-//                      would be 1x1 after half of the network: they get a 3x3 stem without pooling, 7,680 weights fewer at 3 channels
-//   resnet152_scadles  torchvision's unchanged, as the ScaDLES paper trains it on CIFAR-10: the 7x7 stem with pooling for every image, and
-//                      1,000 outputs however few classes there are
-// Convolutions have no bias and start as N(0, sqrt(2 / (k * k * output channels))). Norms start at scale 1 and shift 0. The linear layer
-// and its bias start uniform in +-1/sqrt(fan-in), as in PyTorch. `--norm none` is our addition: it gives each convolution a
-// zero-initialised bias instead.
+//   resnet20           for 32x32 images, as the quasi-global momentum and RelaySum papers train it: 16, 32 and 64
+//                      channels, three blocks each. epfml/relaysgd, tasks/models/resnet20.py (from epfml/ChocoSGD);
+//                      group norm of two groups from epfml/quasi-global-momentum
+//   resnet18, 50, 152  torchvision's: 11,689,512, 25,557,032 and 60,192,808 parameters with 1,000 classes.
+//                      Images below 64 pixels would be 1x1 after half of the network:
+//                      they get a 3x3 stem without pooling, 7,680 weights fewer at 3 channels
+//   resnet152_scadles  torchvision's unchanged, as the ScaDLES paper trains it on CIFAR-10:
+//                      the 7x7 stem with pooling for every image, and 1,000 outputs however few classes there are
+// Convolutions have no bias and start as N(0, sqrt(2 / (k * k * output channels))).
+// Norms start at scale 1 and shift 0. The linear layer and its bias start uniform in +-1/sqrt(fan-in), as in PyTorch.
+// `--norm none` is our addition: it gives each convolution a zero-initialised bias instead.
 #include <algorithm>
 #include <cmath>
 #include <initializer_list>
@@ -71,8 +72,9 @@ void resnet152_scadles(Architecture& net, int classes) {
   residual(net, kOutputs, 64, {3, 8, 36, 3}, true, 8, Stem::always_7x7);
 }
 
-// Micro-batch sizes were measured at 32x32x3. ResNet-20 (1 MB of activations per sample): 16 is 5 % slower than 4, and 1 is 11 % slower.
-// ResNet-18: 4 takes 1.6 times as long as 8, and 16 takes 1.3 times. The deeper networks reuse its size.
+// Micro-batch sizes were measured at 32x32x3. ResNet-20 (1 MB of activations per sample):
+// 16 is 5 % slower than 4, and 1 is 11 % slower. ResNet-18: 4 takes 1.6 times as long as 8, and 16 takes 1.3 times.
+// The deeper networks reuse its size.
 const RegisteredModel kResnet20(
     {"resnet20", "20-layer residual network of 16, 32 and 64 channels, as in the quasi-global momentum paper",
      [](Architecture& net, int classes) { residual(net, classes, 16, {3, 3, 3}, false, 4); }});

@@ -1,7 +1,7 @@
 // The ResNet-20 of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020): 280,938 parameters.
 //
-// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/resnet20_train_val.prototxt.template. It has the stages of resnet20
-// (resnet.cc), but differs from it:
+// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/resnet20_train_val.prototxt.template.
+// It has the stages of resnet20 (resnet.cc), but differs from it:
 //   - No ReLU follows the additions.
 //   - A shortcut that halves the image is a 2x2 convolution.
 //   - Convolutions have a bias, although a norm follows. Biases start at 0 and do not decay.

@@ -1,4 +1,5 @@
-// Counts the stream operations and the memory traffic of a training step. Only kernels/cuda_on_cpu can count, so a GPU skips these tests.
+// Counts the stream operations and the memory traffic of a training step.
+// Only kernels/cuda_on_cpu can count, so a GPU skips these tests.
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>
 
@@ -20,8 +21,8 @@ struct StepCounts {
   uint64_t distinct_bytes = 0, requested_bytes = 0;
 };
 
-/// Counts a worker's second step, from the upload of an augmented, weighted batch to the update with momentum. The first step allocates.
-/// Bytes are counted only if the kernels are executed.
+/// Counts a worker's second step, from the upload of an augmented, weighted batch to the update with momentum.
+/// The first step allocates. Bytes are counted only if the kernels are executed.
 StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses_graphs = false) {
   device::Queue queue;
   queue.use_graphs(uses_graphs);
@@ -58,16 +59,16 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses
   return counts;
 }
 
-/// The traffic of a residual network if every operation reads each input once and writes each output once. Leaves out the statistics of
-/// norms, the images as bytes and the loss.
+/// The traffic of a residual network if every operation reads each input once and writes each output once.
+/// Leaves out the statistics of norms, the images as bytes and the loss.
 double least_bytes(const Architecture& network, int64_t n) {
   int64_t floats = network.shape(0).size();  // per sample
   for (const LayerNode& node : network.nodes()) {
     const int64_t x = network.shape(node.input).size(), y = network.shape(node.output).size();
     if (const auto* norm = std::get_if<NormLayer>(&node.kind)) {
       floats += (norm->relu ? 6 : 5) * y;  // x, y; x, dy, dx and the ReLU's y
-      if (node.residual >= 0)
-        floats += 3 * y;  // the residual; its gradient, written here and read where the two paths split
+      // The residual; its gradient, written here and read where the two paths split.
+      if (node.residual >= 0) floats += 3 * y;
     } else {
       const auto* conv = std::get_if<ConvLayer>(&node.kind);
       const int64_t used = conv && conv->problem.r == 1 ? x / (conv->problem.stride * conv->problem.stride) : x;

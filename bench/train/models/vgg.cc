@@ -1,10 +1,13 @@
-// VGG-11 and VGG-19 (Simonyan and Zisserman, 2015): stages of 3x3 convolutions with ReLU, each followed by 2x2 max pooling.
+// VGG-11 and VGG-19 (Simonyan and Zisserman, 2015): stages of 3x3 convolutions with ReLU,
+// each followed by 2x2 max pooling.
 //
-//   vgg11           epfml/quasi-global-momentum, code/pcode/models/vgg.py, without norm. 9,750,922 parameters at 32x32x3
+//   vgg11           epfml/quasi-global-momentum, code/pcode/models/vgg.py, without norm.
+//                   9,750,922 parameters at 32x32x3
 //   vgg11_half      vgg_scaling 8 there: half as many channels, and one linear layer
 //   vgg11_relaysum  epfml/relaysgd: vgg11, but the biases of its convolutions start at 0
-//   vgg19           torchvision's: 143,667,240 parameters at 224x224x3 and 1,000 classes. torchvision pools smaller images to 7x7 pixels
-//                   before the linear layers, which for 32x32 repeats a single pixel 49 times; here that pixel is used once
+//   vgg19           torchvision's: 143,667,240 parameters at 224x224x3 and 1,000 classes.
+//                   torchvision pools smaller images to 7x7 pixels before the linear layers,
+//                   which for 32x32 repeats a single pixel 49 times; here that pixel is used once
 // A norm follows each convolution and replaces its bias. Pooling uses ceil mode, so sizes such as 28x28 work too.
 #include <algorithm>
 #include <cmath>
@@ -18,7 +21,8 @@ Initial uniform(int64_t inputs) {
   return {Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))};
 }  // torch's default
 
-/// `depths` lists the convolutions per stage; the first stage has `width` channels. Biases start at 0 unless random_bias is set.
+/// `depths` lists the convolutions per stage; the first stage has `width` channels.
+/// Biases start at 0 unless random_bias is set.
 int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, bool random_bias) {
   // On small images the filters outweigh the activations, and each micro-batch reads them from memory.
   net.micro_batch = net.shape(0).h <= 32 ? 32 : 16;

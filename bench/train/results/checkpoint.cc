@@ -270,8 +270,8 @@ Past Checkpoints::read(const StateTable& state) {
   for (std::string* text : {&format, &case_string, &program, &saved_data}) stream.transfer(*text);
   REQUIRE(case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path, case_string,
           identity_.case_string);
-  const std::string saved_sources =
-      saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));  // they follow the hash
+  // The sources follow the hash.
+  const std::string saved_sources = saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));
   saved_data.resize(saved_data.size() - saved_sources.size());
   const std::string edited = first_changed_source(saved_sources, identity_.sources(saved_sources));
   std::string changed = program != identity_.program

@@ -1,7 +1,7 @@
 // Checkpoints hold the full state of a run, so that it can resume on any number of ranks with bit-identical results.
 //
-// NAME.step-N.checkpoint, next to NAME.h5, is the state after N steps. It is written atomically. The last two are kept in case one is
-// damaged. Rank 0 does all I/O. The other ranks send it their parts array by array, in worker order.
+// NAME.step-N.checkpoint, next to NAME.h5, is the state after N steps. It is written atomically. The last two are kept
+// in case one is damaged. Rank 0 does all I/O. The other ranks send it their parts array by array, in worker order.
 #pragma once
 
 #include <functional>
@@ -46,8 +46,9 @@ class Checkpoints {
   Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
               const exchange::Communicator& communicator);
 
-  /// Collective. Loads the latest intact checkpoint into `state`. Returns its progress, including rows written after it, or step 0 if
-  /// there is none. Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.
+  /// Collective. Loads the latest intact checkpoint into `state`.
+  /// Returns its progress, including rows written after it, or step 0 if there is none.
+  /// Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.
   Past read(const StateTable& state);
 
   /// Collective. Writes a checkpoint and keeps the last two. On failure, returns the reason and keeps the earlier ones.

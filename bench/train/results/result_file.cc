@@ -86,8 +86,8 @@ ResultFile::ResultFile(const std::string& path, const RunDescription& descriptio
 
   const auto previous = rows.empty() ? std::nullopt : read_rows(paths_.running, attributes_.at("environment/build"));
   if (previous && previous->size() <= rows.size()) {
-    std::filesystem::rename(partial.path(),
-                            paths_.running);  // atomic, so that a kill cannot hide these rows from the next run
+    // Atomic, so that a kill cannot hide these rows from the next run.
+    std::filesystem::rename(partial.path(), paths_.running);
   } else {
     move_interrupted_aside(paths_);
     rename_without_overwriting(partial.path(), paths_.running);

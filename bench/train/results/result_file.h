@@ -1,5 +1,5 @@
-// The result of a training run, written by rank 0. Rows go to NAME.running.txt, which survives a kill and also serves as the lock.
-// NAME.h5 is written once, at the end. See results/schema.md.
+// The result of a training run, written by rank 0. Rows go to NAME.running.txt,
+// which survives a kill and also serves as the lock. NAME.h5 is written once, at the end. See results/schema.md.
 #pragma once
 
 #include <array>
@@ -60,8 +60,9 @@ struct EdgeRow {
 
 class ResultFile {
  public:
-  /// Atomically creates NAME.running.txt for `path` = NAME.h5, with the `rows` of a resumed run. Throws as require_startable() does.
-  /// The file of a dead process is replaced if `rows` covers it, and is moved aside otherwise.
+  /// Atomically creates NAME.running.txt for `path` = NAME.h5, with the `rows` of a resumed run.
+  /// Throws as require_startable() does. The file of a dead process is replaced if `rows` covers it,
+  /// and is moved aside otherwise.
   ResultFile(const std::string& path, const RunDescription& description, const std::vector<EvaluationRow>& rows = {});
 
   const RunDescription& description() const { return run_; }
@@ -72,7 +73,8 @@ class ResultFile {
   /// Appends the vectors of all workers after one step, [n, d]. They appear only in NAME.h5.
   void append_trajectory(std::span<const double> vectors);
 
-  /// Returns the path of the HDF5 file that finish() will complete and rename. The first call creates it. Callers may add groups.
+  /// Returns the path of the HDF5 file that finish() will complete and rename. The first call creates it.
+  /// Callers may add groups.
   const std::string& unfinished_hdf5();
 
   /// Sets an attribute of the group `environment` for NAME.h5.
@@ -80,7 +82,8 @@ class ResultFile {
     attributes_["environment/" + name] = value;
   }
 
-  /// Writes NAME.h5 atomically and removes the text file. Throws, and keeps the text file, if NAME.h5 exists or cannot be written.
+  /// Writes NAME.h5 atomically and removes the text file. Throws, and keeps the text file,
+  /// if NAME.h5 exists or cannot be written.
   /// `verdict` is PASSED or DIVERGED. `warning` is appended to the attribute environment/warning.
   void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges,
               const std::string& warning = "");

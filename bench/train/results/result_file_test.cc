@@ -31,8 +31,8 @@ TEST_F(ResultFileTest, KilledAtAnyMomentKeepsEveryFinishedRow) {
       file.finish("PASSED", "", {});
     });
     int finished = 0;
-    for (int r = 0; r < trial % 3 * 100; ++r)
-      finished = child.next_report();  // kill during creation, appending or finishing
+    // Kill during creation, appending or finishing.
+    for (int r = 0; r < trial % 3 * 100; ++r) finished = child.next_report();
     std::this_thread::sleep_for(std::chrono::microseconds(random.below(trial % 3 == 2 ? 15'000 : 500)));
     child.kill_and_wait();
     const int rows = fs::exists(path) ? check_hdf5_rows(path) : fs::exists(running) ? check_text_rows(running) : 0;

@@ -16,8 +16,8 @@ struct ResultPaths {
   std::string running;   ///< FOLDER/NAME.running.txt
 };
 
-/// Throws if the folder is missing or read-only, the result exists, or the text file is foreign or belongs to a live process.
-/// Has no side effects, so it can be called before the expensive set-up.
+/// Throws if the folder is missing or read-only, the result exists, or the text file is foreign or belongs to a live
+/// process. Has no side effects, so it can be called before the expensive set-up.
 void require_startable(const ResultPaths& paths);
 
 /// Renames the text file of a dead process, if any, to FOLDER/NAME.interrupted-N.txt with the first free N >= 1.

@@ -39,7 +39,8 @@ std::string trace_event(std::size_t rank, const exchange::PhaseSpan& span) {
                      rank + 1, exchange::name_of(span.phase), start, end - start, span.step + 1);
 }
 
-/// The case is a process, and each rank is one of its threads. Ids start at 1, because Perfetto reserves 0 for the idle task.
+/// The case is a process, and each rank is one of its threads.
+/// Ids start at 1, because Perfetto reserves 0 for the idle task.
 void write_trace_file(const std::string& path, const std::string& case_string, const SpansOfRanks& spans) {
   const PartialFile partial(trace_folder(path));
   std::ofstream file(partial.path());

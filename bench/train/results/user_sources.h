@@ -10,12 +10,14 @@ namespace skewbench::train {
 
 class PythonProcess;
 
-/// Collective. Returns a word for each file that any rank has read so far, sorted, each after a blank. The files of an `earlier` such
-/// text count as read, with their present content. `processes` are this rank's; null pointers are skipped.
+/// Collective. Returns a word for each file that any rank has read so far, sorted, each after a blank.
+/// The files of an `earlier` such text count as read, with their present content.
+/// `processes` are this rank's; null pointers are skipped.
 std::string gather_user_sources(const exchange::Communicator& communicator,
                                 const std::vector<PythonProcess*>& processes, const std::string& earlier);
 
-/// Returns the path of the first file of `earlier` that `present` lacks or has with another content, or "". Files may have moved.
+/// Returns the path of the first file of `earlier` that `present` lacks or has with another content, or "".
+/// Files may have moved.
 std::string first_changed_source(const std::string& earlier, const std::string& present);
 
 }  // namespace skewbench::train

@@ -29,8 +29,8 @@ class CoreShare {
   double start_ = now(), processor_start_ = processor_seconds();
 };
 
-/// Returns the core's FLOP/s with its widest registers: the best 0.5 ms burst within 0.25 s. In a shorter window, other work on the core
-/// could slow every burst.
+/// Returns the core's FLOP/s with its widest registers: the best 0.5 ms burst within 0.25 s.
+/// In a shorter window, other work on the core could slow every burst.
 double fma_peak();
 
 inline constexpr double kQuietShare = 0.98;  ///< a lower CPU share makes timings unreliable

@@ -1,4 +1,5 @@
-// Times training on a GPU. Whole steps are timed by the host's clock, as a user experiences them, and their phases by CUDA events.
+// Times training on a GPU. Whole steps are timed by the host's clock, as a user experiences them,
+// and their phases by CUDA events.
 #include <fmt/format.h>
 
 #include <array>
@@ -18,7 +19,8 @@ namespace {
 constexpr double kRepetitionSeconds = 0.1;
 constexpr int kWarmUps = 3;  // the first step chooses versions, and the next two capture graphs
 
-// Relative errors of a whole batch's gradient. Rounding flips some ReLUs, so the error is about the square root of the rounding error.
+// Relative errors of a whole batch's gradient. Rounding flips some ReLUs, so the error is about the square root
+// of the rounding error.
 constexpr double kFloatTolerance = 0.02, kTf32Tolerance = 0.25;
 
 enum Phase { kForward, kBackward, kUpdate, kMix, kPhases };
@@ -37,7 +39,8 @@ class DeviceRun {
   const device::Queue& queue() const { return *trainer_.queue(); }
   bool has_diverged() { return ctx_.diverged().has_value(); }
 
-  /// Compares with the host's kernels, because versions depend on the batch size and the references are too slow for a whole batch.
+  /// Compares with the host's kernels, because versions depend on the batch size and the references are too
+  /// slow for a whole batch.
   bool has_right_gradient() {
     const auto host = make_task<float>(settings_, data_.dataset);
     const double tolerance = settings_.options.text("precision") == "tf32" ? kTf32Tolerance : kFloatTolerance;
@@ -58,8 +61,8 @@ class DeviceRun {
     return (now() - start) / static_cast<double>(steps * (is_alone ? 1 : ctx_.workers()));
   }
 
-  /// Times one worker's phases on one stream, without a graph. A delay kernel holds the stream while the host enqueues them, so that
-  /// launches do not count. Call it after a whole step.
+  /// Times one worker's phases on one stream, without a graph. A delay kernel holds the stream while the host enqueues
+  /// them, so that launches do not count. Call it after a whole step.
   Phases time_phases() {
     const device::Stream stream = queue().stream();
     std::deque<device::Event> events(1);
@@ -90,8 +93,8 @@ class DeviceRun {
   }
 
  private:
-  static constexpr int64_t kLongestHold =
-      1 << 23;  // tens of milliseconds; no delay helps if the launches fill CUDA's queue
+  // Tens of milliseconds; no delay helps if the launches fill CUDA's queue.
+  static constexpr int64_t kLongestHold = 1 << 23;
 
   void gradient() { ctx_.train(0, ctx_.x(0), ctx_.gradient()); }
   void update() { ctx_.step_of(ctx_.optimizer(), ctx_.x(0), ctx_.gradient(), ctx_.x(0), {momentum_(0)}); }

@@ -1,5 +1,6 @@
-// Measures the FMA peak in assembly, with the core's widest registers. Compiled loops could report half of it: GCC prefers narrower
-// registers on Intel cores with AVX-512, and a build may target an older instruction set than oneDNN uses at run time.
+// Measures the FMA peak in assembly, with the core's widest registers.
+// Compiled loops could report half of it: GCC prefers narrower registers on Intel cores with AVX-512,
+// and a build may target an older instruction set than oneDNN uses at run time.
 #include "bench/train/speed/clock.h"
 
 #ifdef __aarch64__

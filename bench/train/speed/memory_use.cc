@@ -40,8 +40,8 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
   sums[kState] = static_cast<double>(ctx.state().bytes());
   sums[kBuffers] = static_cast<double>(ctx.exchange().buffer_bytes());
   sums[kSamples] = static_cast<double>(data.dataset.train.bytes().size() + data.dataset.test.bytes().size());
-  const Verdict checked =
-      check_gradient(ctx, settings);  // allocates a second network, so it comes after reading the peak
+  // Allocates a second network, so it comes after reading the peak.
+  const Verdict checked = check_gradient(ctx, settings);
   sums[kFaults] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sums.data(), kCount, MPI_DOUBLE, MPI_SUM, communicator.handle()));
 

@@ -21,7 +21,8 @@
 namespace skewbench::train {
 namespace {
 
-/// The name and the arguments of the function of jobs/measure/pytorch_steps.py that makes a layer, as members of a JSON object.
+/// The name and the arguments of the function of jobs/measure/pytorch_steps.py that makes a layer,
+/// as members of a JSON object.
 template <class Kind>
 std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
   if constexpr (std::is_same_v<Kind, ConvLayer>)

@@ -21,8 +21,8 @@ constexpr double kLongestRatio = 1.05;  // time per sample with several workers 
 constexpr double kMostOwnWork = 0.10;   // an algorithm's overhead, as a fraction of a step
 constexpr double kRepetitionSeconds = 0.2;
 
-const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60},
-                                                       {"lenet", 0.55}};  // minimum fractions of the peak
+// Minimum fractions of the peak.
+const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60}, {"lenet", 0.55}};
 
 // The phases of a worker's step. kRest is the data feed and all unattributed time.
 enum Phase { kForward, kBackward, kUpdate, kExchange, kWait, kMix, kRest, kPhases };

@@ -17,8 +17,8 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
   const Memory memory = task.memory().on_device() ? task.memory() : Memory();
   Buffer<float> gradient(memory, std::ssize(got));
   const int64_t bytes = std::ssize(got) * int64_t{sizeof(float)};
-  if (memory.on_device())
-    task.loss_and_gradient(parameters, batch, gradient.data());  // only later calls use the graph that is timed
+  // Only later calls use the graph that is timed.
+  if (memory.on_device()) task.loss_and_gradient(parameters, batch, gradient.data());
   memory.zero(gradient.data(), bytes);
   const double loss = task.loss_and_gradient(parameters, batch, gradient.data());
   memory.download(got.data(), gradient.data(), bytes);
@@ -29,8 +29,8 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
     error += std::pow(static_cast<double>(got[i]) - want[i], 2);
     length += std::pow(static_cast<double>(want[i]), 2);
   }
-  const bool is_finite =
-      std::isfinite(wanted_loss) && std::isfinite(length);  // infinity would pass any relative tolerance
+  // Infinity would pass any relative tolerance.
+  const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);
   return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= tolerance / 10 * std::fabs(wanted_loss) &&
          std::sqrt(error) <= tolerance * std::sqrt(length);
 }

@@ -13,10 +13,10 @@ class Absence {
   Absence() = default;  ///< nobody is ever absent
   /// Parses one of these, and throws for anything else:
   ///   none
-  ///   random:ON:OFF  each worker is online and offline in turn, for geometric numbers of steps with these means. It starts offline with
-  ///                  the probability OFF / (ON + OFF).
-  ///   file:PATH      a CSV file with the columns worker,from,until. The worker misses the steps from <= step < until, counted from 0.
-  ///                  Without `until` it never returns.
+  ///   random:ON:OFF  each worker is online and offline in turn, for geometric numbers of steps with these means.
+  ///                  It starts offline with the probability OFF / (ON + OFF).
+  ///   file:PATH      a CSV file with the columns worker,from,until. The worker misses the steps from <= step < until,
+  ///                  counted from 0. Without `until` it never returns.
   Absence(const std::string& text, int workers, uint64_t seed);
 
   bool any() const { return !intervals_.empty(); }  ///< whether the option is given
@@ -35,8 +35,8 @@ class Absence {
   void add_row(const std::vector<std::string>& fields);
   void draw_interval(int worker) const;
 
-  mutable std::vector<std::vector<Interval>>
-      intervals_;  // [worker], ascending and disjoint; random ones are drawn on demand
+  // [worker], ascending and disjoint; random ones are drawn on demand.
+  mutable std::vector<std::vector<Interval>> intervals_;
   std::optional<Means> means_;
   uint64_t seed_ = 0;
 };

@@ -5,8 +5,8 @@
 
 namespace skewbench::train {
 
-/// An error that all ranks throw with the same message, so one prints it and all exit. Any other error is local to one rank, and the other
-/// ranks may be waiting for that one.
+/// An error that all ranks throw with the same message, so one prints it and all exit.
+/// Any other error is local to one rank, and the other ranks may be waiting for that one.
 class AgreedError : public Error {
  public:
   using Error::Error;

@@ -1,7 +1,7 @@
-// The interface between an algorithm and the driver. Context provides the workers, their vectors and samples, the task and the exchange.
-// LocalStep and GossipAverage, in step_halves.h, are the two halves of a typical step.
-// Vectors may be in device memory, so algorithms use these methods and the schemes instead of accessing elements. On a device the calls are
-// asynchronous, and block only when they return a value.
+// The interface between an algorithm and the driver. Context provides the workers, their vectors and samples,
+// the task and the exchange. LocalStep and GossipAverage, in step_halves.h, are the two halves of a typical step.
+// Vectors may be in device memory, so algorithms use these methods and the schemes instead of accessing elements.
+// On a device the calls are asynchronous, and block only when they return a value.
 #pragma once
 
 #include <algorithm>
@@ -82,8 +82,8 @@ class Context {
   SampleCount samples_{feed_.dataset().train.count, hyper_.batch* workers()};
 
  public:
-  /// Sets every local worker's model to the task's initial vector. The references must outlive the context. The task, the state and the
-  /// exchange must use the same memory.
+  /// Sets every local worker's model to the task's initial vector. The references must outlive the context.
+  /// The task, the state and the exchange must use the same memory.
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()),
         x(vectors("x")), sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()),
@@ -152,7 +152,8 @@ class Context {
   /// Returns lr() divided by the previous step's learning rate, or 0 if that was 0 or this is the first step.
   double change_of_lr() const { return rates_[1] > 0 ? rates_[0] / rates_[1] : 0; }
 
-  /// Returns the length of the exchanged prefix of the flat vector. It includes the running statistics only if they are mixed.
+  /// Returns the length of the exchanged prefix of the flat vector.
+  /// It includes the running statistics only if they are mixed.
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
 
   const T* initial() const { return initial_.data(); }
@@ -167,7 +168,8 @@ class Context {
   void for_each_worker(Action action) const {  ///< action(i) for the local workers, ascending
     for (int i = first(); i < last(); ++i) action(i);
   }
-  /// The same, but a device may overlap the workers. action(i) may write only gradient() and vectors that no other worker uses.
+  /// The same, but a device may overlap the workers.
+  /// action(i) may write only gradient() and vectors that no other worker uses.
   void for_each_worker_in_parallel(const std::function<void(int)>& action) const {
     device::take_turns(memory(), first(), last(), action);
   }
@@ -175,8 +177,8 @@ class Context {
   /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
 
-  /// Draws a batch, writes the gradient at `parameters` and records the training loss. For networks, see models/network.cc next.
-  /// Every gradient that the context computes is clipped by --clip-norm.
+  /// Draws a batch, writes the gradient at `parameters` and records the training loss.
+  /// For networks, see models/network.cc next. Every gradient that the context computes is clipped by --clip-norm.
   void train(int worker, const T* parameters, T* gradient, int64_t count = 0) {
     train_on(draw(worker, count), worker, parameters, gradient);
   }
@@ -238,13 +240,15 @@ class Context {
     T* values = nullptr;
     bool is_stored = true;
   };
-  /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
+  /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD.
+  /// See kernels/sgd/sgd.h.
   void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first,
                Moment second = {}) {
     const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     apply(update_of(optimizer, parameters, gradient, out, first, second));
   }
-  /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch, unless it clips.
+  /// train() at x_i into gradient(), then step_of() from x_i.
+  /// For a network on a device, both are one launch, unless it clips.
   void train_and_step(int worker, const sgd::Options& optimizer, T* out, Moment first, Moment second = {}) {
     const Batch& batch = draw(worker);
     const sgd::BasicStep<T> update = update_of(optimizer, x(worker), gradient(), out, first, second);
@@ -261,7 +265,8 @@ class Context {
     train(worker, parameters, gradient);
     if (hyper_.weight_decay != 0) combine_parameters({{1, gradient}, {1, parameters, Times::decay}}, gradient);
   }
-  /// out <- from - lr gradient, or a heavy-ball step if `momentum` is given. Updates the running statistics, and adds no weight decay.
+  /// out <- from - lr gradient, or a heavy-ball step if `momentum` is given.
+  /// Updates the running statistics, and adds no weight decay.
   void descend(const T* from, const T* gradient, T* out, Moment momentum = {}) {
     sgd::Options plain = optimizer();
     plain.weight_decay = 0, plain.nesterov = false;
@@ -273,22 +278,23 @@ class Context {
   double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
   double distance_squared(const T* a, const T* b, int64_t count) {
     double square = 0;
-    device::run(memory(),
-                squared_distance::BasicDistance<T>{count, a, b, distance_.data()});  // the gaps are zero in both
+    // The gaps are zero in both.
+    device::run(memory(), squared_distance::BasicDistance<T>{count, a, b, distance_.data()});
     memory().download(&square, distance_.data(), sizeof square);
     return square;
   }
 
-  /// Scales a term of a weighted sum by each tensor's learning rate or weight decay. per_rate divides by the learning rate (at least 1e-8,
-  /// because a warm-up starts at 0), which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
+  /// Scales a term of a weighted sum by each tensor's learning rate or weight decay.
+  /// per_rate divides by the learning rate (at least 1e-8, because a warm-up starts at 0),
+  /// which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
   enum class Times { one, per_rate, rate, decay };
   struct Term {
     double weight;
     const T* x;
     Times times = Times::one;
   };
-  /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
-  /// given order. out may be one of the x_k.
+  /// out = sum of weight * x over the parameters (running statistics stay as they are):
+  /// w_0 x_0, then fma(w_k, x_k, .) in the given order. out may be one of the x_k.
   void combine_parameters(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, 0, layout_.statistics_begin());
   }
@@ -341,8 +347,8 @@ class Context {
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), meter(), local);
   }
 
-  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local workers only. Call
-  /// record() in a constructor, with the same names in the same order on every rank.
+  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local
+  /// workers only. Call record() in a constructor, with the same names in the same order on every rank.
   struct Recorded {
     std::string name, sentence;  ///< the description includes the unit
     std::function<double(int worker)> of;
@@ -351,7 +357,8 @@ class Context {
     recorded_.push_back({std::move(name), std::move(sentence), std::move(of)});
   }
 
-  /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here, without counting bytes.
+  /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here,
+  /// without counting bytes.
   std::function<void()> complete_models = [] {};
 
   // Used by the driver, not by algorithms.
@@ -401,8 +408,8 @@ class Context {
     if (of.loss == kNoTargets) return;
     state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
     counted_batches(of.worker) += batches;
-    const bool is_first =
-        !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
+    // The lowest worker of a step counts as first, in whatever order they ran.
+    const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);
     if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
   }
 
@@ -417,7 +424,8 @@ class Context {
     if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
   }
 
-  /// The rule of torch.nn.utils.clip_grad_norm_, over the parameters. Synchronises with the device. A gradient that is not finite stays so.
+  /// The rule of torch.nn.utils.clip_grad_norm_, over the parameters. Synchronises with the device.
+  /// A gradient that is not finite stays so.
   void clip(T* gradient) {
     if (!hyper_.clip_norm) return;
     const double factor = *hyper_.clip_norm / (distance(gradient, origin_.data()) + 1e-6);

@@ -12,8 +12,8 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
     : dataset_(dataset), state_(state),
       place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
       augmentation_(augmentation), task_changes_images_(task_changes_images), features_(std::move(features)) {
-  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {},
-                           {});  // rejects invalid options early
+  // Rejects invalid options early.
+  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});
   if (const auto& dims = dataset.shape.dims; dims.size() == 3) {
     images_ = {dims[0], dims[1], dims[2] * partitions::element_bytes(dataset.shape.type)};
     const auto& from = dataset.train_shape().dims;
@@ -28,8 +28,8 @@ const Batch& DataFeed::draw(int worker, int64_t count) {
   if (streams_) streams_->take(worker, count);
   Feed& feed = feeds_[static_cast<std::size_t>(worker - state_.first())];
   const std::span<int64_t> place = state_.worker<int64_t>(place_, worker);
-  if (place[0] != feed.sampler.pass() || place[1] != feed.sampler.position())
-    feed.sampler.restore(place[0], place[1]);  // after a restart
+  // After a restart.
+  if (place[0] != feed.sampler.pass() || place[1] != feed.sampler.position()) feed.sampler.restore(place[0], place[1]);
   const int64_t before = feed.sampler.samples_seen();
   indices_.clear();
   passes_.clear();

@@ -19,8 +19,9 @@ namespace skewbench::train {
 
 class DataFeed {
  public:
-  /// Serves the workers of `state` and stores their positions there. The dataset and state must outlive the feed. With
-  /// `task_changes_images`, batches hold the original images and the augmentation to apply. `features` comes from --skew.
+  /// Serves the workers of `state` and stores their positions there. The dataset and state must outlive the feed.
+  /// With `task_changes_images`, batches hold the original images and the augmentation to apply.
+  /// `features` comes from --skew.
   DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state, uint64_t seed,
            const partitions::Augmentation& augmentation, bool task_changes_images = false,
            partitions::FeatureSkew features = {});
@@ -34,7 +35,8 @@ class DataFeed {
   }
   Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null without streaming
 
-  /// Returns unaugmented samples by their index in the worker's shard, without affecting draw(). Valid until the next call.
+  /// Returns unaugmented samples by their index in the worker's shard, without affecting draw().
+  /// Valid until the next call.
   const Batch& batch_of(int worker, std::span<const int64_t> numbers);
   int64_t shard_size(int worker) const {
     return shard_sizes_[static_cast<std::size_t>(worker)];

@@ -1,7 +1,8 @@
-// Converts between steps, samples and epochs. An epoch is as many samples as the training set has, whichever workers draw them.
+// Converts between steps, samples and epochs. An epoch is as many samples as the training set has,
+// whichever workers draw them.
 //
-// Usually every worker draws one batch in each step. Otherwise the run states what each step draws. That never depends on the data, so
-// the length of a run and its evaluations are known in advance, on every rank.
+// Usually every worker draws one batch in each step. Otherwise the run states what each step draws.
+// That never depends on the data, so the length of a run and its evaluations are known in advance, on every rank.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,8 @@ class SampleCount {
   SampleCount(int64_t per_epoch, int64_t per_full_step)
       : per_epoch_(static_cast<double>(per_epoch)), per_full_step_(per_full_step) {}
 
-  /// Declares that not every worker draws one batch in each step, which makes the run "uneven". `of_step` returns the samples that all draw in a step. Call it before the first step.
+  /// Declares that not every worker draws one batch in each step, which makes the run "uneven".
+  /// `of_step` returns the samples that all draw in a step. Call it before the first step.
   void count_with(std::function<int64_t(int64_t step)> of_step) { of_step_ = std::move(of_step); }
   bool is_uneven() const { return of_step_ != nullptr; }
 

@@ -1,4 +1,5 @@
-// The two halves of a typical step: LocalStep (gradient and optimiser) and GossipAverage. Both follow --absence by themselves.
+// The two halves of a typical step: LocalStep (gradient and optimiser) and GossipAverage.
+// Both follow --absence by themselves.
 #pragma once
 
 #include "bench/train/step/context.h"
@@ -19,8 +20,8 @@ class LocalStep {
     if (ctx.hyper().is_adam) second_moment_ = ctx.vectors("second_moment");
   }
 
-  /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated. An absent worker
-  /// takes none, so out <- x_i.
+  /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated.
+  /// An absent worker takes none, so out <- x_i.
   void take(int worker, T* out, bool keep_momentum = false) {
     if (ctx_.is_absent(worker)) {
       if (out != ctx_.x(worker)) ctx_.copy(ctx_.x(worker), out);
@@ -56,8 +57,9 @@ class LocalStep {
   std::optional<Vectors<T>> momentum_, second_moment_;
 };
 
-/// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i), then sets x_i <- sum_j w_ij half_j over i and its
-/// in-neighbours (comm/gossip/gossip.cc). A round can carry several vectors. Local running statistics are copied from the source.
+/// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i),
+/// then sets x_i <- sum_j w_ij half_j over i and its in-neighbours (comm/gossip/gossip.cc).
+/// A round can carry several vectors. Local running statistics are copied from the source.
 /// prepare(i) follows the rule of Context::for_each_worker_in_parallel().
 template <class T>
 struct GossipAverage : gossip::Gossip<T> {

@@ -6,7 +6,8 @@
 namespace skewbench::train {
 
 SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed) {
-  // Means and standard deviations from the paper's table I. A uniform distribution extends sqrt(3) deviations to each side.
+  // Means and standard deviations from the paper's table I.
+  // A uniform distribution extends sqrt(3) deviations to each side.
   static const std::map<std::string, std::string> published = {{"uniform38", "uniform:-3.57:79.57"},
                                                                {"uniform300", "uniform:106:494"},
                                                                {"normal64", "normal:64:24"},

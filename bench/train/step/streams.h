@@ -1,7 +1,8 @@
 // --stream: training samples that arrive at each worker at its own constant rate, on the virtual clock.
 //
-// Drawing a batch waits on that clock for its last sample, so every algorithm supports streams. Samples stay in the worker's buffer until
-// they are used or dropped. Dropping only costs arrival time: it does not skip samples in the worker's order.
+// Drawing a batch waits on that clock for its last sample, so every algorithm supports streams.
+// Samples stay in the worker's buffer until they are used or dropped. Dropping only costs arrival time:
+// it does not skip samples in the worker's order.
 #pragma once
 
 #include <string>
@@ -12,9 +13,10 @@
 
 namespace skewbench::train {
 
-/// Parses the samples per second of each worker. `text` is a value, a list, a distribution (kernels/base/spread_values.h), or one of the
-/// ScaDLES paper's uniform38, uniform300, normal64 and normal256, named after their means. Rates are limited to ScaDLES's batch sizes, 8 to
-/// 1024: explicit values outside are rejected, and random ones are clamped.
+/// Parses the samples per second of each worker. `text` is a value, a list,
+/// a distribution (kernels/base/spread_values.h), or one of the ScaDLES paper's uniform38, uniform300,
+/// normal64 and normal256, named after their means. Rates are limited to ScaDLES's batch sizes, 8 to 1024:
+/// explicit values outside are rejected, and random ones are clamped.
 SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed);
 
 class Streams {

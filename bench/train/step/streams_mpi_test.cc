@@ -1,4 +1,5 @@
-// Tests stream buffers, waiting times and the clock against hand calculations, with one stream ten times slower than the other.
+// Tests stream buffers, waiting times and the clock against hand calculations,
+// with one stream ten times slower than the other.
 // ranks: 1 2
 #include "bench/train/step/streams.h"
 
@@ -54,7 +55,8 @@ TEST(Streams, ScadlesTakesOneSecondOfSamples) {
   expect_near(truncated["buffered_samples"], {20, 200});  // from the last 2 s
 }
 
-// A batch takes all buffered samples, but at least 8. While the slow worker waits 0.8 s for 8, the other one buffers 80.
+// A batch takes all buffered samples, but at least 8. While the slow worker waits 0.8 s for 8,
+// the other one buffers 80.
 TEST(Streams, ScadlesTakesAllThatHasArrived) {
   expect_near(after(1, "scadles:batch=arrived", "10,100", "/sample-time=0.01")["virtual_seconds"], {0.88, 0.88});
   auto found = after(2, "scadles:batch=arrived", "10,100", "/sample-time=0.01");

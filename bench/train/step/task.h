@@ -1,7 +1,8 @@
-// Task is the objective that workers minimise. It defines the parameter layout, the initial vector, the loss and its gradient.
+// Task is the objective that workers minimise. It defines the parameter layout, the initial vector,
+// the loss and its gradient.
 //
-// One task object serves all workers of a rank in turn. It holds buffers and library handles but no worker state, so results depend only on
-// the parameters and samples, and memory does not grow with the worker count.
+// One task object serves all workers of a rank in turn. It holds buffers and library handles but no worker state,
+// so results depend only on the parameters and samples, and memory does not grow with the worker count.
 #pragma once
 
 #include <array>
@@ -21,7 +22,8 @@
 
 namespace skewbench::train {
 
-/// A view of `count` contiguous samples in host memory, each of the dataset's SampleShape. A data feed or a message owns them.
+/// A view of `count` contiguous samples in host memory, each of the dataset's SampleShape.
+/// A data feed or a message owns them.
 struct Batch {
   int64_t count = 0;
   const std::byte* samples = nullptr;        ///< count x sample bytes; may be null for tasks whose samples are indices
@@ -32,11 +34,12 @@ struct Batch {
   int64_t before = 0;                ///< samples it drew earlier; with `worker`, the key of the task's random numbers
   const int64_t* numbers = nullptr;  ///< [count] indices into the training set, or null if unknown
   augment::Problem change{};         ///< image geometry for `changes`
-  std::span<double>
-      correct_by_class{};  ///< empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes
+  /// Empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes.
+  std::span<double> correct_by_class{};
 };
 
-/// The training loss of a batch in which no target counts, as when all are padding. It is left out of the mean, and is no divergence.
+/// The training loss of a batch in which no target counts, as when all are padding.
+/// It is left out of the mean, and is no divergence.
 constexpr double kNoTargets = std::numeric_limits<double>::lowest();
 
 constexpr std::size_t kMaxMetrics = 16;
@@ -75,8 +78,8 @@ class Task {
   virtual ~Task() = default;
 
   virtual const Layout& layout() const = 0;
-  virtual double flops_per_sample()
-      const = 0;  ///< forward and backward, by the suite's convention; 0 if not meaningful
+  /// Forward and backward, by the suite's convention; 0 if not meaningful.
+  virtual double flops_per_sample() const = 0;
   virtual bool has_classes() const = 0;
 
   /// Names what evaluate() computes besides loss and accuracy, at most kMaxMetrics.
@@ -103,26 +106,29 @@ class Task {
   /// Allocates buffers for a batch size, so that a lack of device memory shows before the first step.
   virtual void reserve(int64_t) {}
 
-  /// Estimates the device memory that each additional stream needs. 0: the task computes one gradient at a time and uses one stream.
+  /// Estimates the device memory that each additional stream needs.
+  /// 0: the task computes one gradient at a time and uses one stream.
   virtual int64_t bytes_per_stream(int64_t /*batch*/) const { return 0; }
 
-  /// A network calls this on the calling thread after each layer or graph launch. The exchange uses it to progress messages in flight.
+  /// A network calls this on the calling thread after each layer or graph launch.
+  /// The exchange uses it to progress messages in flight.
   std::function<void()> between_layers = [] {};
 
   /// Writes the initial vector [layout().size()] on the host, gaps zero; the same for every worker.
   virtual void initial_parameters(uint64_t seed, T* parameters) const = 0;
 
-  /// Writes the whole gradient [layout().size()] of sum_i w_i loss_i / count at `parameters` and returns that loss, or kNoTargets.
-  /// Gaps are zero; the range of a running statistic receives the statistic of this batch, which the optimiser folds in.
+  /// Writes the whole gradient [layout().size()] of sum_i w_i loss_i / count at `parameters` and returns that loss,
+  /// or kNoTargets. Gaps are zero; the range of a running statistic receives the statistic of this batch,
+  /// which the optimiser folds in.
   virtual double loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) = 0;
 
-  /// The asynchronous version. `loss` is written by settle() and must live until then. The samples may be overwritten immediately, and
-  /// later device work sees the gradient.
+  /// The asynchronous version. `loss` is written by settle() and must live until then.
+  /// The samples may be overwritten immediately, and later device work sees the gradient.
   virtual void enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
     loss = loss_and_gradient(parameters, batch, gradient);
   }
-  /// The same at update.x, followed by the update, whose gradient must be `gradient`. Both can then be one CUDA graph. A task that cannot
-  /// combine them does nothing and returns false.
+  /// The same at update.x, followed by the update, whose gradient must be `gradient`. Both can then be one CUDA graph.
+  /// A task that cannot combine them does nothing and returns false.
   virtual bool enqueue_step(const Batch&, T* /*gradient*/, const sgd::BasicStep<T>& /*update*/, double& /*loss*/) {
     return false;
   }

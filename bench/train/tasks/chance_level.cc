@@ -19,8 +19,8 @@ std::vector<double> class_shares(std::span<const int32_t> labels) {
 bool is_at_chance_level(double accuracy, std::span<const double> shares) {
   if (shares.empty() || shares.front() == 1) return false;
   for (const double share : shares) {
-    const double margin =
-        std::min(0.1 * share, 0.01 * (1 - share));  // for a few other predictions: 0.9 points with ten equal classes
+    // Allows for a few other predictions: 0.9 points with ten equal classes.
+    const double margin = std::min(0.1 * share, 0.01 * (1 - share));
     if (std::fabs(accuracy - share) <= margin) return true;
   }
   return accuracy < std::ranges::min(shares);

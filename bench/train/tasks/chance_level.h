@@ -1,4 +1,5 @@
-// Recognises a model that has collapsed without becoming NaN. Such a model predicts one class, so its accuracy is that class's share.
+// Recognises a model that has collapsed without becoming NaN. Such a model predicts one class,
+// so its accuracy is that class's share.
 #pragma once
 
 #include <cstdint>
@@ -11,8 +12,9 @@ namespace skewbench::train {
 /// Returns the share of each label that occurs.
 std::vector<double> class_shares(std::span<const int32_t> labels);
 
-/// Returns whether an accuracy is about the share of one of the classes, or below all shares. Merely being below the largest share is not
-/// enough, since a sound model with class weights can be. False for NaN, and if there is only one class.
+/// Returns whether an accuracy is about the share of one of the classes, or below all shares.
+/// Merely being below the largest share is not enough, since a sound model with class weights can be.
+/// False for NaN, and if there is only one class.
 bool is_at_chance_level(double accuracy, std::span<const double> shares);
 
 /// Returns the warning about the workers `at_chance`, which are some of `evaluated` many. Empty if there are none.

@@ -1,4 +1,5 @@
-// Tests that aligned representations agree across workers, that networks learn from them, and that their messages are counted.
+// Tests that aligned representations agree across workers, that networks learn from them,
+// and that their messages are counted.
 // ranks: 1 2
 #include "bench/train/tasks/collaboration.h"
 
@@ -45,8 +46,8 @@ TEST(Collaboration, SendsSetupMessagesOnceAndTrains) {
   const CaseData data = load_case(settings);
   const Outcome before = train(settings, data, *exchange::test_communicator(), {.steps = 0, .evaluate = false}),
                 after = train(settings, data, *exchange::test_communicator(), {.steps = 100});
-  const int64_t up = 4 * ((100 + 500) * 50 + 100),
-                down = 3 * 4 * (50 * 50 + 50);  // 100 samples each, 500 anchors, labels; a map and a shift
+  // 100 samples each, 500 anchors, labels; a map and a shift.
+  const int64_t up = 4 * ((100 + 500) * 50 + 100), down = 3 * 4 * (50 * 50 + 50);
   EXPECT_EQ(before.payload, (std::vector<int64_t>{down, up, up, up}));
   for (const double accuracy : after.full.accuracy) EXPECT_GT(accuracy, 0.7);
 }

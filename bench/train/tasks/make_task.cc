@@ -66,7 +66,8 @@ std::vector<float> mean_image(const partitions::Dataset& dataset) {
 struct ColourStatistics {
   double mean[3], deviation[3];
 };
-// epfml/relaysgd, tasks/cifar.py. These deviations are below CIFAR-10's, so the pixels are 1.2 to 1.3 times as large as `standard` ones.
+// epfml/relaysgd, tasks/cifar.py. These deviations are below CIFAR-10's, so the pixels are 1.2 to 1.3 times as
+// large as `standard` ones.
 constexpr ColourStatistics kRelaysumColours{{0.4914, 0.4822, 0.4465}, {0.2023, 0.1994, 0.2010}};
 constexpr ColourStatistics kImagenetColours{{0.485, 0.456, 0.406}, {0.229, 0.224, 0.225}};
 
@@ -82,8 +83,8 @@ InputTransform normalised_by(const ColourStatistics& colours, const std::string&
   return transform;
 }
 
-/// Wraps a host task for vectors on a device, by copying them to the host and back. `--device cuda --kernels ref` uses it to verify the
-/// device's updates and messages bit for bit against a host run.
+/// Wraps a host task for vectors on a device, by copying them to the host and back.
+/// `--device cuda --kernels ref` uses it to verify the device's updates and messages bit for bit against a host run.
 class CopyThroughTask : public Task<float> {
  public:
   CopyThroughTask(std::unique_ptr<Task<float>> task, Memory memory)

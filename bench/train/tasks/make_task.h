@@ -31,13 +31,15 @@ CaseData load_case(const Settings& settings, int local_rank = 0);  ///< the rank
 /// Returns the transform that --pixels names. The standard one is (byte - mean) / std per channel of the training set.
 InputTransform input_transform(const std::string& pixels, const partitions::Dataset& dataset);
 
-/// Returns a CRC-32 of all samples and labels as 8 hex digits. It skips file-backed samples, whose hash is in the case string.
+/// Returns a CRC-32 of all samples and labels as 8 hex digits. It skips file-backed samples,
+/// whose hash is in the case string.
 std::string content_digits(const partitions::Dataset& dataset);
 
 /// Returns the built-in network of a case with images.
 Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset);
 
-/// Creates the task. T must be float for networks and pca (vectors in `memory`), and double for quadratics (on the host).
+/// Creates the task. T must be float for networks and pca (vectors in `memory`),
+/// and double for quadratics (on the host).
 template <class T>
 std::unique_ptr<Task<T>> make_task(const Settings& settings, const partitions::Dataset& dataset, Memory memory = {});
 

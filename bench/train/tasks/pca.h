@@ -1,9 +1,11 @@
-// The leading principal component of a stream of vectors: Krasulina's rule, whose mean over workers and mini-batches is DM-Krasulina.
-//   g = (v'Cv / |v|^2) v - Cv,  C = 1/B sum_b z_b z_b'          the "gradient" at v; the algorithm applies v <- v - lr g
-//   loss = 1 - (v'u)^2 / |v|^2                                  the error: the squared sine of the angle to the component u
+// The leading principal component of a stream of vectors: Krasulina's rule,
+// whose mean over workers and mini-batches is DM-Krasulina.
+//   g = (v'Cv / |v|^2) v - Cv,  C = 1/B sum_b z_b z_b'    the "gradient" at v; the algorithm applies v <- v - lr g
+//   loss = 1 - (v'u)^2 / |v|^2                            the error: the squared sine of the angle to the component u
 //
-// Source: Raja and Bajwa, "Distributed stochastic algorithms for high-rate streaming principal component analysis", and its code,
-// INSPIRE-Lab-US/Distributed-streaming-PCA. Its learning rate is gamma / k in iteration k: --lr GAMMA --lr-schedule inverse:1steps.
+// Source: Raja and Bajwa, "Distributed stochastic algorithms for high-rate streaming principal component analysis",
+// and its code, INSPIRE-Lab-US/Distributed-streaming-PCA. Its learning rate is gamma / k in iteration k:
+// --lr GAMMA --lr-schedule inverse:1steps.
 #pragma once
 
 #include <vector>
@@ -17,8 +19,9 @@ namespace skewbench::train {
 /// The parameters in `--dataset pca:dimension=5,samples=1000000`.
 const std::vector<Parameter>& pca_parameters();
 
-/// Returns normal float vectors with covariance eigenvalues 1/d, 2/d .. 1, as in the source. The eigenvectors are the axes, since the rule
-/// is rotation-invariant. There are no classes. The test set is one dummy sample, because the error needs no data.
+/// Returns normal float vectors with covariance eigenvalues 1/d, 2/d .. 1, as in the source.
+/// The eigenvectors are the axes, since the rule is rotation-invariant. There are no classes.
+/// The test set is one dummy sample, because the error needs no data.
 partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed);
 
 /// The true component is the last axis.

@@ -1,4 +1,5 @@
-// Tests Krasulina's rule against a hand calculation and central differences, and all_reduce_sgd against a DM-Krasulina reference.
+// Tests Krasulina's rule against a hand calculation and central differences,
+// and all_reduce_sgd against a DM-Krasulina reference.
 // ranks: 1 2
 #include "bench/train/tasks/pca.h"
 
@@ -52,8 +53,8 @@ TEST(Pca, SamplesHaveTheirEigenvalues) {
     for (int c = 0; c <= r; ++c) {
       double covariance = 0;
       for (int i = 0; i < kSamples; ++i) covariance += static_cast<double>(z[5 * i + r]) * z[5 * i + c] / kSamples;
-      EXPECT_NEAR(covariance, r == c ? 0.2 * (r + 1) : 0,
-                  4 * std::sqrt(2.0 / kSamples));  // four standard deviations at most
+      // Four standard deviations at most.
+      EXPECT_NEAR(covariance, r == c ? 0.2 * (r + 1) : 0, 4 * std::sqrt(2.0 / kSamples));
     }
 }
 

@@ -29,7 +29,8 @@ std::string find_interpreter() {
   return beside;
 }
 
-/// Returns this rank's environment without the launcher's variables, from which libraries would conclude that Python is a rank too.
+/// Returns this rank's environment without the launcher's variables, from which libraries would conclude
+/// that Python is a rank too.
 std::vector<std::string> python_environment(int threads) {
   std::vector<std::string> variables;
   std::vector<std::string> dropped = {"OMPI_",         "OPAL_",          "ORTE_",        "PRTE_", "PMI_",
@@ -37,8 +38,8 @@ std::vector<std::string> python_environment(int threads) {
                                       "SLURM_PROCID=", "SLURM_LOCALID=", "SLURM_NTASKS="};
   for (const char* name : {"OMP_NUM_THREADS=", "MKL_NUM_THREADS=", "OPENBLAS_NUM_THREADS="})
     variables.push_back(dropped.emplace_back(name) + std::to_string(threads));
-  variables.push_back(dropped.emplace_back("PYTHONHASHSEED=") +
-                      "0");  // a vocabulary made from a set has the same order on every rank
+  // A vocabulary made from a set has the same order on every rank.
+  variables.push_back(dropped.emplace_back("PYTHONHASHSEED=") + "0");
   for (char** at = environ; *at; ++at)
     if (std::ranges::none_of(dropped,
                              [at](const std::string& start) { return std::string_view(*at).starts_with(start); }))
@@ -53,8 +54,8 @@ std::vector<char*> null_terminated(std::vector<std::string>& texts) {
   return pointers;
 }
 
-/// Returns the child's id, or minus the error number. fork() is unsafe with some interconnects, and posix_spawn() cannot tie the child's
-/// life to ours.
+/// Returns the child's id, or minus the error number. fork() is unsafe with some interconnects,
+/// and posix_spawn() cannot tie the child's life to ours.
 [[gnu::noinline]] int spawn_child(char* const* command, char* const* environment, int socket,
                                   const std::vector<int>& open_files) {
   volatile int error = 0;
@@ -167,8 +168,8 @@ void PythonProcess::await_end() {
 void PythonProcess::fail_after_end(const std::string& last_words) {
   await_end();
   const int number = WIFSIGNALED(*status_) ? WTERMSIG(*status_) : 0;
-  if (number == SIGTERM)
-    sleep(2);  // if the whole job is being terminated, the watchdog ends this rank with the proper code
+  // If the whole job is being terminated, the watchdog ends this rank with the proper code.
+  if (number == SIGTERM) sleep(2);
   fail("{}{}the Python process of {} {}{}", last_words, kEndOfTraceback, name_,
        number ? fmt::format("was ended by signal {} ({})", number, strsignal(number))
               : fmt::format("exited with code {}", WEXITSTATUS(*status_)),

@@ -19,8 +19,9 @@ std::string address_for_python(const Arena& arena, const void* data);
 
 class PythonProcess {
  public:
-  /// Starts `python -m skewbench.serve ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python` beside this program. Errors call it
-  /// by `name`. The process is killed when the calling thread ends. Throws if the interpreter cannot be executed.
+  /// Starts `python -m skewbench.serve ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python`
+  /// beside this program. Errors call it by `name`. The process is killed when the calling thread ends.
+  /// Throws if the interpreter cannot be executed.
   PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads);
   /// Gives Python a few seconds for its exit handlers, then kills it.
   ~PythonProcess();
@@ -30,8 +31,8 @@ class PythonProcess {
   /// Answers a question that Python asks while it works on a request.
   using Answer = std::function<std::string(const std::string& question, std::istream& words)>;
 
-  /// Sends a request and returns the words of its reply. Until then it sleeps, and calls `meanwhile` every few milliseconds. Throws with
-  /// the user's traceback if Python fails or ends.
+  /// Sends a request and returns the words of its reply. Until then it sleeps,
+  /// and calls `meanwhile` every few milliseconds. Throws with the user's traceback if Python fails or ends.
   std::istringstream call(
       const std::string& request, const Answer& answer, const std::function<void()>& meanwhile = [] {});
 

@@ -109,8 +109,8 @@ partitions::Dataset PythonTask::take_dataset() {
       REQUIRE(split->count > 0, "the {} set of {} is empty", is_test ? "test" : "training", file);
       dataset.classes = std::max(dataset.classes, std::ranges::max(split->labels) + 1);
       std::vector<int64_t> indices(split->labels.size());
-      std::iota(indices.begin(), indices.end(),
-                is_test ? dataset.train.count : 0);  // distinct, as --holdout evaluates training samples
+      // Distinct, as --holdout evaluates training samples.
+      std::iota(indices.begin(), indices.end(), is_test ? dataset.train.count : 0);
       const auto bytes = std::as_bytes(std::span(indices));
       split->samples.assign(bytes.begin(), bytes.end());
     }
@@ -180,7 +180,8 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   return sums;
 }
 
-/// The labels of a task may be anything to split by. They count as classes only if they are the targets that the loss has counted.
+/// The labels of a task may be anything to split by.
+/// They count as classes only if they are the targets that the loss has counted.
 void PythonTask::add_hits_by_class(const Batch& samples) {
   std::map<int64_t, int64_t> labelled, counted, hits;
   for (int64_t k = 0; k < samples.count; ++k) ++labelled[samples.labels[k]];

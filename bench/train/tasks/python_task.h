@@ -1,4 +1,5 @@
-// The task of --task: a PyTorch module in a Python process, which maps this rank's vectors. See bench/python/protocol.md.
+// The task of --task: a PyTorch module in a Python process, which maps this rank's vectors.
+// See bench/python/protocol.md.
 #pragma once
 
 #include <optional>
@@ -15,12 +16,12 @@ struct Settings;
 
 class PythonTask : public Task<float> {
  public:
-  /// Starts Python, which calls the user's task(). `local_rank` selects the GPU. The settings must outlive the task. Like every other
-  /// method, this throws with the user's traceback if Python fails.
+  /// Starts Python, which calls the user's task(). `local_rank` selects the GPU. The settings must outlive the task.
+  /// Like every other method, this throws with the user's traceback if Python fails.
   PythonTask(const Settings& settings, int local_rank);
 
-  /// Returns --dataset if the task passes it on unchanged, and otherwise a dataset whose samples are indices into the task's own. Throws
-  /// for options that do not apply to it.
+  /// Returns --dataset if the task passes it on unchanged, and otherwise a dataset whose samples are indices into the
+  /// task's own. Throws for options that do not apply to it.
   partitions::Dataset take_dataset();
 
   PythonProcess& process() { return python_; }

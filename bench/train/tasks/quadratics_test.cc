@@ -1,4 +1,5 @@
-// Tests quadratics: closed forms, central differences, the spectrum, zeta2 and r0 of random instances, and invalid files.
+// Tests quadratics: closed forms, central differences, the spectrum, zeta2 and r0 of random instances,
+// and invalid files.
 #include "bench/train/tasks/quadratics.h"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
-// The reference formulas of the asynchronous algorithms, for formulas.h. They run the events one by one and know no waves. Every batch has
-// one sample. Included by tests only.
+// The reference formulas of the asynchronous algorithms, for formulas.h.
+// They run the events one by one and know no waves. Every batch has one sample. Included by tests only.
 #pragma once
 
 #include "bench/train/testing/formula_world.h"

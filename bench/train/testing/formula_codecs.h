@@ -66,7 +66,8 @@ inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Para
   return decoded;
 }
 
-/// C(p_i) of every worker, tensor by tensor (each begins at a multiple of 16 of the flat vector); p itself without a codec.
+/// C(p_i) of every worker, tensor by tensor (each begins at a multiple of 16 of the flat vector);
+/// p itself without a codec.
 inline Matrix decoded(const World& all, const Matrix& p) {
   if (all.settings.hyper.codec.is_none()) return p;
   const Parameters& codec = all.settings.hyper.codec.parameters();

@@ -1,4 +1,5 @@
-// The reference formulas of the algorithms with local rounds, for formulas.h. Every shard has one sample here, so an epoch is one step.
+// The reference formulas of the algorithms with local rounds, for formulas.h.
+// Every shard has one sample here, so an epoch is one step.
 // jobs/tests/train/train_options_test.py has the formulas for unequal shards. Included by tests only.
 #pragma once
 
@@ -61,8 +62,8 @@ inline void follow_unit_gradient(World& all) {
 
 inline void fedavg(World& all) {
   Matrix& z = server_model(all);
-  const bool is_nova =
-      all.parameters().word("nova") == "on" && !all.settings.hyper.is_adam;  // with Adam all reach equally far
+  // With Adam all reach equally far.
+  const bool is_nova = all.parameters().word("nova") == "on" && !all.settings.hyper.is_adam;
   if (is_nova) follow_unit_gradient(all);
   if (!step_in_round(all, all.gradient(all.x) + all.parameters().number("mu") * (all.x - z))) return;
   if (is_nova) {

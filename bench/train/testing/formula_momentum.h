@@ -1,4 +1,5 @@
-// The reference formulas of the gossip algorithms with their own momentum, in their authors' variables. Included by tests only.
+// The reference formulas of the gossip algorithms with their own momentum, in their authors' variables.
+// Included by tests only.
 #pragma once
 
 #include "bench/train/testing/formula_world.h"
@@ -14,8 +15,8 @@ inline void decentlam(World& all) {
 
 inline void dpa(World& all) {
   const auto p = [&](const char* name) { return all.parameters().number(name); };
-  const auto between = [&](double start, double end,
-                           double steps) {  // an epoch is one step, because a worker has one sample
+  // An epoch is one step, because a worker has one sample.
+  const auto between = [&](double start, double end, double steps) {
     const double progress = std::min(1.0, static_cast<double>(all.step + 1) / steps);
     return std::pow(start, 1 - progress) * std::pow(end, progress);
   };

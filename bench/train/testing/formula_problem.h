@@ -16,8 +16,8 @@ struct Multipliers {
   double lr = 1, decay = 1;
 };
 
-/// f_i(x) = 1/2 |A_i x - b_i|^2, with x split into two tensors that have separate multipliers and a gap between them. A scalar running
-/// statistic follows, whose batch value is b_i[0] of the first sample.
+/// f_i(x) = 1/2 |A_i x - b_i|^2, with x split into two tensors that have separate multipliers and a gap between them.
+/// A scalar running statistic follows, whose batch value is b_i[0] of the first sample.
 class TwoTensors : public Task<double> {
  public:
   TwoTensors(const QuadraticsData& data, Multipliers first, Multipliers second) : data_(data) {
@@ -51,8 +51,8 @@ class TwoTensors : public Task<double> {
       }
     return loss;
   }
-  Evaluation evaluate(const double* x,
-                      const Batch& batch) override {  // a worker has one sample, so the batch repeats it
+  // A worker has one sample, so the batch repeats it.
+  Evaluation evaluate(const double* x, const Batch& batch) override {
     std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
     const auto count = static_cast<double>(batch.count);
     return Evaluation::of_samples(batch.count, count * loss_and_gradient(x, batch, ignored.data()), 0, count);
@@ -91,8 +91,8 @@ struct Problem {
     return {settings, dataset, partition, communicator, task};
   }
 
-  /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty. With `of_statistic`, a row
-  /// holds the running statistic instead of the parameters.
+  /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty.
+  /// With `of_statistic`, a row holds the running statistic instead of the parameters.
   Matrix run(int steps, bool of_statistic = false, int64_t* payload_of_first = nullptr, const std::string& name = "x",
              const exchange::Communicator& communicator = *exchange::test_communicator()) {
     Trainer<double> trainer = make_trainer(communicator);

@@ -1,5 +1,5 @@
-// Building blocks of the reference formulas: all workers in one process, explicit matrices and quadratics in double. They share no code
-// with the algorithms, schemes or topologies. Included by tests only.
+// Building blocks of the reference formulas: all workers in one process, explicit matrices and quadratics in double.
+// They share no code with the algorithms, schemes or topologies. Included by tests only.
 #pragma once
 
 #include <algorithm>
@@ -111,10 +111,10 @@ struct World {
   int64_t sent_bytes = 0;                           // bytes sent per receiver, summed over all senders
   int64_t rounds = 1;                               // message rounds per step
 
-  std::vector<int64_t> missed =
-      std::vector<int64_t>(static_cast<std::size_t>(settings.workers));  // [worker]: steps without an update
-  std::map<std::pair<std::string, std::size_t>, double> numbers{};       // by name and worker, initially zero
-  double now = 0;                                                        // virtual time, for asynchronous algorithms
+  // [worker]: steps without an update.
+  std::vector<int64_t> missed = std::vector<int64_t>(static_cast<std::size_t>(settings.workers));
+  std::map<std::pair<std::string, std::size_t>, double> numbers{};  // by name and worker, initially zero
+  double now = 0;                                                   // virtual time, for asynchronous algorithms
 
   int n() const { return settings.workers; }
   double momentum() const { return settings.hyper.momentum; }
@@ -149,7 +149,8 @@ struct World {
     return adjacency(name.empty() ? settings.topology.name : name, n(), step);
   }
   Matrix w() const { return without_losses(metropolis_hastings(graph()), step); }
-  /// For gossip with local steps: whether this step communicates, the earlier steps that did, and the mixing weights if it does.
+  /// For gossip with local steps: whether this step communicates, the earlier steps that did,
+  /// and the mixing weights if it does.
   bool gossips() const { return (step + 1) % parameters().count("every") == 0; }
   int64_t round() const { return step / parameters().count("every"); }
   Matrix w_of_round() const {

@@ -11,8 +11,9 @@
 
 namespace skewbench::train::formulas {
 
-/// RelaySum in terms of tree distances: x_i(t + 1) = 1/n sum_j h_j(t + 1 - max(1, distance)). missing_i replaces values that are lost or
-/// precede the first step. If `missing` is empty, they are left out of the mean. Two trees carry alternate elements.
+/// RelaySum in terms of tree distances: x_i(t + 1) = 1/n sum_j h_j(t + 1 - max(1, distance)).
+/// missing_i replaces values that are lost or precede the first step.
+/// If `missing` is empty, they are left out of the mean. Two trees carry alternate elements.
 inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix& missing) {
   const bool has_two = all.settings.topology.lanes == 2;
   const Matrix hops = distances(all.graph(has_two ? "binary_tree" : "")),
@@ -44,8 +45,8 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
   });
 }
 
-/// Returns DGC's mask: the k largest of each tensor, compared as floats, with ties going to the lower index. With `is_official`, the second
-/// tensor (a bias) is sent whole.
+/// Returns DGC's mask: the k largest of each tensor, compared as floats, with ties going to the lower index.
+/// With `is_official`, the second tensor (a bias) is sent whole.
 inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official) {
   Matrix sent = all.zeros();
   const std::size_t second = static_cast<std::size_t>(
@@ -151,9 +152,8 @@ inline void scadles(World& all) {
       if (i != j) samples[i][j] = std::ceil(p.number("shared") * own[j][j]);
   const Matrix count = samples * Matrix(n, 1, 1),
                mean = samples.each([&](auto i, auto, double value) { return value / count[i][0]; });
-  Matrix g =
-      (1 / total) *
-      (own * all.clipped(mean * all.unclipped_gradient(all.x)));  // all models are equal, so row j is valid for all
+  // All models are equal, so row j is valid for all.
+  Matrix g = (1 / total) * (own * all.clipped(mean * all.unclipped_gradient(all.x)));
 
   if (p.number("delta") > 0) {
     const bool is_code = p.word("form") == "code";
@@ -257,8 +257,8 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
        [](World& all) {
          const double mu = all.parameters().number("mu");
          const bool is_adam = all.settings.hyper.is_adam, is_published = all.parameters().word("adam") == "published";
-         Matrix &m = all.keep("m"), &v = all.keep("v"), used = m,
-                used_v = v;  // the local step's own moments are thrown away
+         // The local step's own moments are thrown away.
+         Matrix &m = all.keep("m"), &v = all.keep("v"), used = m, used_v = v;
          const Matrix g = all.gradient(all.x);
          const Matrix next =
              all.w() *

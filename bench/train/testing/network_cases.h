@@ -100,9 +100,9 @@ HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, 
   return result;
 }
 
-/// Checks that a float result differs from the double reference only by rounding. The float reference rounds each activation once. The
-/// kernels round up to 800 partial sums (5x5x32), which as a random walk gives sqrt(800) < 32 times the error. Errors grow alike from
-/// layer to layer in both.
+/// Checks that a float result differs from the double reference only by rounding.
+/// The float reference rounds each activation once. The kernels round up to 800 partial sums (5x5x32),
+/// which as a random walk gives sqrt(800) < 32 times the error. Errors grow alike from layer to layer in both.
 template <class Got>
 testing::AssertionResult within_rounding(const Got& got, const HostResult<float>& close,
                                          const HostResult<double>& want) {
@@ -123,8 +123,8 @@ testing::AssertionResult within_rounding(const Got& got, const HostResult<float>
   return testing::AssertionSuccess() << fmt::format("{:.2g} of {:.2g}", error / size, allowed / size);
 }
 
-/// Tries check(stream) on up to three batches. A ReLU input within rounding of 0 can flip between two computations, and no bound covers
-/// that. A faulty kernel fails on all batches.
+/// Tries check(stream) on up to three batches. A ReLU input within rounding of 0 can flip between two computations,
+/// and no bound covers that. A faulty kernel fails on all batches.
 template <class Check>
 testing::AssertionResult passes_on_some_batch(Check check) {
   testing::AssertionResult result = check(uint32_t{1});

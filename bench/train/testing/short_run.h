@@ -1,4 +1,5 @@
-// Test fixtures: train a case for a few steps without writing files, on any communicator and device, and compare the outcomes.
+// Test fixtures: train a case for a few steps without writing files, on any communicator and device,
+// and compare the outcomes.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -89,7 +90,8 @@ inline void expect_same_models(const Outcome& got, const Outcome& want) {
   }
 }
 
-/// Also compares losses, accuracies and payload. Leaves out the consensus distance, which a device sums in a different order.
+/// Also compares losses, accuracies and payload. Leaves out the consensus distance,
+/// which a device sums in a different order.
 inline void expect_same_outcome(const Outcome& got, const Outcome& want) {
   expect_same_models(got, want);
   expect_same(got.train_loss, want.train_loss, "training loss");

@@ -22,13 +22,14 @@ inline std::string for_three_steps(const std::string& name) {
   return name == "fedbuff" ? "fedbuff:every=2,buffer=2" : name;
 }
 
-/// Lists an algorithm or codec with its defaults, with every other keyword, and with a second value of each number. Counts are made small,
-/// so that periodic events occur in a short test. A count that is off by default is tested separately.
+/// Lists an algorithm or codec with its defaults, with every other keyword, and with a second value of each number.
+/// Counts are made small, so that periodic events occur in a short test.
+/// A count that is off by default is tested separately.
 template <class Entry>
 std::vector<std::string> variations(const Entry& entry) {
   const auto small = [&](const Parameter& count) -> std::string {
-    if (entry.name == "streaming_diloco" && count.name == "every")
-      return "8";  // each fragment needs more steps than the delay
+    // Each fragment needs more steps than the delay.
+    if (entry.name == "streaming_diloco" && count.name == "every") return "8";
     return count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2";
   };
   std::vector<std::string> all = {for_three_steps(entry.name)};
@@ -53,7 +54,8 @@ std::vector<std::string> variations(const Entry& entry) {
   return all;
 }
 
-/// Returns whether the registration rejects any of `options`, which are non-default values such as "/lr=0.002/optimizer=adam".
+/// Returns whether the registration rejects any of `options`, which are non-default values such
+/// as "/lr=0.002/optimizer=adam".
 inline bool rejects(const std::string& algorithm, const std::string& options) {
   std::stringstream parts(options);
   for (std::string part; std::getline(parts, part, '/');) {

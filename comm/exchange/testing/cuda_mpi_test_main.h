@@ -1,5 +1,5 @@
-// main() for *_cuda_mpi_test.cc. As in training, each rank selects the GPU with its host-local rank, modulo the number of GPUs. NCCL cannot
-// connect ranks that share a GPU.
+// main() for *_cuda_mpi_test.cc. As in training, each rank selects the GPU with its host-local rank,
+// modulo the number of GPUs. NCCL cannot connect ranks that share a GPU.
 #pragma once
 
 #include "comm/exchange/testing/mpi_test_main.h"
