@@ -52,7 +52,9 @@ Split load_news(const std::string& path) {
   };
   // Skip Kaggle's header.
   if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\",")) at = text.find_first_of("\r\n");
-  while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
+  while (true) {
+    at = text.find_first_not_of(" \t\r\n", at);
+    if (at == text.npos) break;
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)
       fail("{} holds class '{}' at record {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)),

@@ -34,7 +34,10 @@ TEST(Noise, StandardDeviationGrowsWithTheWorker) {
   for (const int worker : {1, 4}) {
     const Image noisy = changed(skew, worker, grey, {100, 100, 3});
     double mean = 0, square = 0;
-    for (const uint8_t value : noisy) mean += (value - 128.0) / 30000, square += std::pow(value - 128.0, 2) / 30000;
+    for (const uint8_t value : noisy) {
+      mean += (value - 128.0) / 30000;
+      square += std::pow(value - 128.0, 2) / 30000;
+    }
     EXPECT_NEAR(mean, 0, 0.6);
     EXPECT_NEAR(std::sqrt(square) / (25.5 * worker / 4), 1, 0.02);
     EXPECT_EQ(noisy, changed(skew, worker, grey, {100, 100, 3})) << "the same in every pass";

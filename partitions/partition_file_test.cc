@@ -125,7 +125,9 @@ void damage(const std::string& path, const char* name, hsize_t position, int64_t
   ASSERT_GE(H5Sselect_elements(space, H5S_SELECT_SET, 1, coordinates), 0);
   const hid_t one = H5Screate(H5S_SCALAR);
   ASSERT_GE(H5Dwrite(set, H5T_NATIVE_INT64, one, space, H5P_DEFAULT, &value), 0);
-  H5Sclose(one), H5Sclose(space), H5Dclose(set);
+  H5Sclose(one);
+  H5Sclose(space);
+  H5Dclose(set);
   ASSERT_GE(H5Fclose(file), 0);
 }
 

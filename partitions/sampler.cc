@@ -77,15 +77,17 @@ void draw_box(int64_t height, int64_t width, Random& random, ImageChange& change
   for (int attempt = 0; attempt < 10; ++attempt) {
     const double area = h * w * (kMinArea + (1 - kMinArea) * random.uniform());
     const double aspect = std::pow(kMaxAspect, 2 * random.uniform() - 1);
-    change.height = std::lround(std::sqrt(area / aspect)), change.width = std::lround(std::sqrt(area * aspect));
+    change.height = std::lround(std::sqrt(area / aspect));
+    change.width = std::lround(std::sqrt(area * aspect));
     if (change.height < 1 || change.height > height || change.width < 1 || change.width > width) continue;
     change.down = static_cast<int64_t>(random.below(static_cast<uint64_t>(height - change.height + 1)));
     change.right = static_cast<int64_t>(random.below(static_cast<uint64_t>(width - change.width + 1)));
     return;
   }
-  change.height = std::min(height, std::lround(w * kMaxAspect)),
+  change.height = std::min(height, std::lround(w * kMaxAspect));
   change.width = std::min(width, std::lround(h * kMaxAspect));
-  change.down = (height - change.height) / 2, change.right = (width - change.width) / 2;
+  change.down = (height - change.height) / 2;
+  change.right = (width - change.width) / 2;
 }
 
 }  // namespace

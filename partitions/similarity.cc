@@ -27,7 +27,10 @@ std::size_t nearest(const Point& to, const std::vector<Point>& points) {
   std::size_t best = 0;
   int64_t least = std::numeric_limits<int64_t>::max();
   for (std::size_t i = 0; i < points.size(); ++i)
-    if (const int64_t d = distance(to, points[i]); d < least) best = i, least = d;
+    if (const int64_t d = distance(to, points[i]); d < least) {
+      best = i;
+      least = d;
+    }
   return best;
 }
 
@@ -42,7 +45,10 @@ class ProjectedSubset {
             dataset.name);
     Random random = partition_random(seed, 0, Draw::signs);
     for (Point& signs : signs_)
-      for (uint32_t bits = random.bits(); int16_t& sign : signs) sign = bits & 1 ? 1 : -1, bits >>= 1;
+      for (uint32_t bits = random.bits(); int16_t& sign : signs) {
+        sign = bits & 1 ? 1 : -1;
+        bits >>= 1;
+      }
     numbers = permutation(dataset.train.count, partition_random(seed, 0, Draw::order));
     numbers.resize(static_cast<std::size_t>(std::min(dataset.train.count, kMaxSubsetSize)));
     for (const int64_t i : numbers) points.push_back(point(dataset.train, i));
@@ -90,8 +96,10 @@ std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Ran
   std::vector<int64_t> square(points.size(), std::numeric_limits<int64_t>::max());
   while (std::ssize(centres) < count) {
     int64_t total = 0;
-    for (std::size_t i = 0; i < points.size(); ++i)
-      total += square[i] = std::min(square[i], distance(points[i], centres.back()));
+    for (std::size_t i = 0; i < points.size(); ++i) {
+      square[i] = std::min(square[i], distance(points[i], centres.back()));
+      total += square[i];
+    }
     auto left = static_cast<int64_t>(random.below(static_cast<uint64_t>(std::max<int64_t>(total, 1))));
     std::size_t i = 0;
     while (i + 1 < points.size() && left >= square[i]) left -= square[i++];
@@ -134,8 +142,10 @@ Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed) 
     for (const Point& centre : centres) clusters.push_back({centre, {}});
     for (std::size_t i = 0; i < subset.points.size(); ++i)
       clusters[nearest(subset.points[i], centres)].members.push_back(i);
-    for (std::size_t w = 0; w < centres.size(); ++w)
-      clusters[w].centre_on(subset.points), centres[w] = clusters[w].centre;
+    for (std::size_t w = 0; w < centres.size(); ++w) {
+      clusters[w].centre_on(subset.points);
+      centres[w] = clusters[w].centre;
+    }
   }
   balance(clusters, subset.points);
 

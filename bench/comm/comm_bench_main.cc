@@ -111,12 +111,14 @@ void join_parameters(std::vector<std::string>& names) {
 /// The default sweep, a short survey of sizes, operations, topologies and rank counts.
 std::vector<Case> standard_cases(int ranks) {
   std::vector<Axes> parts(7);
-  parts[0].sizes = parts[2].sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
+  parts[2].sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
+  parts[0].sizes = parts[2].sizes;
   parts[1].operations = {"exchange", "push_sum"};
   for (const codec::Description& codec : codec::list_codecs())
     if (codec.name != "none") parts[1].operations.push_back("gossip:" + codec.name);
   parts[2].transports = {kBaseline};
-  parts[3].topologies = {"binary_tree"}, parts[3].operations = {"gossip", "relay_sum"};
+  parts[3].topologies = {"binary_tree"};
+  parts[3].operations = {"gossip", "relay_sum"};
   parts[4].topologies = {"exponential", "complete"};
   parts[5].operations = {"all_reduce", "all_reduce_library"};
   parts[6].transports = {"neighbours", "mpi"};
@@ -170,7 +172,8 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
       require_possible(each, communicator.size());
       for (const topology::Graph& graph : each.make_topology().graphs) see(graph.edges());
     } catch (const Error& error) {
-      row.verdict = "SKIPPED", row.reason = error.what();
+      row.verdict = "SKIPPED";
+      row.reason = error.what();
       see(row.reason);
     }
   }

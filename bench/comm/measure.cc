@@ -265,7 +265,8 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
     fixture = std::make_unique<CaseFixture>(each, communicator, memory);
     operation = make(*fixture);
   } catch (const Error& error) {  // set-up is collective, so every rank gets here
-    row.verdict = "FAILED", row.reason = error.what();
+    row.verdict = "FAILED";
+    row.reason = error.what();
     return row;
   }
   Sampler sampler(*fixture, *operation, communicator);
@@ -288,7 +289,8 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   try {
     exchange::agree(communicator, [&] { REQUIRE(sampler.wrong().empty(), "{}", sampler.wrong()); });
   } catch (const Error& error) {
-    row.verdict = "INCORRECT", row.reason = error.what();
+    row.verdict = "INCORRECT";
+    row.reason = error.what();
     return row;
   }
   if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);

@@ -42,7 +42,8 @@ std::string to_csv(const Columns& columns, bool is_heading) {
   for (const auto& [name, value] : columns) {
     std::string cell = is_heading ? name : text_of(value);
     if (cell.find_first_of(",\"\n") != std::string::npos) {
-      for (std::size_t at = 0; (at = cell.find('"', at)) != std::string::npos; at += 2) cell.insert(at, 1, '"');
+      for (std::size_t at = cell.find('"'); at != std::string::npos; at = cell.find('"', at + 2))
+        cell.insert(at, 1, '"');
       cell = "\"" + cell + "\"";
     }
     line += (line.empty() ? "" : ",") + cell;

@@ -26,7 +26,8 @@ Spread summarise(std::vector<double> samples) {
   // Order statistics that cut off 2.5 % on each side, by the normal approximation to the binomial distribution.
   const auto count = static_cast<double>(samples.size());
   const auto cut = static_cast<std::size_t>(std::max(std::round((count - 1.96 * std::sqrt(count)) / 2), 1.0) - 1);
-  spread.low = samples[cut], spread.high = samples[samples.size() - 1 - cut];
+  spread.low = samples[cut];
+  spread.high = samples[samples.size() - 1 - cut];
   for (const double sample : samples) spread.mean += sample / static_cast<double>(samples.size());
   double squares = 0;
   for (const double sample : samples) squares += (sample - spread.mean) * (sample - spread.mean);

@@ -46,7 +46,8 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
   std::vector<int64_t> offsets;
   int64_t set_bytes = 0;
   const auto reserve = [&](int64_t bytes) {
-    offsets.push_back(set_bytes), set_bytes += round_up(bytes, kArrayAlignment);
+    offsets.push_back(set_bytes);
+    set_bytes += round_up(bytes, kArrayAlignment);
   };
   for (const Array& array : contest.arrays) reserve(array.bytes);
   if (contestant.workspace_bytes > 0) reserve(contestant.workspace_bytes);
@@ -55,7 +56,10 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
     std::vector<void*> addresses;
     for (const int64_t offset : offsets) addresses.push_back(memory + copy * set_bytes + offset);
     void* workspace = nullptr;
-    if (contestant.workspace_bytes > 0) workspace = addresses.back(), addresses.pop_back();
+    if (contestant.workspace_bytes > 0) {
+      workspace = addresses.back();
+      addresses.pop_back();
+    }
     contest.bind(sets_.emplace_back(std::move(addresses), workspace));
   }
   for (std::size_t i = 0; i < contest.arrays.size(); ++i)
@@ -67,8 +71,12 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
 }
 
 std::byte* Arena::allocate(int64_t bytes) {
-  if (!contestant_.on_device) return (on_host_ = AlignedVector<std::byte>(static_cast<std::size_t>(bytes))).data();
-  return (on_device_ = device::Array<std::byte>(bytes)).data();
+  if (!contestant_.on_device) {
+    on_host_ = AlignedVector<std::byte>(static_cast<std::size_t>(bytes));
+    return on_host_.data();
+  }
+  on_device_ = device::Array<std::byte>(bytes);
+  return on_device_.data();
 }
 
 void Arena::move(void* to, const void* from, int64_t bytes, DeviceCopy on_device) const {

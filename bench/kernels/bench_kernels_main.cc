@@ -157,8 +157,10 @@ void add_contests(Runner& runner, const CommandLine& line) {
 int run(CommandLine line, const std::string& argv) {
   const std::string no_gpu = why_no_gpu(), no_device = device::why_unusable();
   REQUIRE(!line.needs_gpu || no_gpu.empty(), "there is no GPU here: {}", no_gpu);
-  line.run.on_host = line.place != "device", line.run.on_device = line.place != "host" && no_device.empty();
-  line.run.cold = line.cache != "hot", line.run.hot = line.cache != "cold";
+  line.run.on_host = line.place != "device";
+  line.run.on_device = line.place != "host" && no_device.empty();
+  line.run.cold = line.cache != "hot";
+  line.run.hot = line.cache != "cold";
   REQUIRE(line.place != "device" || line.run.on_device, "no row for --place device: {}", no_device);
 
   Peaks host, on_device;

@@ -45,7 +45,10 @@ Addresses Contest::generate_inputs() {
 Addresses Contest::allocate_expected() {
   std::vector<void*> pointers;
   for (Array& array : arrays) {
-    if (array.is_written) array.want = array.before, array.want.resize(static_cast<std::size_t>(array.bytes));
+    if (array.is_written) {
+      array.want = array.before;
+      array.want.resize(static_cast<std::size_t>(array.bytes));
+    }
     pointers.push_back(array.is_written ? array.want.data() : array.before.data());
   }
   Addresses addresses(pointers);

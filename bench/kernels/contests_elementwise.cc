@@ -178,8 +178,10 @@ void squared_distance_contests(Contests& contests, const Shape& s, int64_t n) {
     return squared_distance::Distance{count, a.in("a", count), a.in("b", count), a.exact_out<double>("out", 1)};
   };
   contests.add("forward", forward, [](const squared_distance::Distance& d) {
-    for (int64_t i = 0; i < d.count; ++i)
-      writable(d.a)[i] = float(i % 97 - 48) / 16, writable(d.b)[i] = float(i % 89 - 44) / 16;
+    for (int64_t i = 0; i < d.count; ++i) {
+      writable(d.a)[i] = float(i % 97 - 48) / 16;
+      writable(d.b)[i] = float(i % 89 - 44) / 16;
+    }
   });
 }
 

@@ -134,8 +134,10 @@ void renormalise_contests(Contests& contests, const Shape& s, int64_t n) {
                                    a.out("scale", c, kRoundings),
                                    a.out("shift", c, kRoundings)};
   };
-  contests.add("forward", forward,
-               [](const auto& a) { make_positive(a.variance, a.c), make_positive(a.running_variance, a.c); });
+  contests.add("forward", forward, [](const auto& a) {
+    make_positive(a.variance, a.c);
+    make_positive(a.running_variance, a.c);
+  });
   contests.add("backward", [=](Arrays& a) {
     return batch_norm::RenormaliseBackward{
         c, a.in("r", c), a.in("d", c), a.in("dscale", c), a.in("dshift", c), a.out("dgamma", c, kRoundings)};

@@ -26,12 +26,14 @@ Arguments distinct_samples(Arguments a) {
 
 void repeated_forward(const conv2d::Forward& a) {
   run_ref(distinct_samples(a));
-  repeat(a.x, a.n, a.problem.x_size(1)), repeat(a.y, a.n, a.problem.y_size(1));
+  repeat(a.x, a.n, a.problem.x_size(1));
+  repeat(a.y, a.n, a.problem.y_size(1));
 }
 
 void repeated_backward_input(const conv2d::BackwardInput& a) {
   run_ref(distinct_samples(a));
-  repeat(a.dx, a.n, a.problem.x_size(1)), repeat(a.dy, a.n, a.problem.y_size(1));
+  repeat(a.dx, a.n, a.problem.x_size(1));
+  repeat(a.dy, a.n, a.problem.y_size(1));
 }
 
 void repeated_backward_filter(const conv2d::BackwardFilter& a) {
@@ -42,7 +44,8 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
     weighted.push_back(a.dy[i] * static_cast<float>(ceil_div(a.n - i / size, kDistinct)));
   distinct.dy = weighted.data();
   run_ref(distinct);
-  repeat(a.x, a.n, a.problem.x_size(1)), repeat(a.dy, a.n, size);
+  repeat(a.x, a.n, a.problem.x_size(1));
+  repeat(a.dy, a.n, size);
 }
 
 /// Names the host row after the kernel that run_host() selects. Null means oneDNN.

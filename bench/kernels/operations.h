@@ -84,7 +84,8 @@ struct Contests {
     Arrays arrays(placeholders);
     const Arguments sizes = describe(arrays);
     Contest& contest = begin(direction, arrays);
-    contest.bytes_read = sizes.bytes_read(), contest.bytes_written = sizes.bytes_written();
+    contest.bytes_read = sizes.bytes_read();
+    contest.bytes_written = sizes.bytes_written();
     if constexpr (requires { sizes.flops(); }) contest.flops = sizes.flops();
     contest.bind = [describe](Addresses& at) {
       Arrays bound(at);

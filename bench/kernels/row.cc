@@ -118,7 +118,8 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
 void Table::print(const Row& row, const std::string& contest) {
   if (contest != contest_) {
     fmt::print("\n# {} ({})\n", contest, row.dimensions);
-    contest_ = contest, columns_ = nullptr;
+    contest_ = contest;
+    columns_ = nullptr;
   }
   const bool has_numbers = row.verdict == "PASSED" || row.verdict == "NOISY";
   const char* const columns = row.is_timed ? kColumnsOfTimes : kColumnsOfCounts;

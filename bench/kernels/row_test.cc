@@ -16,7 +16,8 @@ TEST(Row, TheRooflineIsTheLargerBound) {
   row.is_cold = true;
   row.seconds.p50 = 2;
   row.flops = 4e9;
-  row.least_bytes_read = 500'000'000, row.least_bytes_written = 500'000'000;
+  row.least_bytes_read = 500'000'000;
+  row.least_bytes_written = 500'000'000;
   derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 8e9, .tensor_flops_per_second = 16e9}, false);
   EXPECT_EQ(row.bound, "memory");
   EXPECT_NEAR(row.roofline, 0.5, 1e-12);
@@ -49,7 +50,8 @@ TEST(Row, OnlyColdArraysComeFromMemory) {
 TEST(Row, OnlyPaddingMayExceedThePeak) {
   Row row;
   row.seconds.p50 = 1;
-  row.flops = 9e9, row.skippable_flops = 1e9;
+  row.flops = 9e9;
+  row.skippable_flops = 1e9;
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 8e9}, false), "");
   EXPECT_NEAR(row.roofline, 1.125, 1e-12);
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 6e9}, false),
@@ -58,14 +60,17 @@ TEST(Row, OnlyPaddingMayExceedThePeak) {
 
 TEST(Row, OnlyCudnnMayExceedTheTensorCoreProbe) {
   Row row;
-  row.seconds.p50 = 1, row.flops = 450e12, row.back_end = "hand";
+  row.seconds.p50 = 1;
+  row.flops = 450e12;
+  row.back_end = "hand";
   const Peaks peaks{.bytes_per_second = 3e12, .flops_per_second = 60e12, .tensor_flops_per_second = 300e12};
   EXPECT_NE(derive_rates(row, peaks, true), "");
   row.back_end = "vendor";
   EXPECT_EQ(derive_rates(row, peaks, true), "");
   EXPECT_NEAR(row.roofline, 1.5, 1e-12);
   EXPECT_NE(derive_rates(row, peaks, false), "") << "the FP32 peak still applies";
-  row.is_cold = true, row.least_bytes_read = 4'000'000'000'000;
+  row.is_cold = true;
+  row.least_bytes_read = 4'000'000'000'000;
   EXPECT_NE(derive_rates(row, peaks, true), "") << "so does the bandwidth";
 }
 

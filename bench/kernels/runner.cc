@@ -16,13 +16,19 @@ constexpr double kMostVariation = 0.5;  // standard deviation / mean of a row th
 
 Row describe(const Contest& contest, const Contestant& contestant, bool is_cold) {
   Row row;
-  row.operation = contest.operation, row.shape = contest.shape, row.dimensions = contest.dimensions, row.n = contest.n;
+  row.operation = contest.operation;
+  row.shape = contest.shape;
+  row.dimensions = contest.dimensions;
+  row.n = contest.n;
   row.place = contestant.on_device ? "device" : "host";
-  row.back_end = contestant.back_end, row.version = contestant.version, row.idea = contestant.idea;
+  row.back_end = contestant.back_end;
+  row.version = contestant.version;
+  row.idea = contestant.idea;
   row.is_cold = is_cold;
   row.flops = contest.flops;
   row.skippable_flops = contestant.on_device ? contest.skippable_flops : contest.skippable_host_flops;
-  row.least_bytes_read = contest.bytes_read, row.least_bytes_written = contest.bytes_written;
+  row.least_bytes_read = contest.bytes_read;
+  row.least_bytes_written = contest.bytes_written;
   row.name = contest.name() + "/" + contestant.name() + (is_cold ? "/cold" : "/hot");
   return row;
 }
@@ -33,8 +39,10 @@ void prepare(const std::shared_ptr<Contest>& contest) {
   if (current == contest) return;
   // Swap, because "= {}" keeps the memory.
   if (current)
-    for (Array& array : current->arrays)
-      std::vector<std::byte>().swap(array.before), std::vector<std::byte>().swap(array.want);
+    for (Array& array : current->arrays) {
+      std::vector<std::byte>().swap(array.before);
+      std::vector<std::byte>().swap(array.want);
+    }
   current = contest;
   contest->fill(*contest);
 }
@@ -65,7 +73,8 @@ struct Runner::Entry {
   std::unique_ptr<Timer> timer{};
 
   void stop(benchmark::State& state, const char* verdict, const std::string& reason) {
-    row.verdict = verdict, row.reason = reason;
+    row.verdict = verdict;
+    row.reason = reason;
     state.SkipWithError(reason.c_str());
   }
 
@@ -148,10 +157,16 @@ void Runner::finish(Entry& entry) {
       peaks = larger(peaks, peaks.measure());
       why = derive();
     }
-    if (!why.empty()) row.verdict = "MISTRUSTED", row.reason = why;
+    if (!why.empty()) {
+      row.verdict = "MISTRUSTED";
+      row.reason = why;
+    }
     const auto [first, is_first] =
         firsts_.try_emplace(entry.contest->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
-    if (!is_first) row.ratio = first->second.seconds.p50 / row.seconds.p50, row.ratio_to = first->second.back_end;
+    if (!is_first) {
+      row.ratio = first->second.seconds.p50 / row.seconds.p50;
+      row.ratio_to = first->second.back_end;
+    }
   }
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") is_right_ = false;
   if (row.verdict == "PASSED" && row.seconds.cv > kMostVariation) {

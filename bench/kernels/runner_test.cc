@@ -21,7 +21,10 @@ void write_twice(const Addresses& at) {
 /// A contest for y = 2 x between a correct contestant and `other`.
 Contest twice(const std::string& shape, std::function<void(const Addresses&)> other) {
   Contest contest;
-  contest.operation = "twice/forward", contest.shape = shape, contest.bytes_read = contest.bytes_written = 4 * kCount;
+  contest.operation = "twice/forward";
+  contest.shape = shape;
+  contest.bytes_written = 4 * kCount;
+  contest.bytes_read = 4 * kCount;
   contest.arrays = {{.name = "x", .bytes = 4 * kCount, .content = Array::normals},
                     {.name = "y", .bytes = 4 * kCount, .is_written = true, .tolerance = 1e-6}};
   contest.fill = [](Contest& c) {
@@ -46,7 +49,8 @@ constexpr Peaks kNoLimit{1e30, 1e30, 0};
 Outcome run(Contest contest, const Peaks& peaks = kNoLimit, double min_time_s = 1e-5) {
   Outcome outcome;
   RunOptions options;
-  options.on_device = options.cold = false;
+  options.cold = false;
+  options.on_device = false;
   options.min_time_s = min_time_s;
   Runner runner(options, peaks, {}, [&](const Row& row) { outcome.rows.push_back(row); });
   runner.add(std::move(contest));
@@ -125,7 +129,8 @@ TEST(Runner, EveryCallOfASampleCountsTowardsTheMinimumTime) {
   int calls = 0;
   const auto brief = [&](const Addresses& at) {
     const double end = train::now() + 2e-7;
-    write_twice(at), ++calls;
+    write_twice(at);
+    ++calls;
     while (train::now() < end) continue;
   };
   EXPECT_TRUE(run(twice("brief", brief), kNoLimit, 2e-3).is_right);
@@ -135,7 +140,8 @@ TEST(Runner, EveryCallOfASampleCountsTowardsTheMinimumTime) {
 TEST(Runner, FreesThePreviousContest) {
   const auto idle = [](const Addresses&) {};
   RunOptions options;
-  options.on_device = options.cold = false;
+  options.cold = false;
+  options.on_device = false;
   options.min_time_s = 1e-6;
   Runner runner(options, kNoLimit, {}, [](const Row&) {});
   Contest* before = nullptr;
@@ -146,7 +152,8 @@ TEST(Runner, FreesThePreviousContest) {
       if (before)
         for (const Array& array : before->arrays)
           kept += static_cast<int64_t>(array.before.capacity() + array.want.capacity());
-      before = &current, ++contests;
+      before = &current;
+      ++contests;
       fill(current);
     };
     runner.add(std::move(contest));
@@ -168,7 +175,8 @@ TEST(Runner, SkipsUnsupportedProblemsWithAReason) {
 // Every host implementation matches its reference on LeNet's shapes.
 TEST(Operations, EveryContestantOfLeNetIsRight) {
   RunOptions options;
-  options.on_device = options.cold = false;
+  options.cold = false;
+  options.on_device = false;
   options.min_time_s = 1e-6;
   int rows = 0;
   Runner runner(options, kNoLimit, {}, [&](const Row& row) {

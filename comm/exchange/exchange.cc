@@ -148,7 +148,10 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
     if (!lengths.empty())
       messages.push_back({rank, lengths.data(), std::ssize(lengths) * static_cast<int64_t>(sizeof(int64_t)), edge});
   };
-  for (std::size_t i = 0; i < to_send.size(); ++i) add(sends, i, to_send[i]), add(receives, i, to_receive[i]);
+  for (std::size_t i = 0; i < to_send.size(); ++i) {
+    add(sends, i, to_send[i]);
+    add(receives, i, to_receive[i]);
+  }
   host().begin(sends, receives);
   host().await();
   host().await_release();
@@ -156,7 +159,8 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
   for (ChannelState* channel : variable) {
     for (std::size_t i = 0; i < channel->arrived.size(); ++i) {
       const std::size_t neighbour = at(channel->plan->incoming[i].remote_rank);
-      int64_t& count = channel->arrived[i].count = to_receive[neighbour][next[neighbour]++];
+      int64_t& count = channel->arrived[i].count;
+      count = to_receive[neighbour][next[neighbour]++];
       REQUIRE(count >= 0 && count <= channel->spec.bound,
               "worker {} announces {} elements on channel {}, whose bound is {}", channel->plan->incoming[i].from,
               count, channel->spec.name, channel->spec.bound);
@@ -193,7 +197,8 @@ void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>&
   phase_ = phase_index;
   if (is_timed_) time_messages(/*with_remote_receivers=*/true);
   is_readable_ = false;
-  on_host_.clear(), on_device_.clear();
+  on_host_.clear();
+  on_device_.clear();
   if (communicator().size() > 1) {
     exchange_lengths(phase, channels);
     for (const int handle : channels) {

@@ -153,7 +153,13 @@ class Exchange {
     std::vector<Message> sends, receives;
     std::vector<Slice*> arrivals;  // [receive]: the slot that it fills
     bool is_used = false;
-    void clear() { routes.clear(), sends.clear(), receives.clear(), arrivals.clear(), is_used = false; }
+    void clear() {
+      routes.clear();
+      sends.clear();
+      receives.clear();
+      arrivals.clear();
+      is_used = false;
+    }
   };
 
   const PhasePlan& phase_plan(int64_t phase);

@@ -19,8 +19,11 @@ struct InMpi {
   const ScopeCounter inside;
 };
 
-#define MPI_CALL(call) \
-  (::skewbench::exchange::InMpi(#call), ::skewbench::exchange::check_mpi((call), #call, __FILE__, __LINE__))
+#define MPI_CALL(call)                                                   \
+  do {                                                                   \
+    const ::skewbench::exchange::InMpi in_mpi_(#call);                   \
+    ::skewbench::exchange::check_mpi((call), #call, __FILE__, __LINE__); \
+  } while (0)
 
 /// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds.
 /// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.

@@ -18,7 +18,11 @@ int64_t& piece_bytes() {
 int64_t Transport::await(int64_t bytes) {
   end_overlap();
   int64_t here = 0;
-  wait_until([&] { return (here = progress()) > bytes; }, [this] { return missing(); });
+  const auto has_more = [&] {
+    here = progress();
+    return here > bytes;
+  };
+  wait_until(has_more, [this] { return missing(); });
   return here;
 }
 

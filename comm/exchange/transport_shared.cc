@@ -116,7 +116,8 @@ class SharedTransport : public Transport {
                    std::vector<Message>& receives) override {
     REQUIRE(is_released_, "messages are sent before the last ones were read");
     is_released_ = false;
-    remote_sends_.clear(), remote_receives_.clear();
+    remote_sends_.clear();
+    remote_receives_.clear();
     for (const Message& message : sends) {
       if (Peer* const peer = find(message.rank))
         peer->sends.push_back(&message);
@@ -131,7 +132,10 @@ class SharedTransport : public Transport {
     }
     for (Peer& peer : peers_) {
       if (!peer.sends.empty()) publish(peer);
-      if (!peer.receives.empty()) ++peer.received, peer.has_arrived = false;
+      if (!peer.receives.empty()) {
+        ++peer.received;
+        peer.has_arrived = false;
+      }
     }
     if (remote_) remote_->begin_along(routes, remote_sends_, remote_receives_);
   }
@@ -149,7 +153,8 @@ class SharedTransport : public Transport {
       if (!peer.receives.empty()) acknowledge(peer);
       is_free = (is_read(peer) || !peer.is_lent) && is_free;
     }
-    return is_released_ = (!remote_ || remote_->release()) && is_free;
+    is_released_ = (!remote_ || remote_->release()) && is_free;
+    return is_released_;
   }
 
   std::vector<PendingMessage> missing() const override {
@@ -192,7 +197,8 @@ class SharedTransport : public Transport {
   }
 
   static bool is_read(Peer& peer) {
-    return peer.has_read = peer.has_read || peer.theirs->read.load(std::memory_order_acquire) == peer.sent;
+    if (!peer.has_read) peer.has_read = peer.theirs->read.load(std::memory_order_acquire) == peer.sent;
+    return peer.has_read;
   }
   void await_read(Peer& peer) {
     wait_until([&] { return is_read(peer); }, [this] { return missing(); });
@@ -224,7 +230,8 @@ class SharedTransport : public Transport {
       extents[i] = {offset_of(data), message.bytes};
     }
     mailbox.list = offset_of(extents);
-    peer.edge = peer.sends.front()->edge, peer.bytes = peer.sends.front()->bytes;
+    peer.edge = peer.sends.front()->edge;
+    peer.bytes = peer.sends.front()->bytes;
     peer.sends.clear();
     peer.has_read = false;
     mailbox.sent.store(++peer.sent, std::memory_order_release);
@@ -244,13 +251,16 @@ class SharedTransport : public Transport {
       REQUIRE(extent->bytes == message->bytes, "worker {} sends worker {} {} bytes instead of the expected {}",
               message->edge.from, message->edge.to, extent->bytes, message->bytes);
       const std::byte* const data = peer.arena + extent++->offset;
-      if (message->data)
+      if (message->data) {
         std::memcpy(message->data, data, static_cast<std::size_t>(message->bytes));
-      else
-        message->data = const_cast<std::byte*>(data), is_read = false;
+      } else {
+        message->data = const_cast<std::byte*>(data);
+        is_read = false;
+      }
     }
     if (is_read) acknowledge(peer);
-    return peer.has_arrived = true;
+    peer.has_arrived = true;
+    return true;
   }
 
   const Communicator host_;

@@ -43,7 +43,10 @@ class VirtualClock {
   // For algorithms that plan their own times. The clock must run.
   double seconds_for(int worker, double samples) const;  ///< of any worker's computation
   const topology::Network& network() const { return speeds_->network; }
-  void set(int worker, double seconds) { times(worker)[0] = busy_until(worker) = seconds; }
+  void set(int worker, double seconds) {
+    busy_until(worker) = seconds;
+    times(worker)[0] = seconds;
+  }
 
   /// Sends a local worker's messages of a round.
   void send(int from, std::vector<topology::Outgoing>& messages);

@@ -70,7 +70,10 @@ void wait_until(IsDone is_done, ListPending missing) {
   const ScopeCounter inside(activity.waits);
   for (int polls = 1; !is_done(); ++polls) {
     if (activity.report_requested.load(std::memory_order_relaxed)) activity.answer(missing());
-    if (polls >= polls_before_yielding) sched_yield(), polls = polls_before_yielding;
+    if (polls >= polls_before_yielding) {
+      sched_yield();
+      polls = polls_before_yielding;
+    }
   }
 }
 

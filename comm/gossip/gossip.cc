@@ -34,7 +34,10 @@ void Gossip<T>::open_channels() {
     const int64_t length = exchange::lane_length(count_, lane, lanes);
     exchange::Channel channel{
         .name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true};
-    if (is_absent_) channel.addressing = exchange::Addressing::per_edge, channel.fixed_length = false;
+    if (is_absent_) {
+      channel.addressing = exchange::Addressing::per_edge;
+      channel.fixed_length = false;
+    }
     channels_.push_back(exchange_.open(channel));
     for (int i = 0; i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory());
   }
@@ -98,11 +101,15 @@ const topology::MixingRow& Gossip<T>::row_without_absent(int lane, int i) {
   const topology::MixingRow& all = weights_[static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane)]
                                        .rows[static_cast<std::size_t>(i)];
   if (!is_absent_) return all;
-  if (is_absent_(i)) return present_ = {{i}, {1.0}};
+  if (is_absent_(i)) {
+    present_ = {{i}, {1.0}};
+    return present_;
+  }
   double moved = 0;
   for (std::size_t k = 0; k < all.worker.size(); ++k)
     if (is_absent_(all.worker[k])) moved += all.weight[k];
-  present_.worker.clear(), present_.weight.clear();
+  present_.worker.clear();
+  present_.weight.clear();
   for (std::size_t k = 0; k < all.worker.size(); ++k) {
     if (is_absent_(all.worker[k])) continue;
     present_.worker.push_back(all.worker[k]);
@@ -116,7 +123,8 @@ template <class T>
 const topology::MixingRow& Gossip<T>::row(int lane, int i) {
   const topology::MixingRow& all = row_without_absent(lane, i);
   if (!exchange_.loses_messages()) return all;
-  arrived_.worker.clear(), arrived_.weight.clear();
+  arrived_.worker.clear();
+  arrived_.weight.clear();
   double sum = 0, kept = 0;
   for (std::size_t k = 0; k < all.worker.size(); ++k) {
     sum += all.weight[k];

@@ -74,7 +74,8 @@ std::vector<Phase> simple_base_graph(int n, int base) {
   std::vector<DigitGroup> groups;  // largest first
   for (int rest = n, block = 1;; block *= base) {
     if (rest % base > 0) groups.insert(groups.begin(), {(rest - rest % base) * block, rest % base, block});
-    if ((rest /= base) == 0) break;
+    rest /= base;
+    if (rest == 0) break;
   }
   const size_t opening = small_factors(groups[0].size(), base).size();
   std::vector<Phase> phases(opening + 1 + small_factors(groups[0].block, base).size());

@@ -42,7 +42,8 @@ class LinkRows {
     const Link link{is_link ? parse_quantity(latency, "the latency", kTimes) : 0, bandwidth};
     REQUIRE(rows_.emplace(std::pair{sender, receiver}, link).second, "{},{} has a row already", from, to);
     if (slowdown.empty()) return;
-    double& factor = sites_[static_cast<std::size_t>(sender)].slowdown = parse_number(slowdown, "the slowdown");
+    double& factor = sites_[static_cast<std::size_t>(sender)].slowdown;
+    factor = parse_number(slowdown, "the slowdown");
     REQUIRE(factor > 0, "the slowdown must be positive, not {}", slowdown);
   }
 

@@ -78,7 +78,10 @@ struct Question {
     const auto [route, seconds] = time_collective(network, workers, Collective::mean, bytes, allowed);
     const double others = workers - 1;
     std::vector<double> sent = {2 * others / workers * bytes};
-    if (route.kind == Route::Kind::hub) sent.assign(static_cast<size_t>(workers), bytes), sent[0] = others * bytes;
+    if (route.kind == Route::Kind::hub) {
+      sent.assign(static_cast<size_t>(workers), bytes);
+      sent[0] = others * bytes;
+    }
     const double rounds = route.kind == Route::Kind::ring   ? others
                           : route.kind == Route::Kind::tree ? std::ceil(std::log2(workers))
                                                             : 1;

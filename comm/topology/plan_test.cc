@@ -119,10 +119,12 @@ TEST(Plan, TheTableNeedsItsLinks) {
   EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.0 ms         2     120 ms          2\n"),
             std::string::npos)
       << table;
-  options.latency = options.bandwidth = "";
+  options.bandwidth = "";
+  options.latency = "";
   EXPECT_REJECTED(print_plans("", options), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
   EXPECT_REJECTED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
-  options.latency = "1s", options.bandwidth = "1B/s";
+  options.latency = "1s";
+  options.bandwidth = "1B/s";
   EXPECT_REJECTED(print_plans("rnig", options), "did you mean 'ring'");
 }
 

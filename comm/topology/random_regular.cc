@@ -39,9 +39,12 @@ class SwitchChain {
       if (random.bits() % 2 == 1) std::swap(other.from, other.to);
       const Edge first{one.from, other.from}, second{one.to, other.to};
       if (!is_free(first) || !is_free(second)) continue;
-      set(one, false), set(other, false);
-      one = first, other = second;
-      set(one, true), set(other, true);
+      set(one, false);
+      set(other, false);
+      one = first;
+      other = second;
+      set(one, true);
+      set(other, true);
     }
   }
 

@@ -36,7 +36,10 @@ struct RouteTimer {
       const double latency = network.link(from, to).latency,
                    transfer = transfer_seconds(network, from, to, slice(), slice(), slice());
       sum += latency + transfer;
-      if (transfer > slowest) slowest = transfer, its_latency = latency;
+      if (transfer > slowest) {
+        slowest = transfer;
+        its_latency = latency;
+      }
     }
     const double rounds = (is_mean ? 2. : 1.) * (workers - 1);
     // The slowest link must carry all slices.

@@ -48,7 +48,8 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
     const std::span<const int> neighbours = graph.out(i);
     Random random(ctx.hyper().seed, static_cast<uint32_t>(i), static_cast<uint32_t>(this->updates[i]),
                   Purpose::partner);
-    const int j = partner[i] = neighbours.empty() ? i : neighbours[random.below(neighbours.size())];
+    const int j = neighbours.empty() ? i : neighbours[random.below(neighbours.size())];
+    partner[i] = j;
     const double there = this->arrival(i, j), back = this->arrival(j, i);
     this->schedule(i, j == i ? now : std::max(there, back + ctx.clock().network().link(i, j).latency));
   }
@@ -61,7 +62,8 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
     const int j = partner[i];
     const std::size_t wave = std::max(free_wave(i), free_wave(j));
     this->wave(wave).push_back({i, j});
-    free_wave(i) = free_wave(j) = wave + 1;
+    free_wave(i) = wave + 1;
+    free_wave(j) = wave + 1;
     this->count_update(i, changes[i]);
     ++changes[j];
     start_gradient(i);
@@ -70,7 +72,10 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
 
   void run(const std::vector<PairAverage>& pairs) override {
     std::vector<typename Base::Message> messages;
-    for (const auto [i, j] : pairs) messages.push_back({i, j, ctx.x}), messages.push_back({j, i, ctx.x});
+    for (const auto [i, j] : pairs) {
+      messages.push_back({i, j, ctx.x});
+      messages.push_back({j, i, ctx.x});
+    }
     this->send(messages);
     for (const auto [i, j] : pairs) {
       if (!hosts(i) && !hosts(j)) continue;

@@ -228,7 +228,8 @@ TEST_P(EveryAlgorithm, MixedStatisticsAreAveragedLikeParameters) {
     for (int step = 0; step < 200 || trainer.algorithm().steps_since_average() > 0; ++step) {
       trainer.step(static_cast<double>(step) / kStepsPerEpoch);
       ctx.complete_models();
-      exact_mean += 0.1 * (1. / 8 - exact_mean), mean = 0;
+      exact_mean += 0.1 * (1. / 8 - exact_mean);
+      mean = 0;
       for (int i = 0; i < 8; ++i) {
         ASSERT_GE(ctx.x(i)[at], 0) << "worker " << i << ", step " << step;
         mean += ctx.x(i)[at] / 8;
@@ -360,7 +361,10 @@ TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheRate) {  // so only gradie
     if (!has_correction(problem.make_trainer(*exchange::test_communicator()))) continue;
     Vector sum(2 * kDimension);  // the corrections, then their absolute values
     for (const Vector& row : problem.run(20, false, nullptr, "correction"))
-      for (std::size_t k = 0; k < row.size(); ++k) sum[k] += row[k], sum[kDimension + k] += std::fabs(row[k]);
+      for (std::size_t k = 0; k < row.size(); ++k) {
+        sum[k] += row[k];
+        sum[kDimension + k] += std::fabs(row[k]);
+      }
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sum.data(), 2 * kDimension, MPI_DOUBLE, MPI_SUM,
                            exchange::test_communicator()->handle()));
     for (std::size_t k = 0; k < kDimension; ++k) EXPECT_LT(std::fabs(sum[k]), 1e-12 * sum[kDimension + k]) << name;
@@ -404,8 +408,10 @@ TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
   double corrections = 0, models = 0;  // 64 times the squared norms of the means
   for (std::size_t k = 0; k < static_cast<std::size_t>(ctx.layout().statistics_begin()); ++k) {
     double correction = 0, x = 0;
-    ctx.for_each_worker(
-        [&](int i) { correction += Vectors<float>(ctx.state(), "correction")(i)[k], x += ctx.x(i)[k]; });
+    ctx.for_each_worker([&](int i) {
+      correction += Vectors<float>(ctx.state(), "correction")(i)[k];
+      x += ctx.x(i)[k];
+    });
     corrections += correction * correction;
     models += x * x;
   }

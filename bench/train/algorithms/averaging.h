@@ -51,7 +51,8 @@ class MeanOfAll {
     compressed_.emplace(ctx.exchange(), codec, codec.has_feedback(), ctx.layout(), ctx.exchanged(), ctx.hyper().seed);
     sum_ = Buffer<T>(ctx.memory(), ctx.exchanged());
     for_one_.rows.resize(weight_.size());
-    topology::MixingRow& row = for_one_.rows[static_cast<std::size_t>(ctx.first())] = {.worker = {}, .weight = weight_};
+    topology::MixingRow& row = for_one_.rows[static_cast<std::size_t>(ctx.first())];
+    row = {.worker = {}, .weight = weight_};
     for (int j = 0; j < ctx.workers(); ++j) row.worker.push_back(j);
   }
 

@@ -21,7 +21,8 @@ struct Choco : Algorithm {
     for (int i = 0; i < ctx.workers(); ++i) own.rows.push_back({{i}, {1.0}});
     if (ctx.parameters().word("hats") == "initial")
       ctx.for_each_worker([&](int i) {
-        ctx.copy(ctx.initial(), hat(i), ctx.exchanged()), ctx.copy(ctx.initial(), sum(i), ctx.exchanged());
+        ctx.copy(ctx.initial(), hat(i), ctx.exchanged());
+        ctx.copy(ctx.initial(), sum(i), ctx.exchanged());
       });
   }
   Context<T>& ctx;

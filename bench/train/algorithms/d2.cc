@@ -37,10 +37,12 @@ std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology)
       double own = 1, *own_weight = nullptr;
       for (std::size_t k = 0; k < row.worker.size(); ++k) {
         double& weight = row.weight[k];
-        if (row.worker[k] == i)
+        if (row.worker[k] == i) {
           own_weight = &weight;
-        else
-          own -= weight = std::ldexp(std::floor(std::ldexp(weight, 11 - std::ilogb(weight))), std::ilogb(weight) - 11);
+        } else {
+          weight = std::ldexp(std::floor(std::ldexp(weight, 11 - std::ilogb(weight))), std::ilogb(weight) - 11);
+          own -= weight;
+        }
       }
       *own_weight = own;
       ++i;

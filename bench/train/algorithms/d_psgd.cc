@@ -22,7 +22,10 @@ struct DPsgd : Algorithm {
 
   void step() override {
     if (steps_since_average() > 0) {
-      ctx.for_each_worker_in_parallel([&](int i) { local.take(i, half(i)), ctx.copy(half(i), ctx.x(i)); });
+      ctx.for_each_worker_in_parallel([&](int i) {
+        local.take(i, half(i));
+        ctx.copy(half(i), ctx.x(i));
+      });
       return;
     }
     // The local step is a callback so that computation overlaps communication.

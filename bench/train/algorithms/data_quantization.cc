@@ -85,7 +85,8 @@ struct DataQuantization : Algorithm {
     Samples received;
     samples.decode(message, received);
     Batch batch = received.batch();
-    batch.worker = sender, batch.before = ctx.step() * ctx.hyper().batch;
+    batch.worker = sender;
+    batch.before = ctx.step() * ctx.hyper().batch;
     if (batch.count > 0) return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
     ctx.zero(gradient, ctx.layout().size());
     return 0;

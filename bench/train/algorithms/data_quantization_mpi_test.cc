@@ -168,7 +168,10 @@ TEST(DataQuantization, ImportanceSamplingIsUnbiased) {
   double distance = 0, variance = 0;
   for (std::size_t e = 0; e < want.size(); ++e) {
     double mean = 0;
-    for (const Vector& step : got) mean += step[e] / kCount, variance += std::pow(step[e] - want[e], 2) / kCount;
+    for (const Vector& step : got) {
+      mean += step[e] / kCount;
+      variance += std::pow(step[e] - want[e], 2) / kCount;
+    }
     distance += std::pow(mean - want[e], 2);
   }
   EXPECT_GT(variance, 0);

@@ -59,7 +59,9 @@ struct Dgc : Algorithm {
 
   void accumulate_direction(int i) {
     sgd::Options direction = ctx.optimizer(), decay = direction;
-    direction.lr = -1, direction.weight_decay = 0, direction.frozen_statistics = true;
+    direction.lr = -1;
+    direction.weight_decay = 0;
+    direction.frozen_statistics = true;
     T *x = ctx.x(i), *v = unsent(i), *gradient = ctx.gradient();
     ctx.train(i, x, gradient);
     ctx.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});

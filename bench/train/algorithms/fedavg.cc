@@ -33,7 +33,9 @@ struct FedAvg : LocalRounds<T> {
     if (mu > 0) ctx.combine_parameters({{mu, ctx.x(i)}, {-mu, start}, {1, ctx.gradient()}}, ctx.gradient());
     LocalRounds<T>::local_step(i, optimizer);
     if (!is_nova) return;
-    const double g = 1 - mu * reach(i), m = reach_momentum(i) = optimizer.momentum * reach_momentum(i) + g;
+    const double g = 1 - mu * reach(i);
+    reach_momentum(i) = optimizer.momentum * reach_momentum(i) + g;
+    const double m = reach_momentum(i);
     // Adam moves by the rate.
     reach(i) += optimizer.lr * (ctx.hyper().is_adam ? 1 : optimizer.nesterov ? g + optimizer.momentum * m : m);
   }

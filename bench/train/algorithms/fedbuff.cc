@@ -38,7 +38,10 @@ struct FedBuff : Asynchronous<T, ServerWave> {
       : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
     REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().spelling(), busy,
             ctx.workers());
-    ctx.for_each_worker([&](int i) { ctx.copy(ctx.x(i), trained(i)), ctx.copy(ctx.x(i), taken(i)); });
+    ctx.for_each_worker([&](int i) {
+      ctx.copy(ctx.x(i), trained(i));
+      ctx.copy(ctx.x(i), taken(i));
+    });
     const std::vector<int64_t> order =
         permutation(ctx.workers(), Random(ctx.hyper().seed, 1, 0, Purpose::participation));
     for (const int64_t i : std::span(order).first(static_cast<std::size_t>(busy)))
@@ -160,8 +163,10 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
   void spread_server_model() {
     const T* z = broadcast.combine_among({kServer}, {1.0}, ctx.x);
-    ctx.for_each_worker(
-        [&](int i) { ctx.copy(z, ctx.x(i), ctx.exchanged()), ctx.copy_unexchanged(trained(i), ctx.x(i)); });
+    ctx.for_each_worker([&](int i) {
+      ctx.copy(z, ctx.x(i), ctx.exchanged());
+      ctx.copy_unexchanged(trained(i), ctx.x(i));
+    });
   }
 
   std::string closing_warning() override {

@@ -18,8 +18,10 @@ class ParameterServer {
         model_(ctx.exchange().open(
             {.name = "model", .element_bytes = sizeof(T), .bound = ctx.layout().size(), .fixed_length = false})) {
     mean_.rows.resize(static_cast<std::size_t>(ctx.workers()));
-    for (int j = 0; j < ctx.workers(); ++j)
-      mean_.rows[0].worker.push_back(j), mean_.rows[0].weight.push_back(1.0 / ctx.workers());
+    for (int j = 0; j < ctx.workers(); ++j) {
+      mean_.rows[0].worker.push_back(j);
+      mean_.rows[0].weight.push_back(1.0 / ctx.workers());
+    }
   }
 
   bool is_here() const { return ctx_.first() == 0; }  ///< whether this rank hosts the server

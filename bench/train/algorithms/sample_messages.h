@@ -111,7 +111,8 @@ class SampleMessages {
     const auto take = [&](int bits) {
       for (; count < bits; count += 8) waiting |= static_cast<uint64_t>(*next++) << count;
       const uint64_t value = waiting & ((uint64_t{1} << bits) - 1);
-      waiting >>= bits, count -= bits;
+      waiting >>= bits;
+      count -= bits;
       return value;
     };
     const int64_t shortest = cache_ ? (has_weights_ ? 33 : 1) + number_bits_ : bits_of_sample();

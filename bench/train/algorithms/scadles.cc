@@ -64,7 +64,8 @@ class Injection {
         messages_.decode({slice.template as<std::byte>(), static_cast<std::size_t>(slice.count)}, all);
       }
       batches.push_back(all.batch());
-      batches.back().worker = i, batches.back().before = own[index(i)].before;
+      batches.back().worker = i;
+      batches.back().before = own[index(i)].before;
     }
     return batches;
   }
@@ -172,8 +173,10 @@ struct Scadles : Algorithm {
 
     std::vector<double> weight;
     double total = 0;
-    for (const int64_t size : ctx.all_gather(sizes))
-      weight.push_back(static_cast<double>(size)), total += weight.back();
+    for (const int64_t size : ctx.all_gather(sizes)) {
+      weight.push_back(static_cast<double>(size));
+      total += weight.back();
+    }
     for (double& w : weight) w /= total;
     const T* average = cut ? cut->sum_of(gradient, weight) : nullptr;
     if (!average) average = mean.of(gradient, weight);

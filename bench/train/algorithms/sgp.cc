@@ -34,7 +34,10 @@ struct Sgp : Algorithm {
     if (steps_since_average() == 0)
       step_and_push();
     else
-      ctx.for_each_worker_in_parallel([&](int i) { step_numerator(i), ctx.copy(y(i), ctx.x(i)); });
+      ctx.for_each_worker_in_parallel([&](int i) {
+        step_numerator(i);
+        ctx.copy(y(i), ctx.x(i));
+      });
     ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
   }
 

@@ -52,8 +52,10 @@ class TravellingModels {
           accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
     });
     Probe mean;
-    for (const Probe& of_worker : ctx_.all_gather(probes))
-      mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
+    for (const Probe& of_worker : ctx_.all_gather(probes)) {
+      mean.loss += of_worker.loss / n;
+      mean.sent += of_worker.sent / n;
+    }
     ctx_.for_each_worker([&](int i) { before(i) = sent(i); });
     return mean;
   }

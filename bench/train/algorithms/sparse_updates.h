@@ -162,7 +162,10 @@ class SparseUpdates {
   /// Builds the message from indices_.
   void take(int worker, std::vector<SparsePart> parts, T* v) {
     int64_t values = 0, indices = 0;
-    for (const SparsePart& part : parts) values += part.k, indices += part.is_whole ? 0 : part.k;
+    for (const SparsePart& part : parts) {
+      values += part.k;
+      indices += part.is_whole ? 0 : part.k;
+    }
     Message& message = of(worker);
     message.length = elements(values, indices);
     // Headroom makes reallocation rare.

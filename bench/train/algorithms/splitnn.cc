@@ -94,7 +94,10 @@ struct SplitNN : Algorithm {
     send(j, 0, {{activations, crossing, h}, {labels, batch, of_samples}});
     const T* dh = nullptr;
     if (is_server) {
-      if (j > 0) h = received<T>(activations, j, 0), of_samples = received<int32_t>(labels, j, 0);
+      if (j > 0) {
+        h = received<T>(activations, j, 0);
+        of_samples = received<int32_t>(labels, j, 0);
+      }
       clear_gradient();
       double loss = 0;
       dh = ctx.compute(0, work * (1 - cut.work), [&] {
@@ -109,7 +112,10 @@ struct SplitNN : Algorithm {
     }
     send(0, j, {{activations, crossing, dh}});
     if (!is_worker) return;
-    if (j > 0) dh = received<T>(activations, 0, j), clear_gradient();
+    if (j > 0) {
+      dh = received<T>(activations, 0, j);
+      clear_gradient();
+    }
     ctx.compute(j, work * cut.work * 2 / 3, [&] { network.backward_from(cut.layers, dh, batch, ctx.gradient()); });
     update(j, j);
   }

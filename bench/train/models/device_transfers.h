@@ -43,7 +43,10 @@ class DeviceTransfers {
       };
       const int64_t n = samples.count;
       next(samples.images, n * samples.image_bytes(image));
-      next(samples.changes, n), next(samples.labels, n), next(samples.weights, n), next(options, 1);
+      next(samples.changes, n);
+      next(samples.labels, n);
+      next(samples.weights, n);
+      next(options, 1);
     };
     for_each_input([](const void*, int64_t, int64_t) {});
     staged_ = current_->memory.at_least(input_bytes_ + static_cast<int64_t>(results.size_bytes()));
@@ -57,7 +60,8 @@ class DeviceTransfers {
 
   /// Gives each staging buffer its own graph, which is captured again after the buffer has grown.
   void add_to(device::RoutineKey& key) const {
-    key.arrays.push_back(current_), key.values.push_back(current_->memory.bytes());
+    key.arrays.push_back(current_);
+    key.values.push_back(current_->memory.bytes());
   }
 
   void upload() { device::copy_to_device(inputs_.data(), staged_, input_bytes_, stream_); }
@@ -77,11 +81,16 @@ class DeviceTransfers {
   void add_later(double* loss, Result* counts) {
     current_->done.record(stream_);
     current_->results = {reinterpret_cast<const Result*>(staged_ + input_bytes_), results_.size()};
-    current_->loss = loss, current_->counts = counts, current_->is_in_flight = true;
+    current_->loss = loss;
+    current_->counts = counts;
+    current_->is_in_flight = true;
   }
 
   void settle() {
-    for (auto& [worker, buffers] : of_worker_) buffers.older->settle(), buffers.newer->settle();
+    for (auto& [worker, buffers] : of_worker_) {
+      buffers.older->settle();
+      buffers.newer->settle();
+    }
   }
 
  private:
@@ -99,7 +108,10 @@ class DeviceTransfers {
       done.wait();
       for (auto result = results.rbegin(); result != results.rend(); ++result) {
         *loss += result->loss_sum;
-        if (counts) counts->correct += result->correct, counts->correct_top5 += result->correct_top5;
+        if (counts) {
+          counts->correct += result->correct;
+          counts->correct_top5 += result->correct_top5;
+        }
       }
     }
 

@@ -46,7 +46,8 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
       if constexpr (requires { layer.weight; }) {
         const Tensor &weight = layout().tensors()[static_cast<std::size_t>(layer.weight)],
                      &last = layout().tensors()[static_cast<std::size_t>(std::max(layer.weight, layer.bias))];
-        made.begin = weight.offset, made.end = last.offset + last.length;
+        made.begin = weight.offset;
+        made.end = last.offset + last.length;
       }
     };
     std::visit(find_gradient, node.kind);

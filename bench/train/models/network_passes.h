@@ -65,7 +65,8 @@ void BasicNetwork<T>::plan_gradients() {
     node.output = slot_of(node.node.output);
     node.residual = target(node.node.residual);
     if (node.layer->gradient_in_place() && input > 0 && slot_of(input) < 0) {
-      node.input.slot = slot_of(input) = node.output;  // the output's gradient is overwritten and not freed
+      slot_of(input) = node.output;
+      node.input.slot = node.output;  // the output's gradient is overwritten and not freed
     } else {
       if (node.layer->can_accumulate() && slot_of(input) >= 0)
         node.input = {.slot = slot_of(input), .accumulate = true};

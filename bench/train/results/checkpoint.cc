@@ -302,7 +302,8 @@ Past Checkpoints::read(const StateTable& state) {
   share.transfer(past.rows);
   fit_ranks(past.costs, communicator_.size());
   for (EvaluationRow& row : past.rows) fit_ranks(row, communicator_.size());
-  polled_ = MPI_Wtime(), polled_step_ = past.costs.step;  // demand() must not count the earlier steps as this attempt's
+  polled_ = MPI_Wtime();
+  polled_step_ = past.costs.step;  // demand() must not count the earlier steps as this attempt's
   return past;
 }
 
@@ -363,7 +364,9 @@ Checkpoints::Demand Checkpoints::demand(int64_t step) {
                                                          : Demand::none),
                      ahead};
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, most, 2, MPI_INT64_T, MPI_MAX, communicator_.handle()));
-  polled_ = now, polled_step_ = step, next_ = step + most[1];
+  polled_ = now;
+  polled_step_ = step;
+  next_ = step + most[1];
   return static_cast<Demand>(most[0]);
 }
 

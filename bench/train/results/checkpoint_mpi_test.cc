@@ -77,7 +77,10 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
         }
         wait();
         EXPECT_EQ(checkpoints(*to).read(second.context().state()).costs.step, 5);
-        for (int step = 5; step < 9; ++step) first.step(step / 4.0), second.step(step / 4.0);
+        for (int step = 5; step < 9; ++step) {
+          first.step(step / 4.0);
+          second.step(step / 4.0);
+        }
 
         auto &one = first.context(), &other = second.context();
         EXPECT_EQ(one.take_losses(), other.take_losses());

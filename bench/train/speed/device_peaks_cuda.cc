@@ -35,13 +35,16 @@ Peaks device_peaks() {
   device::Array<double> distance(1);
   const squared_distance::Distance reading{count, a.data(), b.data(), distance.data()};
   Peaks peaks;
-  peaks.bytes_per_second =  // a read-only stream is expected to be faster: no bus turnarounds
-      std::max(best_rate([&] {
-                 return launch_triad(a.data(), b.data(), out.data(), count, nullptr), 12.0 * static_cast<double>(count);
-               }),
-               best_rate([&] {
-                 return squared_distance::launch<1>(reading, out.data(), nullptr), 8.0 * static_cast<double>(count);
-               }));
+  const double triad_rate = best_rate([&] {
+    launch_triad(a.data(), b.data(), out.data(), count, nullptr);
+    return 12.0 * static_cast<double>(count);
+  });
+  // A read-only stream is expected to be faster: no bus turnarounds.
+  const double read_rate = best_rate([&] {
+    squared_distance::launch<1>(reading, out.data(), nullptr);
+    return 8.0 * static_cast<double>(count);
+  });
+  peaks.bytes_per_second = std::max(triad_rate, read_rate);
   peaks.flops_per_second = best_rate([&] { return launch_fma(sums.data(), blocks, 4096, nullptr); });
   peaks.tensor_flops_per_second = best_rate([&] { return launch_tensor(sums.data(), blocks, 2048, nullptr); });
   peaks.measure = device_peaks;

@@ -67,7 +67,10 @@ class DeviceRun {
     const device::Stream stream = queue().stream();
     std::deque<device::Event> events(1);
     std::vector<Phase> phases;  // [i] ends at events[i + 1]
-    const auto end = [&](Phase phase) { events.emplace_back().record(stream), phases.push_back(phase); };
+    const auto end = [&](Phase phase) {
+      events.emplace_back().record(stream);
+      phases.push_back(phase);
+    };
     const std::size_t layers = architecture().nodes().size();
     std::size_t done = 0;
     const auto original = std::exchange(ctx_.task().between_layers, [&] {
@@ -76,16 +79,22 @@ class DeviceRun {
     trainer_.queue()->use_graphs(false);
     launch_hold(word_.data(), hold_, stream);
     events[0].record(stream);
-    gradient(), end(kBackward);
-    update(), end(kUpdate);
-    gossip_.average([](int) {}, {{half_, ctx_.x}}), end(kMix);
+    gradient();
+    end(kBackward);
+    update();
+    end(kUpdate);
+    gossip_.average([](int) {}, {{half_, ctx_.x}});
+    end(kMix);
     const bool was_too_short = events[0].has_completed();
     events.back().wait();
     trainer_.queue()->use_graphs(settings_.cuda_graph);
     ctx_.task().between_layers = original;
     REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the network has {}", done,
             layers);
-    if (was_too_short && hold_ < kLongestHold) return hold_ *= 2, time_phases();
+    if (was_too_short && hold_ < kLongestHold) {
+      hold_ *= 2;
+      return time_phases();
+    }
     Phases seconds{};
     for (std::size_t i = 0; i < phases.size(); ++i) seconds[phases[i]] += events[i + 1].seconds_since(events[i]);
     seconds[kMix] /= ctx_.workers();
@@ -190,7 +199,8 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
         settings_of(c, options.workers, options.batch,
                     {{"device", "cuda"}, {"kernels", options.kernels}, {"precision", options.precision}},
                     /*samples=*/8 * options.workers * options.batch);
-    settings.cuda_graph = options.cuda_graph == "on", settings.cuda_streams = options.cuda_streams;
+    settings.cuda_graph = options.cuda_graph == "on";
+    settings.cuda_streams = options.cuda_streams;
     cases.emplace_back(c, std::move(settings));
   }
   device::select(0);

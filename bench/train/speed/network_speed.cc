@@ -143,8 +143,10 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     Seconds sum;
     for (int64_t i = 0; i < inner; ++i) {
       const Seconds seconds = step();
-      sum.step += seconds.step, sum.forward += seconds.forward, sum.backward += seconds.backward,
-          sum.update += seconds.update;
+      sum.step += seconds.step;
+      sum.forward += seconds.forward;
+      sum.backward += seconds.backward;
+      sum.update += seconds.update;
     }
     const auto count = static_cast<double>(inner);
     steps.push_back(sum.step / count);

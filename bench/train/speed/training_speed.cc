@@ -68,7 +68,10 @@ Measured measure(Trainer<float>& workers, const Network& network, int64_t steps,
   const double end = now(), count = static_cast<double>(steps * workers.context().workers());
   measured.step = mean_over_ranks(communicator, end - start) * communicator.size() / count;
   double claimed = 0;
-  for (std::size_t phase = 0; phase < kRest; ++phase) claimed += measured.phases[phase] = after[phase] - before[phase];
+  for (std::size_t phase = 0; phase < kRest; ++phase) {
+    measured.phases[phase] = after[phase] - before[phase];
+    claimed += measured.phases[phase];
+  }
   measured.phases[kRest] = own_end - start - claimed;
   measured.phases[kWait] += end - own_end;
   sum_over_ranks(communicator, measured.phases.data(), kPhases);

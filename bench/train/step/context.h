@@ -269,7 +269,8 @@ class Context {
   /// Updates the running statistics, and adds no weight decay.
   void descend(const T* from, const T* gradient, T* out, Moment momentum = {}) {
     sgd::Options plain = optimizer();
-    plain.weight_decay = 0, plain.nesterov = false;
+    plain.weight_decay = 0;
+    plain.nesterov = false;
     if (!momentum.values) plain.momentum = 0;
     step_of(plain, from, gradient, out, momentum);
   }
@@ -377,7 +378,10 @@ class Context {
   }
   const std::vector<Recorded>& recorded() const { return recorded_; }
   void set_step(int64_t step, double epoch, double lr) {
-    step_ = step, epoch_ = epoch, rates_[1] = rates_[0], rates_[0] = lr;
+    step_ = step;
+    epoch_ = epoch;
+    rates_[1] = rates_[0];
+    rates_[0] = lr;
   }
   /// The first non-finite training loss of a local worker.
   struct Divergence {

@@ -17,7 +17,10 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
   if (const auto& dims = dataset.shape.dims; dims.size() == 3) {
     images_ = {dims[0], dims[1], dims[2] * partitions::element_bytes(dataset.shape.type)};
     const auto& from = dataset.train_shape().dims;
-    if (augmentation.resized_crop || !dataset.larger.empty()) images_.from_h = from[0], images_.from_w = from[1];
+    if (augmentation.resized_crop || !dataset.larger.empty()) {
+      images_.from_h = from[0];
+      images_.from_w = from[1];
+    }
   }
   for (const auto& share : partition) shard_sizes_.push_back(std::ssize(share));
   for (int worker = state.first(); worker < state.last(); ++worker)
@@ -34,7 +37,8 @@ const Batch& DataFeed::draw(int worker, int64_t count) {
   indices_.clear();
   passes_.clear();
   feed.sampler.next(count, indices_, &passes_);
-  place[0] = feed.sampler.pass(), place[1] = feed.sampler.position();
+  place[0] = feed.sampler.pass();
+  place[1] = feed.sampler.position();
   copy_samples(worker, feed);
   feed.changes = change(worker, augmentation_, task_changes_images_, feed);
   feed.batch = {count,
@@ -56,7 +60,8 @@ const Batch& DataFeed::batch_of(int worker, std::span<const int64_t> numbers) {
   for (const int64_t number : numbers) indices_.push_back(sampler.sample(number));
   copy_samples(worker, indexed_);
   change(worker, {}, false, indexed_);
-  return indexed_batch_ = {std::ssize(numbers), indexed_.samples.data(), indexed_.labels.data()};
+  indexed_batch_ = {std::ssize(numbers), indexed_.samples.data(), indexed_.labels.data()};
+  return indexed_batch_;
 }
 
 void DataFeed::copy_samples(int worker, Copies& to) {
@@ -97,7 +102,8 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
     auto* out = reinterpret_cast<uint8_t*>(stretched_.data());
     for (const augment::Change& change : changes) {
       run_host(augment::Augment{images_, 1, images, &change, out});
-      images += images_.bytes_in(), out += images_.image_bytes();
+      images += images_.bytes_in();
+      out += images_.image_bytes();
     }
     std::swap(stretched_, of.samples);
   } else {

@@ -124,7 +124,10 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
     alignments.push_back(least_squares(seen_anchors[i], z));
     const Matrix aligned = seen[i] * alignments[i];
     for (int64_t s = 0; s < aligned.rows; ++s)
-      for (int64_t k = 0; k < d; ++k) moments[0][k] += aligned[s][k], moments[1][k] += aligned[s][k] * aligned[s][k];
+      for (int64_t k = 0; k < d; ++k) {
+        moments[0][k] += aligned[s][k];
+        moments[1][k] += aligned[s][k] * aligned[s][k];
+      }
   }
   const auto count = static_cast<double>(dataset.train.count);
   Matrix shift{1, d};

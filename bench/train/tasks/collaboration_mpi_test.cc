@@ -19,7 +19,9 @@ TEST(Collaboration, MapsAgree) {
   const partitions::Partition partition = partitions::make_partition("label:50", data.train.labels, 10, 4, 1);
   partitions::Split& test = data.test;
   const partitions::Split once = test;
-  test.count = 200, test.samples.clear(), test.labels.clear();
+  test.count = 200;
+  test.samples.clear();
+  test.labels.clear();
   for (int64_t t = 0; t < 200; ++t) {
     const std::byte* image = once.sample(t / 4, data.shape);
     test.samples.insert(test.samples.end(), image, image + 144);
@@ -35,7 +37,10 @@ TEST(Collaboration, MapsAgree) {
     return sum;
   };
   double same = 0, others = 0;  // distances across workers, for the same image and for different images
-  for (int64_t t = 0; t + 5 < 200; t += 4) same += distance(t, t + 1), others += distance(t, t + 5);
+  for (int64_t t = 0; t + 5 < 200; t += 4) {
+    same += distance(t, t + 1);
+    others += distance(t, t + 5);
+  }
   EXPECT_LT(same, 0.5 * others);
 }
 

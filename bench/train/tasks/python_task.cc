@@ -99,7 +99,8 @@ partitions::Dataset PythonTask::take_dataset() {
     REQUIRE(option.empty(), "{} needs the suite's images, but {} does not pass on data.train and data.test unchanged",
             option, file);
     if (images_) digits_ += content_digits(*images_);
-    dataset.name = dataset.source = file;
+    dataset.source = file;
+    dataset.name = file;
     dataset.shape = {partitions::SampleType::u8, {1, 1, sizeof(int64_t)}};
     for (partitions::Split* split : {&dataset.train, &dataset.test}) {
       const bool is_test = split == &dataset.test;

@@ -49,10 +49,12 @@ TEST(Quadratics, ByHand) {
   test_arrays::Guarded<double> x(16), gradient(16);
   task.initial_parameters(99, x.data());
   Vector want(16);
-  want[0] = 1, want[1] = -1;
+  want[0] = 1;
+  want[1] = -1;
   EXPECT_TRUE(compare_bits(x.span(), want).ok);
   EXPECT_EQ(task.loss_and_gradient(x.data(), batch_of(dataset.train, dataset.shape, 0, 1), gradient.data()), 42.5);
-  want[0] = -27, want[1] = -40;
+  want[0] = -27;
+  want[1] = -40;
   EXPECT_TRUE(compare_bits(gradient.span(), want).ok) << "the gap must be zero too";
   EXPECT_TRUE(x.guards_intact() && gradient.guards_intact());
   const Evaluation evaluation = task.evaluate(x.data(), batch_of(dataset.test, dataset.shape, 0, 1));
@@ -110,7 +112,8 @@ TEST(Quadratics, NoiseDependsOnTheWorkerAndTheDraw) {
   const auto x = padded(task, quadratics_optimum(data));
   Batch batch = batch_of(dataset.train, dataset.shape, 0, 1);
   const auto noise = [&](int worker, int64_t before) {
-    batch.worker = worker, batch.before = before;
+    batch.worker = worker;
+    batch.before = before;
     AlignedVector<double> with(x.size()), without(x.size());
     EXPECT_EQ(task.loss_and_gradient(x.data(), batch, with.data()),
               exact.loss_and_gradient(x.data(), batch, without.data()));
@@ -192,7 +195,10 @@ TEST(RandomQuadratics, SingularValuesAreEvenlySpaced) {
     power = m;
     for (int p = 1; p <= 3; ++p) {  // with M = A^T A, the trace of M^p is the sum of s^2p
       double trace = 0, want = 0;
-      for (int k = 0; k < d; ++k) trace += power[k * d + k], want += std::pow(0.5 + 0.5 * k / (d - 1), 2 * p);
+      for (int k = 0; k < d; ++k) {
+        trace += power[k * d + k];
+        want += std::pow(0.5 + 0.5 * k / (d - 1), 2 * p);
+      }
       EXPECT_NEAR(trace, want, 1e-12) << "matrix " << i << ", power " << p;
       Vector next(d * d);
       for (int r = 0; r < d; ++r)
@@ -323,7 +329,8 @@ TEST_F(QuadraticsFile, BadDatasets) {
     expect_rejected("batches", {f64, {2}, {1, bad}}, "must hold integers from 1");
   for (const double bad : {std::nan(""), std::numeric_limits<double>::infinity()}) {
     Vector a = data_.a, x0 = x0_;
-    a.back() = x0[1] = bad;
+    x0[1] = bad;
+    a.back() = bad;
     expect_rejected("A", {f64, {2, 3, 3}, a}, fmt::format("is not finite: element 17 is {}", bad));
     expect_rejected("x0", {f64, {3}, x0}, fmt::format("is not finite: element 1 is {}", bad));
   }

@@ -81,7 +81,10 @@ inline void ad_psgd(World& all) {
       all.number("due", i) = std::max(deliver(all, i, j), deliver(all, j, i) + asking);
       continue;
     }
-    for (std::size_t k = 0; k < y[i].size(); ++k) all.x[i][k] = all.x[j][k] = (all.x[i][k] + all.x[j][k]) / 2;
+    for (std::size_t k = 0; k < y[i].size(); ++k) {
+      all.x[j][k] = (all.x[i][k] + all.x[j][k]) / 2;
+      all.x[i][k] = all.x[j][k];
+    }
     step_alone(all, i, all.x, y, all.parameters().word("rate") == "equal" ? 1 : rate_by_step_time(all, i));
     y[i] = all.x[i];
     all.number("staleness", i) += std::exchange(all.number("changes", i), 0);
@@ -99,10 +102,14 @@ inline void fedbuff(World& all) {
   Matrix &y = all.keep("y"), &taken = all.keep("taken"), &buffer = all.keep("B");
   double &arrivals = all.number("arrivals", 0), &version = all.number("version", 0);
   const auto take = [&](std::size_t i, double arrives) {
-    y[i] = taken[i] = all.x[0];
+    taken[i] = all.x[0];
+    y[i] = taken[i];
     all.number("read", i) = version;
-    if (with.word("momentum") == "reset")
-      all.keep("m")[i] = all.keep("v")[i] = all.zeros()[i], all.number("batches", i) = 0;
+    if (with.word("momentum") == "reset") {
+      all.keep("v")[i] = all.zeros()[i];
+      all.keep("m")[i] = all.zeros()[i];
+      all.number("batches", i) = 0;
+    }
     all.number("left", i) = with.number("every");
     all.number("due", i) = arrives + batch_seconds(all, i);
   };

@@ -28,7 +28,10 @@ std::vector<float> largest(const std::vector<float>& v, double share, float fact
 inline float ternary_scale(const std::vector<float>& v, double clip) {
   double mean = 0, variance = 0;
   float most = 0;
-  for (const float value : v) mean += value / double(v.size()), most = std::max(most, std::fabs(value));
+  for (const float value : v) {
+    mean += value / double(v.size());
+    most = std::max(most, std::fabs(value));
+  }
   for (const float value : v) variance += (value - mean) * (value - mean) / double(v.size());
   return clip == 0 || v.size() == 1 ? most : static_cast<float>(clip * std::sqrt(variance));
 }
@@ -41,8 +44,11 @@ inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Para
   std::vector<float> decoded = v;
   double sum = 0, squares = 0;
   float most = 0;
-  for (const float value : v)
-    sum += std::fabs(value), squares += double(value) * value, most = std::max(most, std::fabs(value));
+  for (const float value : v) {
+    sum += std::fabs(value);
+    squares += double(value) * value;
+    most = std::max(most, std::fabs(value));
+  }
   if (name == "top_k") return largest(v, codec.number("share"), 1, [&](std::size_t e) { return std::fabs(v[e]); });
   if (name == "random_k") {
     const double n = double(v.size()), k = std::max(1.0, std::floor(codec.number("share") * n));

@@ -42,10 +42,16 @@ inline bool step_in_round(World& all, const Matrix& g) {
   const int64_t step = all.step, round = round_length(all);
   const std::set<std::size_t> those = members(all);
   const bool resets = all.parameters().word("momentum") == "reset", ends = (step + 1) % round == 0;
-  if (resets) all.step %= round, std::ranges::fill(all.missed, 0);  // Adam counts from the last reset
+  if (resets) {  // Adam counts from the last reset
+    all.step %= round;
+    std::ranges::fill(all.missed, 0);
+  }
   all.only([&](std::size_t i) { return those.contains(i); }, [&] { all.x = all.x + all.update(g); });
   all.step = step;
-  if (ends && resets) all.keep("m") = all.keep("v") = all.zeros();
+  if (ends && resets) {
+    all.keep("v") = all.zeros();
+    all.keep("m") = all.zeros();
+  }
   return ends && !those.empty();
 }
 
@@ -56,8 +62,10 @@ inline Matrix& server_model(World& all) { return all.kept.try_emplace("z", all.x
 inline void follow_unit_gradient(World& all) {
   Matrix m = all.keep("reach's m");
   const Matrix direction = all.sgd(Matrix(m.size(), m[0].size(), 1), m);
-  for (const std::size_t i : members(all))
-    all.keep("reach's m")[i] = m[i], all.keep("reach")[i] = (all.keep("reach") + all.lr * direction)[i];
+  for (const std::size_t i : members(all)) {
+    all.keep("reach's m")[i] = m[i];
+    all.keep("reach")[i] = (all.keep("reach") + all.lr * direction)[i];
+  }
 }
 
 inline void fedavg(World& all) {
@@ -72,7 +80,8 @@ inline void fedavg(World& all) {
       return reach[i][k] != 0 ? moved * mean[i][k] / reach[i][k] : moved;
     });
   }
-  all.x = z = mean_of_members(all) * all.x;
+  z = mean_of_members(all) * all.x;
+  all.x = z;
   for (int k = 0; k < 2; ++k) all.count_dense();
 }
 
@@ -81,7 +90,8 @@ inline void diloco(World& all) {
   if (!step_in_round(all, all.gradient(all.x))) return;
   Matrix &z = server_model(all), &before = all.kept.try_emplace("y", all.x0).first->second;
   const Matrix y = z + all.parameters().number("outer_rate") * (mean_of_members(all) * all.x - z);
-  all.x = z = y + all.parameters().number("outer_momentum") * (y - before);
+  z = y + all.parameters().number("outer_momentum") * (y - before);
+  all.x = z;
   before = y;
 }
 
@@ -120,7 +130,10 @@ inline void scaffold(World& all) {
   if (is_after) all.x = for_members(all.x - all.times_lr(correction), all.x);
   if (ends && rates > 0) c = for_members((1 / rates) * sum, c);
   if (ends) all.x = mean_of_members(all) * all.x;
-  if ((all.step + 1) % round_length(all) == 0) sum = all.zeros(), rates = 0;
+  if ((all.step + 1) % round_length(all) == 0) {
+    sum = all.zeros();
+    rates = 0;
+  }
 }
 
 }  // namespace skewbench::train::formulas

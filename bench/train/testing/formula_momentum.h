@@ -34,7 +34,10 @@ inline void dpa(World& all) {
 inline void momentum_tracking(World& all) {
   Matrix &m = all.keep("m"), &c = all.keep("c");
   const Matrix g = all.gradient(all.x);
-  if (all.step == 0) m = c = 1 / (1 - all.momentum()) * (g - all.mean() * g);
+  if (all.step == 0) {
+    c = 1 / (1 - all.momentum()) * (g - all.mean() * g);
+    m = c;
+  }
   m = all.momentum() * m + g;
   all.x = all.w() * all.x - all.times_lr(m - c);
   c = all.w() * (c - m) + m;
@@ -44,14 +47,19 @@ inline void momentum_tracking(World& all) {
 inline void qg_gutm(World& all) {
   Matrix &x = all.keep("x"), &before = all.keep("x before"), &last = all.keep("d"), &m = all.keep("m");
   double& last_lr = all.keep("lr")[0][0];
-  if (all.step == 0) x = before = all.x0;
+  if (all.step == 0) {
+    before = all.x0;
+    x = all.x0;
+  }
   const auto over_last_lr = [&](const Matrix& of) {
     return of.each([&](auto, auto k, double v) { return last_lr > 0 ? v / (last_lr * all.lr_multiplier[k]) : 0; });
   };
   const Matrix w = all.w(), d = all.gradient(w * x) - over_last_lr(w * x - x);
   const Matrix received = w * (x - before) + (1 + all.momentum()) * (w * before - before);
   m = all.momentum() * m + d - all.parameters().number("mu") * (over_last_lr(received) + last);
-  before = x, last = d, last_lr = all.lr;
+  before = x;
+  last = d;
+  last_lr = all.lr;
   x = x - all.times_lr(m);
   all.x = w * x;
 }

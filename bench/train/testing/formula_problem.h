@@ -66,8 +66,8 @@ class TwoTensors : public Task<double> {
 /// A case on random quadratics whose optima differ between workers.
 struct Problem {
   explicit Problem(const std::string& case_text, double start = 0, Multipliers first = {}, Multipliers second = {})
-      : settings(parse_case(case_text)), data(random_quadratics(settings.workers, kDimension, 1, 10, 5)),
-        task((place_start(start), std::make_shared<TwoTensors>(data, first, second))),
+      : settings(parse_case(case_text)), data(make_quadratics(settings.workers, start)),
+        task(std::make_shared<TwoTensors>(data, first, second)),
         world{.settings = settings,
               .data = data,
               .lr_multiplier = {},
@@ -81,7 +81,8 @@ struct Problem {
       world.decay_multiplier.push_back(of_tensor.decay);
       world.position.push_back(TwoTensors::position(k));
     }
-    world.x0 = world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
+    world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
+    world.x0 = world.x;
   }
 
   Trainer<double> make_trainer(const exchange::Communicator& communicator) {
@@ -131,8 +132,10 @@ struct Problem {
   partitions::Dataset dataset;
 
  private:
-  void place_start(double start) {
-    for (int k = 0; k < kDimension; ++k) data.x0[static_cast<std::size_t>(k)] = start / (k + 1);
+  static QuadraticsData make_quadratics(int workers, double start) {
+    QuadraticsData made = random_quadratics(workers, kDimension, 1, 10, 5);
+    for (int k = 0; k < kDimension; ++k) made.x0[static_cast<std::size_t>(k)] = start / (k + 1);
+    return made;
   }
 };
 

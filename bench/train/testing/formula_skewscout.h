@@ -23,8 +23,9 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
       lost += (all.loss(i, all.x[(i + count - 1) % count]) - all.loss(i, all.x[i])) / n;
     const double share = (static_cast<double>(all.sent_bytes) - sent[0]) / (8 * 32 * n * period);
     sent[0] = static_cast<double>(all.sent_bytes);
-    const double now = seen[theta] =
+    const double now =
         1 + number("loss_weight") * std::max(0.0, lost - number("bound")) + number("bytes_weight") * share;
+    seen[theta] = now;
     const auto gain = [&](int to) {  // expected improvement of J
       const std::size_t at = theta + static_cast<std::size_t>(to);
       if (at >= values.size()) return 0.0;  // also catches -1

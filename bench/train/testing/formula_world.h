@@ -130,7 +130,12 @@ struct World {
     const Matrix models = x, m = keep("m"), v = keep("v");
     action();
     for (std::size_t i = 0; i < x.size(); ++i)
-      if (!takes_part(i)) x[i] = models[i], keep("m")[i] = m[i], keep("v")[i] = v[i], ++missed[i];
+      if (!takes_part(i)) {
+        x[i] = models[i];
+        keep("m")[i] = m[i];
+        keep("v")[i] = v[i];
+        ++missed[i];
+      }
   }
   /// W + the Laplacian of the edges that touch an absent worker.
   Matrix without_absent(const Matrix& all) const {
@@ -162,7 +167,8 @@ struct World {
   bool is_lost(std::size_t j, std::size_t i, int64_t round, bool second_tree = false) const {
     Random random(settings.hyper.seed, static_cast<uint32_t>(j * x0.size() + i), static_cast<uint32_t>(round),
                   Purpose::fault);
-    return (second_tree ? (random.uniform(), random.uniform()) : random.uniform()) < settings.drop;
+    if (second_tree) random.uniform();  // skips the first tree's draw
+    return random.uniform() < settings.drop;
   }
   /// Leaves out absent workers, zeroes the weights of lost messages, and rescales each row to its original sum.
   Matrix without_losses(const Matrix& weights, int64_t round) const {

@@ -114,10 +114,12 @@ inline void gaia(World& all) {
   Matrix sent = v.each([&](auto i, auto k, double value) { return is_significant(i, k) ? value : 0; });
   for (std::size_t i = 0; i < v.size(); ++i) {
     const int64_t found = std::ssize(v[i]) - std::ranges::count(sent[i], 0.0);
-    if (2 * found >= std::ssize(v[i]))
-      sent[i] = v[i], all.count_dense();
-    else
+    if (2 * found >= std::ssize(v[i])) {
+      sent[i] = v[i];
+      all.count_dense();
+    } else {
       all.count_sparse(found);
+    }
   }
   v = v - sent;
   all.x = all.x + all.n() * (all.mean() * sent) - sent;
@@ -130,7 +132,8 @@ inline void scadles(World& all) {
   double &now = all.keep("now")[0][0], next = now, total = 0;
   Matrix samples(n, n);  // [i][j]: samples from worker j in the batch of worker i
   for (std::size_t i = 0; i < n; ++i) {
-    double& b = samples[i][i] = 1;
+    double& b = samples[i][i];
+    b = 1;
     if (all.settings.stream) {
       const double rate = (*all.settings.stream)(static_cast<int>(i));
       double& gone = all.keep("gone")[i][0];
@@ -185,7 +188,11 @@ inline void sgd(World& all) {
 inline const std::map<std::string, std::function<void(World&)>>& table() {
   static const std::map<std::string, std::function<void(World&)>> formulas = {
       {"all_reduce_sgd", sgd},
-      {"central_sgd", [](World& all) { all.rounds = 2, sgd(all); }},  // up and down
+      {"central_sgd",
+       [](World& all) {
+         all.rounds = 2;  // up and down
+         sgd(all);
+       }},
       {"choco",
        [](World& all) {
          Matrix& hat = all.keep("hat");

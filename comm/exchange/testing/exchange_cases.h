@@ -21,7 +21,8 @@ inline void expect_delivery_on_every_edge(TestWorld& world) {
   std::vector<int> handles;
   for (int lane = 0; lane < world.topology.lanes; ++lane)
     for (Channel channel : kinds) {
-      channel.lane = lane, channel.element_bytes = 8;
+      channel.lane = lane;
+      channel.element_bytes = 8;
       channels.push_back(channel);
       handles.push_back(world.exchange.open(channel));
     }
