@@ -18,6 +18,7 @@ from skewbench.paths import ROOT
 TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis")
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
+MAX_COLUMNS = 120
 INDEX = "jobs/index.md"
 
 LINK = re.compile(r"\]\((?!\w+:)(?P<file>[^)#\s]*)(?:#(?P<anchor>[^)\s]*))?\)")
@@ -32,6 +33,13 @@ def check_top_level(paths: list[str]) -> Iterator[str]:
     for name in sorted({path.split("/")[0] for path in paths}):
         if name not in TOP_FOLDERS + TOP_FILES and not name.startswith("."):
             yield f"{name}: does not belong at the top of the repository"
+
+
+def check_columns(path: str, text: str) -> Iterator[str]:
+    """Yields the lines of C++ or CUDA that are too long. clang-format lets long comments pass."""
+    for number, line in enumerate(text.splitlines(), 1):
+        if len(line) > MAX_COLUMNS:
+            yield f"{path}:{number}: has {len(line)} columns, but the limit is {MAX_COLUMNS}"
 
 
 def anchors(page: Path) -> set[str]:
@@ -76,6 +84,7 @@ def check_rules(root: Path) -> list[str]:
     for path, text in texts.items():
         if path.endswith(CPP_SUFFIXES):
             violations += layers.check_includes(path, text)
+            violations += check_columns(path, text)
         elif path.endswith(".md"):
             violations += check_links(root, path, text)
     return violations

@@ -119,6 +119,14 @@ def test_an_import_cycle_is_found_even_inside_a_function():
     assert violation.startswith("import cycle: jobs.")
 
 
+@pytest.mark.git
+@pytest.mark.parametrize("path", ["comm/gossip/gossip.h", "kernels/mix/mix.cu"])
+def test_long_lines_are_refused(clone, path):
+    longest = "// " + "x" * 117
+    write_file(clone / path, f"{longest}\n{longest}x\n")
+    assert lint.check_rules(clone) == [f"{path}:2: has 121 columns, but the limit is 120"]
+
+
 def test_the_index_has_every_page(tmp_path):
     texts = {lint.INDEX: "[a](a.md#part), [b](../comm/b.md)", "jobs/a.md": "", "comm/b.md": "", "comm/a.md": ""}
     assert list(lint.check_index(tmp_path, texts)) == [f"comm/a.md: is missing from {lint.INDEX}"]
