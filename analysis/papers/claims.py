@@ -209,7 +209,6 @@ class Claim:
     name: str
     statement: str
     source: str
-    in_queue: bool  # whether the queue runs its cases; otherwise its file is a sweep file too
     findings: list[Finding]
 
 
@@ -220,18 +219,24 @@ def files(names: Sequence[str] = (), folder: Path = CLAIMS) -> list[Path]:
     return [known[name] for name in dict.fromkeys(chosen or known)]
 
 
+def sweep_of(path: Path) -> sweep_file.SweepFile:
+    """Returns the sweep of a claim file: the one that its [cases] names, or else the file itself. Raises Error."""
+    table = read_toml(path).get("cases", {"sweep": path.name})
+    if not isinstance(table, dict) or "sweep" not in table:
+        raise Error(f"{path}: [cases] needs 'sweep', the path of a sweep file")
+    return sweep_file.load(path.parent / table["sweep"])
+
+
 def load(path: Path) -> Claim:
     """Reads a claim file, and judges it from the stored runs and the user's own. Raises Error."""
     content = read_toml(path)
     if not all(content.get(key) for key in ("reason", "source", "finding")):
         raise Error(f"{path} needs 'reason', 'source' and at least one [[finding]]")
-    shared = content.get("queue", {"sweep": path.name})
-    if not isinstance(shared, dict) or "sweep" not in shared:
-        raise Error(f"{path}: [queue] needs 'sweep', the path of a sweep file")
-    sweep = path.parent / shared.pop("sweep")
-    distinct = {frozenset(case.options.items()): case for case in stated_cases(sweep_file.load(sweep))}
+    file = sweep_of(path)
+    shared = {option: value for option, value in content.get("cases", {}).items() if option != "sweep"}
+    distinct = {frozenset(case.options.items()): case for case in stated_cases(file)}
     cases = _matching(list(distinct.values()), shared)
     findings = []
     for number, keys in enumerate(content["finding"], 1):
         findings.append(Finding(keys, cases, f"{path} [[finding]] number {number}"))
-    return Claim(path.stem, content["reason"], content["source"], "queue" in content, findings)
+    return Claim(path.stem, content["reason"], content["source"], findings)

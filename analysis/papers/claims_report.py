@@ -103,8 +103,8 @@ def _notes(claim: Claim) -> list[str]:
             note += f", and {outdated} of those are OUTDATED: made by other sources"
         notes.append(note)
     if len(runs) < len(cases):
-        command = "queue" if claim.in_queue else f"claims {claim.name} --run"
-        notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing: `skewbench paper {command}`")
+        command = f"skewbench paper claims {claim.name} --run"
+        notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing: `{command}`")
     return notes
 
 

@@ -97,7 +97,7 @@ class PublishedTable:
 def table_names() -> list[str]:
     """Returns the names of all published tables."""
     stems = sorted(path.stem for path in TABLES.glob("*.toml"))
-    return [name for name in stems if name != "queue" and not name.endswith(".rates")]
+    return [name for name in stems if not name.endswith(".rates")]
 
 
 def sweep_names() -> list[str]:
@@ -109,7 +109,7 @@ def sweep_names() -> list[str]:
 
 
 def _variants_to_run(variants: dict[str, dict]) -> dict[str, dict]:
-    return {name: section for name, section in variants.items() if not section.get("only_in_queue")}
+    return {name: section for name, section in variants.items() if not section.get("only_by_name")}
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:
@@ -236,8 +236,8 @@ def _published_rates(number: dict, stated_rate: str, keys: dict) -> list[str]:
 def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:
     """Returns the sweeps that fill a table: the one named as the table, and then its variants. Raises Error.
 
-    With `smoke` it returns only the small twin, NAME-small. With `variant` it returns only that one, which is how the
-    queue gets a variant that is `only_in_queue`.
+    With `smoke` it returns only the small twin, NAME-small. With `variant` it returns only that one.
+    A variant that is `only_by_name` comes in no other way.
     """
     table = load_table(name)
     name = table.name
@@ -270,7 +270,7 @@ def _with_rates(file: SweepFile) -> SweepFile:
 def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
     """Returns the contents of a sweep file for a section of a table. Without a grid, it gets the cases of all cells."""
     sweep = section | {"name": name}
-    sweep.pop("only_in_queue", None)
+    sweep.pop("only_by_name", None)
     if "grid" in section:
         return sweep
     overrides = section.get("defaults", {})

@@ -55,7 +55,7 @@ def table(found: list[Curve]) -> layout.Block:
             rows.append([curve.method, str(epoch), f"{theirs:.1f}", f"{ours:.1f}", f"{ours - theirs:+.1f}"])
     header = ["method", "epoch", "published", "ours", "difference"]
     missing = sorted(METHODS.keys() - {curve.method for curve in found})
-    notes = [f"{method} has no stored run yet: skewbench paper queue --items 9" for method in missing]
+    notes = [f"{method} has no stored run yet" for method in missing]
     title = "RelaySum Fig. 4: CIFAR-10, VGG-11, 16 workers, accuracy in %"
     return layout.Block(title, header, rows, labels=2, notes=notes)
 

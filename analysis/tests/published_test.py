@@ -74,7 +74,7 @@ def test_whole_tables_are_there():
     assert len(published.load_table("quagmire-norms").cells) == 16
 
 
-@pytest.mark.parametrize("name", ["relaysum", "queue", "relaysum-figure2.rates"])
+@pytest.mark.parametrize("name", ["relaysum", "relaysum-figure2.rates"])
 def test_an_unknown_table_is_refused_with_a_known_one(name):
     with pytest.raises(Error, match=f"unknown table '{name}'; .*relaysum-"):
         published.load_table(name)
@@ -118,7 +118,7 @@ def test_variants_follow_their_table_and_are_not_inherited():
     assert [file.name for file in published.sweep_files("relaysum-figure2-similar")] == ["relaysum-figure2-similar"]
 
 
-def test_a_variant_for_the_queue_alone_comes_only_by_its_name():
+def test_a_variant_can_come_only_by_its_name():
     assert [file.name for file in published.sweep_files("relaysum-table2")] == ["relaysum-table2"]
     (file,) = published.sweep_files("relaysum-table2", variant="relaysum-figure4")
     assert (file.defaults["epochs"], len(file.stated_cases())) == ("1940steps", 26)

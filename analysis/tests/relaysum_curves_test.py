@@ -30,6 +30,6 @@ def test_values_are_paired_by_epoch(tmp_path):
 
 def test_a_missing_run_or_evaluation_is_named():
     found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4))])
-    assert relaysum_curves.table(found).notes == ["RelaySGD has no stored run yet: skewbench paper queue --items 9"]
+    assert relaysum_curves.table(found).notes == ["RelaySGD has no stored run yet"]
     with pytest.raises(Error, match="0123abcd of all_reduce_sgd was not evaluated after epoch 20"):
         relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 17, 4))])

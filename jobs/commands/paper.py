@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import sys
 from pathlib import Path
 
@@ -13,7 +12,7 @@ from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.commands import shared
-from skewbench.jobs.run import launch, papers, queue
+from skewbench.jobs.run import launch, papers
 from skewbench.jobs.run.progress import advise
 from skewbench.jobs.run.runner import Runner, Settings
 
@@ -32,6 +31,7 @@ def command() -> None:
 @command.command()
 @click.argument("name")
 @click.option("--smoke", is_flag=True, help="Run the table's small twin, which a laptop can.")
+@click.option("--variant", default="", metavar="NAME", help="Run only this [variant.NAME] of the table's file.")
 @click.option("--tune", is_flag=True, help="Also search our own learning rates where the paper publishes one.")
 @shared.jobs
 @shared.ranks
@@ -43,6 +43,7 @@ def command() -> None:
 def run(
     name: str,
     smoke: bool,
+    variant: str,
     tune: bool,
     jobs: int,
     ranks: int | None,
@@ -56,12 +57,15 @@ def run(
 
     Ctrl-C saves checkpoints, and the same command resumes. `skewbench paper list` estimates the cost.
     """
+    if smoke and variant:
+        raise click.UsageError("--smoke has no variants; give only one of --smoke and --variant")
     if cluster and store:
         raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
     if cluster and (ranks or jobs > 1):
         raise click.UsageError("--ranks and --jobs are for this machine; with --cluster, its file sets them")
     name = published.load_table(name).name
-    parts = papers.table_parts(name, smoke, tune, only, overrides, needs_gpu_here=not (cluster or dry_run))
+    files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
+    parts = papers.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
     if cluster:
         papers.submit_table(parts, cluster, dry_run)
         return
@@ -69,41 +73,6 @@ def run(
     papers.run_table(runner, parts, dry_run)
     if not (dry_run or runner.is_stopped):
         advise("For the comparison", ["paper", "show", name])
-    sys.exit(runner.finish())
-
-
-@command.command("queue")
-@click.option("--items", default="", metavar="N,N", help="Run only these items. [all]")
-@shared.jobs_on_all_cores
-@click.option(
-    "--hours",
-    type=click.FloatRange(min=0, min_open=True),
-    default=math.inf,
-    metavar="H",
-    help="Save checkpoints and stop after this time. [no limit]",
-)
-@click.option(
-    "--priority", type=click.Choice(["idle", "normal"]), default="idle", help="Whether other programs go first. [idle]"
-)
-@shared.overrides
-@click.option("--file", type=click.Path(path_type=Path), help="Another queue. [jobs/papers/queue.toml]")
-@click.option("--dry-run", is_flag=True, help="Show what is done and missing, and run nothing.")
-def run_queue(
-    items: str, jobs: int | None, hours: float, priority: str, overrides: list[str], file: Path | None, dry_run: bool
-) -> None:
-    """Run and store the missing runs, most valuable first.
-
-    It works on a copy of the driver, so you can build meanwhile. Runs save a checkpoint every 2 minutes, and the same
-    command resumes.
-    """
-    chosen = queue.load(file or queue.PATH, items.replace(",", " ").split(), overrides)
-    runner = Runner(Settings(jobs or launch.cores(), hours=hours, idle=priority == "idle", store=True))
-    if not dry_run:
-        queue.run(runner, chosen)
-    if not runner.signal:
-        with Waiting("Counting the stored runs"):
-            overview = queue.overview(chosen)
-        layout.show(overview)
     sys.exit(runner.finish())
 
 

@@ -20,7 +20,6 @@ from skewbench.jobs.run import launch
 from skewbench.paths import WORK
 
 GRACE = 20.0  # seconds for a last checkpoint
-LOWEST_PRIORITY = 19
 
 
 class Attempt:
@@ -70,23 +69,11 @@ class Attempt:
     def core_seconds(self) -> float:
         """Returns the processor time of the launcher and its ranks. Valid until end()."""
         ticks = 0
-        for member in self._members():
+        for member in {self.process.pid, *launch.session_members(self.process.pid)}:
             with contextlib.suppress(OSError):
                 fields = Path(f"/proc/{member}/stat").read_bytes().rpartition(b")")[2].split()
                 ticks += sum(map(int, fields[11:15]))  # user and system time, its own and its ended children's
         return ticks / os.sysconf("SC_CLK_TCK")
-
-    def lower_priority(self) -> None:
-        """Lets the processes that exist by now use idle cores only."""
-        for member in self._members():
-            with contextlib.suppress(OSError):
-                for thread in map(int, os.listdir(f"/proc/{member}/task")):
-                    os.setpriority(os.PRIO_PROCESS, thread, LOWEST_PRIORITY)
-                    os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-                # Linux divides the processor between sessions first. It allows a user ten such writes a second.
-                session = Path(f"/proc/{member}/autogroup")
-                if not session.read_text().endswith(f" {LOWEST_PRIORITY}\n"):
-                    session.write_text(str(LOWEST_PRIORITY))
 
     def end(self) -> None:
         """Stops whatever is left of the processes, and reads the rest of their output."""
@@ -110,9 +97,6 @@ class Attempt:
         """Writes the last mark, which says how the attempt ended."""
         self._mark(mark)
         self._log.close()
-
-    def _members(self) -> set[int]:
-        return {self.process.pid, *launch.session_members(self.process.pid)}
 
     def _mark(self, text: str) -> None:
         now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())

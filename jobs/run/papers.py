@@ -5,8 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.analysis.papers import claims, published
-from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.papers import claims
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.run import launch, slurm, sweeps
 from skewbench.jobs.run.progress import say
@@ -15,14 +14,11 @@ from skewbench.jobs.run.sweeps import Part
 from skewbench.jobs.run.tune import first_trials
 
 
-def table_parts(
-    name: str, smoke: bool, tune: bool, only: str, overrides: list[str], needs_gpu_here: bool
-) -> list[Part]:
+def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_gpu_here: bool) -> list[Part]:
     """Returns those sweeps of a table that have a case matching `only`. Raises Error.
 
     A sweep with published learning rates leaves out its untuned cases, unless `tune` is set.
     """
-    files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke)]
     # The driver is not asked, since naming a case may need a dataset that is of no use without the GPU.
     devices = {str(options.get("device")).lower() for file in files for options in file.stated_cases()}
     wants_gpu = bool(devices & {"cuda", "gpu"})
@@ -75,21 +71,18 @@ def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
 
 
 def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
-    """Tunes the claim files, and runs the cases that their findings lack. Those of the queue are left to it."""
-    files = {}
-    for path in paths:
-        if not claims.load(path).in_queue:
-            files[path] = sweep_file.load(path, overrides)
+    """Tunes the sweeps of claim files, and runs the cases that their findings lack."""
+    files = {path: claims.sweep_of(path).with_overrides(overrides) for path in paths}
     runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
-    parts = [Part(_missing_choices(path, file)) for path, file in files.items() if not file.untuned()]
-    sweeps.run_missing(runner, [part for part in parts if part.file.choices])
+    lacking = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
+    sweeps.run_missing(runner, [file for file in lacking if file.choices])
 
 
 def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
     """Cuts a claim's sweep down to the cases that a finding compares and that have no run."""
     lacking = [case.options for finding in claims.load(path).findings for case in finding.cases if not case.run]
     choices = []
-    for choice, options in zip(file.choices, sweep_file.load(path).stated_cases()):
+    for choice, options in zip(file.choices, claims.sweep_of(path).stated_cases()):
         if {name: str(value) for name, value in options.items()} in lacking:
             choices.append(choice)
     file.choices = choices

@@ -1,4 +1,4 @@
-"""The one runner. It starts cases on this machine, side by side, for sweeps, tuning, tables, claims and the queue.
+"""The one runner. It starts cases on this machine, side by side, for sweeps, tuning, tables, claims and races.
 
 A case that has a result is not started again, so the same command resumes. A failed case does not stop the others.
 Runners that work on the same folder share its cases.
@@ -45,8 +45,6 @@ class Settings:
     ranks: int | None = None
     timeout: float | None = None  # seconds per case
     again: str | None = None  # outdated results are replaced if their case matches this pattern
-    hours: float = math.inf  # after this time, the running cases save a checkpoint and stop
-    idle: bool = False  # use idle cores only
     store: bool = False  # run a copy of the driver that knows its revision, and record processor time
 
 
@@ -98,13 +96,12 @@ class RunningTask:
 
 
 class Runner:
-    """Runs tasks until they are done, a signal arrives or the time is over. One runner can serve several lists."""
+    """Runs tasks until they are done or a signal arrives. One runner can serve several lists."""
 
     def __init__(self, settings: Settings):
         self.settings = settings
         self.signal = 0
         self.failures = 0
-        self._deadline = time.monotonic() + 3600 * settings.hours
         self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to settings.jobs - 1
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
@@ -114,8 +111,8 @@ class Runner:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether a signal has arrived or the time is over."""
-        return bool(self.signal) or time.monotonic() >= self._deadline
+        """Whether a signal has arrived."""
+        return bool(self.signal)
 
     def fail(self, message: str) -> None:
         """Reports a failure that sets the exit code, but stops nothing."""
@@ -127,8 +124,6 @@ class Runner:
         if self.signal:
             say(f"interrupted by {signal.Signals(self.signal).name}; run the same command to resume")
             return case_state.CHECKPOINT if self.signal == signal.SIGUSR1 else 128 + self.signal
-        if self.is_stopped:
-            say("the time is over; run the same command to resume")
         return 1 if self.failures else 0
 
     def is_due(self, outcome: Outcome) -> bool:
@@ -184,7 +179,7 @@ class Runner:
         if sharers > 1:
             default = min(default, share)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
-        bind = sharers == 1 and not self.settings.idle and ranks * threads >= launch.cores()
+        bind = sharers == 1 and ranks * threads >= launch.cores()
         command = launch.find_launcher(case.train).start(case.program(task.folder), ranks, bind, threads)
         if case.on_device and sharers > 1:
             visible = os.environ.get("CUDA_VISIBLE_DEVICES")
@@ -198,25 +193,23 @@ class Runner:
         while (self._waiting or self._jobs) and not self.is_stopped:
             for slot, job in list(self._jobs.items()):
                 if job.attempt.has_exited() or self._has_timed_out(job):
-                    self._check_jobs()
+                    self._save_costs()
                     self._collect(self._jobs.pop(slot))
             while self._waiting and self._has_room_for(self._waiting[0]) and not self.is_stopped:
                 self._start(self._waiting.pop(0))
             if time.monotonic() >= next_check:
                 next_check = time.monotonic() + 1
-                self._check_jobs()
+                self._save_costs()
                 self._show_progress(bars)
             time.sleep(0.02)
 
-    def _check_jobs(self) -> None:
-        for job in self._jobs.values():
-            if self.settings.store:
+    def _save_costs(self) -> None:
+        if self.settings.store:
+            for job in self._jobs.values():
                 job.save_cost()  # so that a killed runner loses none of it
-            if self.settings.idle:
-                job.attempt.lower_priority()
 
     def _stop_jobs(self) -> None:
-        self._check_jobs()
+        self._save_costs()
         save_checkpoints([job.attempt for job in self._jobs.values()])
         while self._jobs:
             self._collect(self._jobs.popitem()[1])
@@ -252,8 +245,6 @@ class Runner:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)
             return
         self._jobs[slot] = RunningTask(task, attempt, task.core_seconds() or 0.0)
-        if self.settings.idle:
-            attempt.lower_priority()
 
     def _collect(self, job: RunningTask) -> None:
         """Ends a job, and reports its outcome."""

@@ -16,7 +16,6 @@ from skewbench.analysis.sweeps.sweep_file import Sweep, SweepFile
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task, tally
-from skewbench.jobs.run.tune import first_trials
 
 
 @dataclass
@@ -114,25 +113,19 @@ def _explain_outdated(outcomes: list[Outcome]) -> None:
         say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
 
 
-def run_missing(runner: Runner, parts: list[Part]) -> None:
-    """Runs the cases that are not stored, in the order of the parts. Missing rates are tuned.
+def run_missing(runner: Runner, files: list[SweepFile]) -> None:
+    """Runs the cases that are not stored, in the order of the files.
 
-    The parts form one list, so that no core waits for the last case of a part. A faulty part does not stop the others.
+    They form one list, so that no core waits for the last case of a file. A faulty file does not stop the others.
     """
     taken = set(stored.outcomes())
     tasks = []
-    for part in parts:
+    for file in files:
         try:
-            trials = first_trials(part.file, part.searches())
-            sweep = part.sweep()
+            sweep = file.sweep()
         except Error as error:
-            runner.fail(f"{part.file.name}: {error}")
+            runner.fail(f"{file.name}: {error}")
             continue
-        if trials:  # its cases are known only when the searches have ended
-            runner.run(tasks + trials)
-            if runner.is_stopped:
-                return
-            tasks, sweep = [], part.sweep()
         tasks += [_task(runner, sweep, case) for case in sweep.cases if case.name not in taken]
         if runner.settings.store:  # else another sweep would not see the result
             taken.update(case.name for case in sweep.cases)

@@ -17,9 +17,9 @@ def paper(*arguments):
     return CliRunner().invoke(command, arguments, catch_exceptions=False).output
 
 
-def test_list_as_csv_names_the_tables_and_not_the_queue():
+def test_list_as_csv_names_the_tables():
     names = [row["table"] for row in csv.DictReader(paper("list", "--format", "csv").splitlines())]
-    assert "relaysum-table2" in names and "queue" not in names
+    assert "relaysum-table2" in names
 
 
 def test_show_prints_the_published_number_beside_ours():

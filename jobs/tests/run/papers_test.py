@@ -5,11 +5,16 @@ import re
 import sys
 from unittest.mock import Mock
 
-from skewbench.analysis.papers import claims
+import pytest
+
+from skewbench import Error, paths
+from skewbench.analysis.papers import costs, published
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import capture, write_file
 from skewbench.jobs.run import papers
 from skewbench.jobs.run.runner import Settings
+from skewbench.jobs.run.sweeps import Part, run_missing
 
 CLAIM = """name = "mine"
 reason = "A run takes its steps."
@@ -89,9 +94,70 @@ def test_published_rates_need_no_tuning(cli, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_cases_of_a_claim_in_the_queue_are_left_to_it():
-    queued = [path for path in claims.files([]) if claims.load(path).in_queue]
-    assert queued
-    runner = Mock(settings=Settings(), is_stopped=False)
-    papers.run_claims(runner, queued, [])
-    assert not any(call.args[0] for call in runner.run.call_args_list)
+def test_a_variant_runs_alone_by_its_name(cli):
+    variant = "relaysum-figure2-published-rates"
+    command = ["paper", "run", "relaysum-figure2", "--variant", variant, "--dry-run", "--only", "/n6/.*/seed1/"]
+    assert set(re.findall(r"--out results/runs/(.+)/", cli(*command).stdout)) == {variant}
+
+
+def test_a_claim_runs_its_cases_of_another_sweep(tmp_path):
+    sweep, finding = CLAIM.split("[[finding]]")
+    write_file(tmp_path / "other.toml", sweep)
+    write_file(tmp_path / "other.rates.toml", '"workers=4" = 0.4')
+    claim = f'reason = "r"\nsource = "s"\n[cases]\nsweep = "other.toml"\n[[finding]]{finding}'
+    runner = Mock(settings=Settings())
+    papers.run_claims(runner, [write_file(tmp_path / "claim.toml", claim)], [])
+    tasks = [task for call in runner.run.call_args_list for task in call.args[0]]
+    assert [(task.folder.name, task.case.config["workers"]) for task in tasks] == [("mine", "4")] * 3
+
+
+@pytest.fixture
+def configs_of(tmp_path, monkeypatch):
+    """Returns the options of the cases of sweep files. Skips the test if a published split lacks its dataset."""
+    monkeypatch.setattr(paths, "WORK", tmp_path)  # for the published splits
+
+    def configs(files, only=""):
+        try:
+            return [case.config for file in files for case in Part(file, only).sweep(untuned="guess").cases]
+        except Error as error:
+            if "skewbench data fetch" in str(error):
+                pytest.skip(str(error))
+            raise
+
+    return configs
+
+
+@pytest.mark.parametrize(
+    ("name", "count"),
+    [
+        ("relaysum-figure2", 1050),
+        ("dpa-fashion-mnist", 145),
+        ("fedavg-fashion-mnist", 20),
+        ("jobs/sweeps/accuracy_lost.toml", 1470),
+        ("jobs/sweeps/two_graphs.toml", 36),
+    ],
+)
+def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, count):
+    configs = configs_of([sweep_file.load(name)] if name.endswith(".toml") else published.sweep_files(name))
+    assert len({frozenset(config.items()) for config in configs}) == count
+    networks = [config for config in configs if config["model"] != "quadratics"]  # these have no estimate
+    assert not networks or costs.Costs().estimate(networks).seconds > 0
+
+
+def test_figure_4_has_two_runs_in_the_authors_set_up(configs_of):
+    page = (paths.ROOT / "results/summaries/papers.md").read_text(encoding="utf-8")
+    only = re.search(r"--variant relaysum-figure4\W+--only '(.*)'", page)[1]
+    configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), only)
+    names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
+    assert [[config[name].partition("@")[0] for name in names] for config in configs] == [
+        ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
+        ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"],
+    ]
+
+
+def test_a_faulty_sweep_does_not_stop_the_others():
+    grids = [{"sead": 1}, {"dataset": "quadratics", "seed": [1, 2]}]
+    runner = Mock(settings=Settings())
+    run_missing(runner, [sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [grid]}) for grid in grids])
+    assert "'sead'; did you mean 'seed'" in runner.fail.call_args.args[0]
+    assert len(runner.run.call_args.args[0]) == 2

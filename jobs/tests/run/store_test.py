@@ -1,4 +1,4 @@
-"""Tests `skewbench paper queue` and --store with the real driver on quadratics, and the committed queue."""
+"""Tests --store with the real driver on quadratics."""
 
 import hashlib
 import os
@@ -7,21 +7,19 @@ import shutil
 import signal
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from skewbench import Error, paths
-from skewbench.analysis.papers import costs
 from skewbench.analysis.runs import stored
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
 from skewbench.jobs import repository
-from skewbench.jobs.run import launch, queue, runner
+from skewbench.jobs.run import launch, runner
 from skewbench.jobs.tests.run import fake_driver
 
 REVISION = "0123456789abcdef0123456789abcdef01234567"
-SWEEP = """name = "sweep{}"
+SWEEP = """name = "mine"
 reason = "a test"
 [defaults]
 dataset = "quadratics"
@@ -35,7 +33,7 @@ ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
 
 
 class Workplace:
-    """A folder with a queue, and a driver of a known revision."""
+    """A folder with a sweep, and a driver of a known revision."""
 
     def __init__(self, root):
         self.root = root
@@ -43,29 +41,23 @@ class Workplace:
         (root / "build/bin/train").symlink_to(paths.program("train"))
         self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build"), "SKEWBENCH_WORK": str(root)}
 
-    def write(self, *grids, more=""):
-        """Writes a queue with an item for each [[grid]]."""
-        text = ""
-        for item, grid in enumerate(grids, 1):
-            write_file(self.root / f"{item}.toml", SWEEP.format(item, grid))
-            text += f'[[part]]\nitem = {item}\nsweep = "{item}.toml"\n{more}\n'
-        write_file(self.root / "queue.toml", text)
+    def write(self, grid):
+        write_file(self.root / "mine.toml", SWEEP.format(grid))
 
-    def command(self, *options):
-        """At idle priority, the other tests would starve it."""
-        queue_options = ["--file", "queue.toml", "--priority", "normal", *options]
-        return [sys.executable, "-m", "skewbench", "paper", "queue", *queue_options]
+    def command(self, verb, *options):
+        return [sys.executable, "-m", "skewbench", "sweep", verb, "mine.toml", "--ranks", "1", *options]
 
-    def run(self, command, code=0):
-        actual, output = capture(command, cwd=self.root, env=self.environment)
+    def sweep(self, verb, *options, code=0):
+        actual, output = capture(self.command(verb, *options), cwd=self.root, env=self.environment)
         assert actual == code, output
         return " ".join(output.split())
 
-    def queue(self, *options, code=0):
-        return self.run(self.command(*options), code)
+    def store(self, *options, code=0):
+        return self.sweep("run", "--store", *options, code=code)
 
     def start(self, *options):
-        return subprocess.Popen(self.command(*options), cwd=self.root, env=self.environment, stdout=subprocess.DEVNULL)
+        command = self.command("run", "--store", *options)
+        return subprocess.Popen(command, cwd=self.root, env=self.environment, stdout=subprocess.DEVNULL)
 
     def stored(self):
         return [run for path in sorted(self.root.glob("results/stored/*.csv")) for run in stored.read(path)]
@@ -86,39 +78,36 @@ def work(tmp_path):
     return Workplace(tmp_path)
 
 
-def test_runs_follow_the_queue_and_are_stored_once(work):
-    work.write("seed = [3, 9, 1]", "seed = [1, 2]", "seed = 4", more="only = 'seed[1-4]'")
-    assert re.search(r" 1 0 2 0 \S+ \S+ 2 0 1 0 ", work.queue("--dry-run"))
+def test_runs_follow_the_sweep_and_are_stored_once(work):
+    work.write("seed = [3, 9, 1, 2, 4]")
+    work.store("--dry-run")
     assert not (work.root / "results").exists()
-    work.queue("--items", "1,2", "--jobs", "1")
+    work.store("--only", "seed[1-3]")
     shutil.rmtree(work.root / "results/runs")
-    assert re.search(r"^\[1/1\] PASSED .* 1 2 0 0 \S+ \S+ 2 1 0 0 \S+ \S+ 3 1 0 0 ", work.queue())
+    assert "4 cases, 3 with a result, 1 to run" in work.store("--only", "seed[1-4]")
     runs = work.stored()
     assert [run.config["seed"] for run in runs] == list("3124")
     assert {run.revision for run in runs} == {REVISION}
-    assert "no item '7', only 1, 2, 3" in work.queue("--items", "7", code=1)
 
 
 def test_failures_and_missing_data_do_not_stop_it(work):
-    work.write('seed = 1\ndataset = "cifar10"\ndata = "build"', "sead = 1", "seed = [1, 2]")
-    output = work.queue(code=1)
-    assert re.search("item 1 is skipped: cifar10 is missing; run .*cifar10", output)
-    assert "'sead'; did you mean 'seed'" in output
+    work.write('dataset = "cifar10"\ndata = "build"\n[[grid]]\nseed = [1, 2]')
+    assert "cifar10 is missing" in work.store(code=1)
     assert len(work.stored()) == 2
 
 
-def test_missing_rates_are_tuned_first(work):
+def test_runs_are_stored_at_their_tuned_rate(work):
     work.write("seed = [1, 2]\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
-    assert " 1 0 2 1 " in work.queue("--dry-run")
-    work.queue()
-    (rate,) = read_toml(work.root / "1.rates.toml").values()
+    work.sweep("tune")
+    work.store()
+    (rate,) = read_toml(work.root / "mine.rates.toml").values()
     assert [float(run.config["lr"]) for run in work.stored()] == [rate, rate], "the trials are not stored"
 
 
-def test_cases_are_stored_once_by_two_queues(work):
+def test_cases_are_stored_once_by_two_commands(work):
     work.write("seed = [1, 2, 3]")
-    other = work.start("--jobs", "1")
-    work.queue("--jobs", "1")
+    other = work.start()
+    work.store()
     assert other.wait(TIMEOUT) == 0
     assert sorted(run.config["seed"] for run in work.stored()) == ["1", "2", "3"]
 
@@ -146,20 +135,10 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
         step = latest_step()
 
 
-def test_the_time_limit_stops_an_endless_run(work):
+def test_it_runs_a_copy_of_the_driver(work):
     work.write(ENDLESS)
-    assert "the time is over; run the same command to resume" in work.queue("--hours", "0.0005")
-
-
-def test_it_runs_a_copy_of_the_driver_at_idle_priority(work):
-    work.write(ENDLESS)
-    process = work.start("--priority", "idle")
-    rank = work.rank()
-    wait_for(lambda: os.sched_getscheduler(rank) == os.SCHED_IDLE)
-    assert os.getpriority(os.PRIO_PROCESS, rank) == 19
-    session = Path(f"/proc/{rank}/autogroup")
-    if os.access(session, os.W_OK):
-        wait_for(lambda: session.read_text().endswith("nice 19\n"))
+    process = work.start()
+    work.rank()
     driver = re.search(r"(\S+/bin/train) ", work.files("*.log")[0].read_text())[1]
     process.kill()
     process.wait()
@@ -169,18 +148,17 @@ def test_it_runs_a_copy_of_the_driver_at_idle_priority(work):
 
 def test_only_runs_of_a_clean_revision_are_stored(work):
     work.write("seed = 1")
-    sweep = [sys.executable, "-m", "skewbench", "sweep", "run", "1.toml"]
     train = work.root / "build/bin/train"
     train.unlink()
     shutil.copy(paths.program("train"), train)
     write_file(train.with_name("revision"), f"{REVISION} yes\n")
-    assert "the driver is not that of 0123456" in work.run([*sweep, "--store"], code=1)
-    work.run(sweep)
+    assert "the driver is not that of 0123456" in work.store(code=1)
+    work.sweep("run")
     write_file(train.with_name("revision"), f"{REVISION} no\n")
-    assert "not stored: " in work.run([*sweep, "--store"], code=1)
+    assert "not stored: " in work.store(code=1)
     assert work.stored() == []
     work.files("*.h5")[0].unlink()
-    work.run([*sweep, "--store"])
+    work.store()
     (cost,) = work.files("*.cost")
     assert [run.core_seconds for run in work.stored()] == [round(float(cost.read_text()), 1)]
 
@@ -239,44 +217,3 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
 def test_the_real_driver_lists_its_sources():
     sources = repository._sources(paths.program("train"))
     assert re.fullmatch("[0-9a-f]{64}", sources["bench/train/algorithms/d_psgd.cc"])
-
-
-def committed_configs(number):
-    """Returns the options of the cases of an item of jobs/papers/queue.toml, in their order."""
-    (item,) = queue.load(queue.PATH, [str(number)], [])
-    cases = []
-    for part in item.parts:
-        cases += part.sweep().cases + [case for _, case in part.untuned_cases()]
-    return [case.config for case in cases]
-
-
-def test_the_items_of_the_papers_have_their_cases_and_estimates():
-    configs = {number: committed_configs(number) for number in (5, 6, 7, 8)}
-    assert list(map(len, configs.values())) == [4 + 1, 2 * 2 * 3 * 3, 8, 4 * 2]
-    assert [config["skew"] for config in configs[7]] == ["label-mod"] * 4 + ["iid"] * 4
-    assert {config["algorithm"] for config in configs[7] if config["norm"] == "batch"} == {"fedavg"}
-    assert all(costs.Costs().estimate(of_item).seconds > 0 for of_item in configs.values())
-
-
-@pytest.mark.parametrize(("number", "count"), [(1, 1050), (3, 145), (4, 1470), (10, 20)])
-def test_the_other_items_have_their_cases(number, count, tmp_path, monkeypatch):
-    monkeypatch.setattr(paths, "WORK", tmp_path)  # for the published splits
-    (item,) = queue.load(queue.PATH, [str(number)], [])
-    if item.missing_data():
-        pytest.skip(item.missing_data())
-    configs = committed_configs(number)
-    assert len({frozenset(config.items()) for config in configs}) == count
-    networks = [config for config in configs if config["model"] != "quadratics"]  # these have no estimate
-    assert not networks or costs.Costs().estimate(networks).seconds > 0
-
-
-def test_figure_4_has_two_runs_in_the_authors_set_up(tmp_path, monkeypatch):
-    monkeypatch.setattr(paths, "WORK", tmp_path)
-    (item,) = queue.load(queue.PATH, ["9"], [])
-    if item.missing_data():
-        pytest.skip(item.missing_data())
-    names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
-    assert [[config[name].partition("@")[0] for name in names] for config in committed_configs(9)] == [
-        ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
-        ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"],
-    ]
