@@ -3,10 +3,10 @@
 import pytest
 
 from skewbench import Error
-from skewbench.analysis.papers import accuracy_lost
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.tests.example_results import write_example
+from skewbench.results.summaries import accuracy_lost
 
 DEFAULTS = {"dataset": "fashion_mnist", "model": "mlp", "workers": 16, "skew": "iid"}
 GOSSIP = {"algorithm": "d_psgd", "topology": "ring", "momentum": 0, "epochs": "10steps"}

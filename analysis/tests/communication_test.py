@@ -2,8 +2,8 @@
 
 import math
 
-from skewbench.analysis.comm import communication
 from skewbench.analysis.tests.fixture import FolderTest
+from skewbench.results.summaries import communication
 
 
 class CommunicationTest(FolderTest):

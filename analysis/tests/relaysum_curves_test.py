@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from skewbench import Error
-from skewbench.analysis.papers import relaysum_curves
+from skewbench.results.summaries import relaysum_curves
 
 
 def run_of(algorithm: str, epochs: range) -> SimpleNamespace:

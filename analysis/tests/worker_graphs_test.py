@@ -3,11 +3,12 @@
 import numpy as np
 import pytest
 
-from skewbench.analysis.figures import figures, scaling, worker_graphs
+from skewbench.analysis.figures import figures, worker_graphs
 from skewbench.analysis.figures.figure_style import plt
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import stored
 from skewbench.analysis.tests.example_sweep import ExampleSweep
+from skewbench.results.summaries import scaling
 
 
 @pytest.fixture

@@ -28,8 +28,9 @@ INCLUDE = re.compile(r'\s*#\s*include\s*(?P<quote>["<])(?P<header>[^">]+)[">]')
 
 # A Python package must not import those listed for it. Tests may import any layer.
 FORBIDDEN_IMPORTS = {
-    "partitions": ["jobs", "analysis"],
-    "analysis": ["jobs"],
+    "partitions": ["jobs", "analysis", "results"],
+    "jobs": ["results"],  # the scripts of our own pages are not installed
+    "analysis": ["jobs", "results"],
     "analysis.sweeps": ["analysis.runs", "analysis.report", "analysis.figures", "analysis.papers"],
     "analysis.runs": ["analysis.report", "analysis.figures", "analysis.papers"],
     "analysis.report": ["analysis.papers"],

@@ -57,6 +57,8 @@ def copy_package(package: Path, build: Path) -> None:
     """Makes the new folder `package` from this clone, and from the programs and datasets of the folder `build`."""
     shutil.copytree(ROOT / "bench/python/skewbench", package, ignore=_LEFT_OUT)
     copy_sources(SOURCES, package)
+    for script in package.glob("results/summaries/*.py"):  # each writes one of our own pages
+        script.unlink()
     programs = package / "build/bin"
     programs.mkdir(parents=True)
     for name in PROGRAMS:

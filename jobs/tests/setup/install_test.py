@@ -10,6 +10,7 @@ import h5py
 import pytest
 
 from skewbench import __version__
+from skewbench.jobs.setup import layout
 from skewbench.paths import BUILD
 
 TINY_SWEEP = """name = "tiny"
@@ -118,3 +119,9 @@ def test_an_editable_package_runs_from_the_clone(clone, call, pip_install):
     pip_install("-e", ".")
     assert call(clone / "build/venv/bin/skewbench", "--bin-dir") == f"{clone}/build/bin\n"
     assert (clone / "build/bin/train").exists()
+
+
+def test_the_package_has_our_pages_without_their_scripts(tmp_path):
+    layout.copy_package(tmp_path / "skewbench", tmp_path / "build")
+    suffixes = {path.suffix for path in tmp_path.glob("skewbench/results/*/*")}
+    assert ".md" in suffixes and ".py" not in suffixes

@@ -1,10 +1,10 @@
 """Waiting times and injected bytes of jobs/sweeps/scadles-streams.toml, against ScaDLES's Figs. 6 and 9."""
 
-from skewbench.analysis.papers import scadles_streams
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.jobs.tests.train.helpers import RunTest
 from skewbench.paths import ROOT
+from skewbench.results.summaries import scadles_streams
 
 SWEEP = ROOT / "jobs/sweeps/scadles-streams.toml"
 TWO_MODELS_DIFFER = 0.3  # seconds; the most by which the paper's two curves differ where the stream sets the pace

@@ -1,4 +1,4 @@
-"""The tables and figures of results/summaries/communication.md. jobs/measure/record_communication.py measures them."""
+"""The tables and figures of communication.md. results/timings/record_communication.py measures them."""
 
 from __future__ import annotations
 

@@ -12,8 +12,8 @@ import numpy as np
 from skewbench import Error, paths
 from skewbench.analysis.runs import results_file
 from skewbench.jobs.measure import hosts
-from skewbench.jobs.measure.record_communication import EAGER_LIMIT, run_program
 from skewbench.jobs.run import launch
+from skewbench.results.timings.record_communication import EAGER_LIMIT, run_program
 
 HOSTS = 4
 TRAINING = (

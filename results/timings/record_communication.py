@@ -11,11 +11,12 @@ import click
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.analysis.comm import comm_results, communication
-from skewbench.analysis.comm.communication import Timing
+from skewbench.analysis.comm import comm_results
 from skewbench.analysis.runs import results_file
 from skewbench.jobs.measure import hosts
 from skewbench.jobs.run import launch
+from skewbench.results.summaries import communication
+from skewbench.results.summaries.communication import Timing
 
 EAGER_LIMIT = 1_100_000  # bytes; with Open MPI's default, the two directions of a TCP link take turns
 ONE_HOST = "--workers 4 --transports shared,neighbours,mpi,baseline --sizes 4:16M:4"
