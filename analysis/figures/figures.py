@@ -18,7 +18,7 @@ from skewbench.analysis.report import methods, speed_up, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
 from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
 from skewbench.analysis.runs.stored import StoredRun
-from skewbench.analysis.sweeps.case import stated_skew, stated_topology
+from skewbench.analysis.sweeps.input_names import stated_skew, stated_topology
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
 PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)

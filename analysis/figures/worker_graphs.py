@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import math
+import subprocess
 from dataclasses import dataclass
 
 import networkx
 import numpy as np
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.figures.figure_style import QUIET, colors, patches, plt
-from skewbench.analysis.graphs import programs
 from skewbench.analysis.runs.results_file import Run
 
 # Around the colour wheel, with neighbours that differ in lightness too.
@@ -66,8 +66,12 @@ def _edges(run: Run) -> list[list[int]]:
         return run.file_edges.tolist()
     if run.config["topology"].startswith("file:"):
         raise Error("only a complete result file keeps the links of a graph from a file")
+    command = [str(paths.program("topology")), run.config["topology"], run.config["workers"], "--edges"]
+    done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="replace")
+    if done.returncode:
+        raise Error(done.stderr.strip().removeprefix("topology: ") or f"topology has exit code {done.returncode}")
     edges = []
-    for line in programs.output("topology", run.config["topology"], run.config["workers"], "--edges").splitlines():
+    for line in done.stdout.splitlines():
         words = line.replace(",", "").split()
         if line.startswith("# edges of phase"):
             phase, lane = int(words[4]), int(words[6])

@@ -12,10 +12,10 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.analysis.names import choose, unknown
-from skewbench.analysis.papers import comparison, metrics
+from skewbench.analysis.papers import metrics
 from skewbench.analysis.papers.verdict import Interval, mean_interval
 from skewbench.analysis.runs import stored
-from skewbench.analysis.runs.outcome import same_value
+from skewbench.analysis.runs.outcome import Outcome, same_value
 from skewbench.analysis.runs.results_file import CLOCK, OLD_CLOCK, Run
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml
@@ -49,13 +49,13 @@ class Effect:
     variant: dict = field(default_factory=dict)  # the options of the rival, if it has several variants
 
 
-def stated_cases(file: sweep_file.SweepFile) -> list[StatedCase]:
-    """Pairs each case of a sweep with its stored run, or the user's own. It needs no driver and no dataset."""
+def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedCase]:
+    """Pairs each case of a sweep with its stored run, or the user's `own`. It needs no driver and no dataset."""
     stated = file.stated_cases()
     algorithms = {options.get("algorithm") for options in stated}
     known = stored.outcomes_of(run for run in stored.runs() if run.config["algorithm"] in algorithms)
     similar = defaultdict(list)
-    for outcome in stored.merge(comparison.own_runs([file.name]).outcomes, known):
+    for outcome in stored.merge(own, known):
         similar[outcome.options["algorithm"], outcome.options["seed"]].append(outcome)
     cases = []
     for options in stated:
@@ -227,14 +227,14 @@ def sweep_of(path: Path) -> sweep_file.SweepFile:
     return sweep_file.load(path.parent / table["sweep"])
 
 
-def load(path: Path) -> Claim:
-    """Reads a claim file, and judges it from the stored runs and the user's own. Raises Error."""
+def load(path: Path, own: list[Outcome]) -> Claim:
+    """Reads a claim file, and judges it from the stored runs and the user's `own`. Raises Error."""
     content = read_toml(path)
     if not all(content.get(key) for key in ("reason", "source", "finding")):
         raise Error(f"{path} needs 'reason', 'source' and at least one [[finding]]")
     file = sweep_of(path)
     shared = {option: value for option, value in content.get("cases", {}).items() if option != "sweep"}
-    distinct = {frozenset(case.options.items()): case for case in stated_cases(file)}
+    distinct = {frozenset(case.options.items()): case for case in stated_cases(file, own)}
     cases = _matching(list(distinct.values()), shared)
     findings = []
     for number, keys in enumerate(content["finding"], 1):

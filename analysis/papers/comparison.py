@@ -14,7 +14,7 @@ import numpy as np
 from skewbench.analysis.papers import metrics, verdict
 from skewbench.analysis.papers.published import PublishedCell, PublishedTable, sweep_names
 from skewbench.analysis.papers.verdict import Judgement
-from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome, same_value
 
 SAME, TUNED = "same", "own"
@@ -49,23 +49,6 @@ class CellResult:
     judgement: Judgement
 
 
-class FoundRuns(NamedTuple):
-    """Finished runs, and notes on those of the user's that have failed or cannot be read."""
-
-    outcomes: list[Outcome]
-    faults: list[str]
-
-
-def own_runs(sweeps: Iterable[str]) -> FoundRuns:
-    """Returns the user's runs of these sweeps, from results/runs."""
-    outcomes, faults = [], []
-    for name in sweeps:
-        results = sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True)
-        outcomes += [outcome for outcome in results.cases if outcome.finished]
-        faults += results.faults
-    return FoundRuns(outcomes, faults)
-
-
 def stored_runs() -> dict[str, Outcome]:
     """Returns the stored runs of all tables and their variants, since two tables may share a case."""
     return stored.outcomes_of(run for name in sweep_names() for run in stored.runs(name))
@@ -78,12 +61,6 @@ def stored_for(table: PublishedTable, outcomes: dict[str, Outcome]) -> dict[str,
         options = table.setup | cell.own_options
         tasks.add(frozenset((key, options[key]) for key in ("dataset", "model") if key in options))
     return {name: one for name, one in outcomes.items() if any(task <= one.options.items() for task in tasks)}
-
-
-def runs_of(table: PublishedTable) -> FoundRuns:
-    """Returns the stored runs that may belong to a table, and the user's runs of its sweeps."""
-    own = own_runs([table.name, *table.variants, table.smoke_name])
-    return FoundRuns(stored.merge(own.outcomes, stored_for(table, stored_runs())), own.faults)
 
 
 def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:

@@ -11,8 +11,7 @@ from skewbench.analysis.figures import figure_style, figures
 from skewbench.analysis.report import answer, evaluations, layout, table
 from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.analysis.report.result_table import METRICS, Grid
-from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.runs.sweep_cases import SweepResults
+from skewbench.analysis.runs.outcome import Outcome, SweepResults
 
 PIXELS_PER_POINT = 1.6  # the same for all figures, so that their font sizes match
 PHASES = ("compute", "exchange", "wait", "mix", "evaluation")

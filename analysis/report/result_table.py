@@ -13,7 +13,7 @@ import numpy as np
 from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
 from skewbench.analysis.runs.results_file import Run
-from skewbench.analysis.sweeps.case import LAUNCH
+from skewbench.analysis.sweeps.file_names import LAUNCH
 
 METRICS = {
     "mean": "mean worker",

@@ -24,8 +24,8 @@ from skewbench.analysis.report.result_table import (
     worst_state,
 )
 from skewbench.analysis.runs import stored, user_code
+from skewbench.analysis.runs.outcome import SweepResults
 from skewbench.analysis.runs.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
-from skewbench.analysis.runs.sweep_cases import SweepResults
 
 DEFAULT_TARGET = 80.0  # percent
 OUTDATED_MARK = "‡"

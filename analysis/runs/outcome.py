@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from skewbench.analysis.sweeps.case import full_name, stated_skew, stated_topology
+from skewbench.analysis.sweeps.file_names import full_name
+from skewbench.analysis.sweeps.input_names import stated_skew, stated_topology
 
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
@@ -81,6 +83,19 @@ class Outcome:
                 return False
         needed = {"dataset", "algorithm", "topology", "workers", *self.named_options}
         return needed <= options.keys()
+
+
+@dataclass
+class SweepResults:
+    """The outcomes that one report shows."""
+
+    name: str
+    folder: Path
+    cases: list[Outcome]
+    notes: list[str] = field(default_factory=list)
+    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
+    brief: str = ""  # with this caption, the report prints one table only
+    faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
 
 
 def same_value(left: str | None, right: str | None) -> bool:

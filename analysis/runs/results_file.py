@@ -16,9 +16,8 @@ import h5py
 import numpy as np
 
 from skewbench import Error, user_sources
-from skewbench.analysis.sweeps.case import full_name
-from skewbench.analysis.sweeps.case_state import writer_may_live
-from skewbench.analysis.sweeps.file_names import run_id
+from skewbench.analysis.runs.liveness import writer_may_live
+from skewbench.analysis.sweeps.file_names import full_name, run_id
 
 SCHEMA = 3
 READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths

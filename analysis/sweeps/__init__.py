@@ -1,1 +1,1 @@
-"""Sweep files, their cases, and the state of each case."""
+"""What a sweep file states, and the names of its runs and files."""

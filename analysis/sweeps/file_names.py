@@ -10,14 +10,25 @@ import re
 import zlib
 from collections.abc import Collection
 
+LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not options of the driver
 # With the ID and any suffix, a name stays below the 143 characters that eCryptfs allows.
 LONGEST_WORD = 24
 LONGEST_WORDS = 64
-FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", "ranks", "nodes", "mpi")
+FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", *LAUNCH)
 STANDARD = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
 # The value of any other option follows the option's name.
 PREFIXES = dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), "") | {"workers": "n"}
 FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|running\.txt|interrupted-\d+\.txt|step-\d+\.checkpoint)")
+
+
+def variant(config: dict) -> str:
+    """Returns the launch settings of a run, such as "ranks=4,mpi=tcp", or an empty string."""
+    return ",".join(f"{name}={config[name]}" for name in LAUNCH if name in config)
+
+
+def full_name(case_string: str, config: dict) -> str:
+    """Returns a run's unique name: its case string, and its variant after a space."""
+    return f"{case_string} {variant(config)}".rstrip()
 
 
 def run_id(name: str) -> str:

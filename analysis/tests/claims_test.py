@@ -12,6 +12,7 @@ from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.tests.example_results import write_example
+from skewbench.jobs.cases import paper_runs
 
 A, B, C = ({"algorithm": name} for name in "abc")
 KEYS = {"statement": "a is better", "metric": "accuracy", "of": A, "minus": B, "above": 2}
@@ -169,7 +170,7 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
         return write_example(folder, options, accuracy=[[0.1, 0.1], [accuracy] * 2])
 
     def page():
-        _, block = claims_report.report([claims.load(path)], "markdown")
+        _, block = claims_report.report([paper_runs.judged_claim(path)], "markdown")
         return layout.as_markdown(block)
 
     for seed in (1, 2, 3, 4):

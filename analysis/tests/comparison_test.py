@@ -12,6 +12,7 @@ from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.tests.example_results import write_example
+from skewbench.jobs.cases import paper_runs
 
 NORMS = "quagmire-norms"
 SETUP = {  # of the paper behind that table
@@ -43,7 +44,7 @@ def write_as_published(write, accuracies, **options):
 
 def compared(name):
     table = published.load_table(name)
-    return table, comparison.compare(table, comparison.runs_of(table).outcomes)
+    return table, comparison.compare(table, paper_runs.runs_of(table).outcomes)
 
 
 def row(cell, name=NORMS, block=0):

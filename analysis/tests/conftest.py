@@ -2,7 +2,8 @@
 
 import pytest
 
-from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs import stored
+from skewbench.jobs.cases import sweep_cases
 
 
 @pytest.fixture

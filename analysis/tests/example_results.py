@@ -8,8 +8,9 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench.analysis.sweeps import case_state
-from skewbench.analysis.sweeps.case import LAUNCH, Case, variant
+from skewbench.analysis.runs import liveness
+from skewbench.analysis.sweeps.file_names import LAUNCH, variant
+from skewbench.jobs.cases.case import Case
 
 DEFAULTS = {
     "dataset": "fashion_mnist",
@@ -189,7 +190,7 @@ def write_example(
         "started_utc": started,
         "ended_utc": "2024-05-01T10:01:00Z" if done else "",
         "host": socket.gethostname(),
-        "pid_space": case_state.pid_space(),
+        "pid_space": liveness.pid_space(),
         "pid": os.getpid() if pid is None else pid,
         **{
             f"{group}/{key}": str(value)

@@ -6,9 +6,10 @@ from pathlib import Path
 
 from skewbench.analysis.report import layout, table
 from skewbench.analysis.report.result_table import Cell, Grid
-from skewbench.analysis.runs import sweep_cases
-from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.runs.outcome import SweepResults
 from skewbench.analysis.tests.example_results import BUILD, DEFAULTS, case_string, write_example
+from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.cases.case import Case
 
 NAN = float("nan")
 GOOD = [[0.1, 0.1], [0.9, 0.9]]  # the accuracies of two workers, before and after training
@@ -24,7 +25,7 @@ class ExampleSweep:
         """Takes the arguments of write_example()."""
         return write_example(self.folder, {"workers": "2", **(options or {})}, accuracy=accuracy, **more)
 
-    def load(self, *expected: dict) -> sweep_cases.SweepResults:
+    def load(self, *expected: dict) -> SweepResults:
         """Returns the folder as a sweep that expects the cases with these options."""
         configs = [{**DEFAULTS, "workers": "2", **options} for options in expected]
         cases = [Case(case_string(config), config, config, BUILD) for config in configs]

@@ -8,7 +8,9 @@ import pytest
 from skewbench import Error, paths
 from skewbench.analysis.papers import comparison, metrics, published
 from skewbench.analysis.runs.outcome import same_value
-from skewbench.analysis.sweeps import driver, sweep_file
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases import driver
+from skewbench.jobs.cases.expansion import expand
 
 SMALL_TABLE = """
 paper = "p"
@@ -163,7 +165,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
     assert len(tables) > 10
     for table in tables:
         (file,) = published.sweep_files(table.name, smoke=True)
-        cases = file.sweep().cases
+        cases = expand(file).cases
         assert len(cases) == len(file.stated_cases()), table.name
         assert len({case.stem for case in cases if len(case.stem) <= 73}) == len(cases), "names of files"
         written = {case.config["algorithm"] for case in cases}  # without default parameters, as in result files
@@ -196,9 +198,9 @@ def test_the_driver_spells_options_as_the_full_sweeps_do(name, count):
 def test_tuned_rates_add_cases_to_those_at_published_rates(tmp_path, splits_elsewhere):
     file = sweep_named("quagmire-norms", "quagmire-norms").with_overrides(["dataset=fashion_mnist"])
     file.rates_path = tmp_path / "rates.toml"
-    assert len(file.sweep(untuned="skip").cases) == 16 * 3
+    assert len(expand(file, untuned="skip").cases) == 16 * 3
     file.rates_path.write_text('"algorithm=gaia norm=group skew=iid" = 0.07\n')
-    rates = [case.config["lr"] for case in file.sweep(untuned="skip").cases]
+    rates = [case.config["lr"] for case in expand(file, untuned="skip").cases]
     assert (len(rates), rates.count("0.07")) == (17 * 3, 3)
 
 

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from skewbench import Error, paths
 from skewbench.analysis.figures import figures
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.example_sweep import NAN, ExampleSweep
+from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.commands.report import command
 
 CASES = [{"algorithm": name, "skew": skew} for name in ("d_psgd", "relaysgd") for skew in ("iid", "label:100")]

@@ -14,10 +14,12 @@ from skewbench.analysis.papers import agreement, comparison, metrics, published,
 from skewbench.analysis.report import table
 from skewbench.analysis.report.evaluations import rows_of
 from skewbench.analysis.report.result_table import Grid
-from skewbench.analysis.runs import results_file, stored, sweep_cases
+from skewbench.analysis.runs import results_file, stored
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.tests.example_results import write_example
+from skewbench.jobs.cases import paper_runs, sweep_cases
+from skewbench.jobs.cases.expansion import cases_of, expand
 
 pytestmark = pytest.mark.usefixtures("no_runs")
 ACCURACY = [[0.1, 0.1, 0.1], [0.2, 0.3, 0.7]]
@@ -132,7 +134,7 @@ def test_joined_files_are_read_and_incomplete_rows_are_rejected(make_run):
 def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run, no_runs):
     defaults = {"workers": 2, "epochs": 3}
     file = SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": [{"seed": [1, 2, 3, 4]}]})
-    cases = file.sweep().cases
+    cases = expand(file).cases
     for case in cases[:3]:
         stored.add("another", dataclasses.replace(make_run(options={"seed": case.options["seed"]}), case=case.text))
     own = write_example(no_runs / "s", {"workers": "2"}, accuracy=[[0.1], [0.9]], build="older")
@@ -151,14 +153,14 @@ def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
     # A renamed option or a changed default would orphan them. Published splits and STL-FW need a dataset.
     samples = {run.sweep: run for run in runs if "/file:" not in run.case}.values()
     grid = [run.sweep_options() for run in samples]
-    cases = SweepFile({"name": "s", "reason": "r", "grid": grid}).cases(grid)
+    cases = cases_of(SweepFile({"name": "s", "reason": "r", "grid": grid}), grid)
     assert [case.text for case in cases] == [run.case for run in samples]
 
 
 def table_rows(name):
     """Returns {(rate, ROW/COLUMN): {column: text}} of a published table."""
     table = published.load_table(name)
-    results = comparison.compare(table, comparison.runs_of(table).outcomes)
+    results = comparison.compare(table, paper_runs.runs_of(table).outcomes)
     return {(result.rate, result.cell.name): tables.judgement_texts(result.judgement) for result in results}
 
 
@@ -226,7 +228,7 @@ def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):
     rows = {cell: texts["ours"] for (_, cell), texts in table_rows(file.name).items()}
     assert [rows[f"round {number}/iid"] for number in (1, 2, 3)] == ["70.0 n=1", "80.0 n=1", "nan"]
     fedavg = published.load_table(file.name)
-    points = agreement.points_of(fedavg, comparison.compare(fedavg, comparison.runs_of(fedavg).outcomes))
+    points = agreement.points_of(fedavg, comparison.compare(fedavg, paper_runs.runs_of(fedavg).outcomes))
     assert points and np.isfinite([point.ours for point in points]).all()
 
 

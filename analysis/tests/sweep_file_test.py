@@ -3,8 +3,9 @@
 import pytest
 
 from skewbench import Error, paths
-from skewbench.analysis.runs import sweep_cases
-from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps import input_names, sweep_file
+from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.cases.expansion import expand
 
 TUNED = {
     "name": "s",
@@ -26,13 +27,13 @@ def rates(sweep):
 
 def test_an_untuned_case_is_refused_skipped_or_guessed(half_tuned):
     with pytest.raises(Error, match="no learning rate has been chosen for skew=label:100"):
-        half_tuned.sweep()
-    assert rates(half_tuned.sweep(untuned="skip")) == ["0.2", "0.2", "0.3"]
-    assert rates(half_tuned.sweep(untuned="guess")) == ["0.2", "0.2", "0.01", "0.01", "0.3"]
+        expand(half_tuned)
+    assert rates(expand(half_tuned, untuned="skip")) == ["0.2", "0.2", "0.3"]
+    assert rates(expand(half_tuned, untuned="guess")) == ["0.2", "0.2", "0.01", "0.01", "0.3"]
 
 
 def test_an_overridden_rate_needs_no_tuning(half_tuned):
-    sweep = half_tuned.with_overrides(["lr=0.5"]).sweep()
+    sweep = expand(half_tuned.with_overrides(["lr=0.5"]))
     assert (rates(sweep), sweep.merged) == (["0.5"] * 4, 1)
     assert list(half_tuned.untuned()) == ["skew=label:100"]
 
@@ -41,28 +42,28 @@ def test_only_the_names_of_cases_need_the_driver(half_tuned, tmp_path, monkeypat
     monkeypatch.setattr(paths, "BUILD", tmp_path)
     assert [options.get("lr") for options in half_tuned.stated_cases()] == [0.2, 0.2, None, None, 0.3]
     with pytest.raises(Error, match="is not built"):
-        half_tuned.sweep(untuned="skip")
+        expand(half_tuned, untuned="skip")
 
 
 def test_a_task_in_the_current_folder_is_found_where_its_case_starts(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "mine.py").write_text("")
     (tmp_path / "mine.toml").write_text('name = "mine"\nreason = "r"\n[[grid]]\ntask = "mine.py"\n')
-    assert sweep_file.load("mine.toml").sweep().cases[0].options["task"].startswith(f"{tmp_path}/mine.py@")
+    assert expand(sweep_file.load("mine.toml")).cases[0].options["task"].startswith(f"{tmp_path}/mine.py@")
 
 
 def test_the_suites_sweeps_and_example_tasks_are_found_from_any_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     file = sweep_file.load("jobs/sweeps/diloco.toml")
     assert file.rates_path == paths.ROOT / "jobs/sweeps/diloco.rates.toml"
-    assert file.sweep().cases[0].options["task"].startswith(f"{paths.ROOT}/bench/python/examples/gpt.py@")
+    assert expand(file).cases[0].options["task"].startswith(f"{paths.ROOT}/bench/python/examples/gpt.py@")
 
 
 @pytest.mark.parametrize("stated", ["links.csv", "file:links.csv"])
 def test_a_network_in_the_current_folder_is_found_where_its_case_starts(tmp_path, monkeypatch, stated):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "links.csv").write_text("from,to,latency,bandwidth\na,a,1ms,1Gbit/s\n")
-    (case,) = sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [{"network": stated}]}).sweep().cases
+    (case,) = expand(sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [{"network": stated}]})).cases
     assert f"file:{tmp_path}/links.csv" in case.program(tmp_path)
     assert "/network=file:links.csv@" in case.text
 
@@ -71,3 +72,12 @@ def test_a_report_names_a_list_of_algorithms_in_the_defaults(no_runs):
     content = {"name": "s", "reason": "r", "defaults": {"algorithm": ["d2", "sgp"]}, "grid": [{"seed": 1}]}
     with pytest.raises(Error, match="lists belong in"):
         sweep_cases.load_sweep(sweep_file.SweepFile(content))
+
+
+def test_only_the_file_of_a_published_split_counts_as_that_split():
+    def stated(file):
+        return input_names.stated_skew({"skew": f"file:{file}@1234abcd", "seed": "2"})
+
+    assert stated(input_names.split_file("dpa-0.1", 2)) == "split:dpa-0.1"
+    for file in (input_names.split_file("dpa-0.1", 3), "hospitals-seed2.h5"):
+        assert stated(file) == f"file:{file}@1234abcd"

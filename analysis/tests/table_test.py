@@ -9,9 +9,9 @@ import pytest
 from skewbench import paths
 from skewbench.analysis.report import layout, methods, result_table, table
 from skewbench.analysis.report.result_table import Grid
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.tests.example_sweep import GOOD, NAN, ExampleSweep
+from skewbench.jobs.cases import sweep_cases
 
 RISING = [[0.1, 0.1], [0.5, 0.7], [0.8, 0.9]]
 

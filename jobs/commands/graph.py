@@ -11,11 +11,11 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.analysis.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.analysis.report import layout
-from skewbench.analysis.sweeps import driver
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import driver
 from skewbench.jobs.commands.shared import Group
+from skewbench.jobs.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.jobs.run.progress import advise
 
 SIZE_PREFIXES = {"": 1, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}

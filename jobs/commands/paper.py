@@ -11,6 +11,7 @@ from skewbench.analysis.papers import agreement, claims, claims_report, comparis
 from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import paper_runs
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run import launch, papers
 from skewbench.jobs.run.progress import advise
@@ -99,7 +100,7 @@ def show(name: str, cell: str | None, details: bool, format: str) -> None:
     """
     table = published.load_table(name)
     with Waiting(READING):
-        found = comparison.runs_of(table)
+        found = paper_runs.runs_of(table)
         results = comparison.compare(table, found.outcomes)
     if format == "text" and not (cell or details):
         click.echo("\n".join([summary.text(table, results), *map(layout.wrap, found.faults)]))
@@ -167,7 +168,7 @@ def judge_claims(
     if runner.signal:
         sys.exit(runner.finish())
     with Waiting("Judging the claims") as waiting:
-        judged = [claims.load(path) for path in waiting.over(claims.files(names))]
+        judged = [paper_runs.judged_claim(path) for path in waiting.over(claims.files(names))]
     if details or format != "text":
         layout.show(*claims_report.report(judged, format), format=format)
     elif names:

@@ -14,10 +14,10 @@ from skewbench import Error, paths
 from skewbench.analysis.names import in_lower_case
 from skewbench.analysis.report import layout
 from skewbench.analysis.report import race as report
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run import launch, race
 from skewbench.jobs.run.runner import Runner, Settings

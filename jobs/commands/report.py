@@ -10,9 +10,10 @@ from skewbench import Error, paths
 from skewbench.analysis import names
 from skewbench.analysis.report import answer, layout, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
-from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.runs.outcome import SweepResults
 from skewbench.analysis.runs.results_file import METRIC_PREFIX
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import sweep_cases
 
 MOST_LINES = 80  # of tables in the terminal
 
@@ -115,7 +116,7 @@ def command(
     write(sweep, grid, tables, out or sweep.folder)
 
 
-def _fitting(sweep: sweep_cases.SweepResults, grid: Grid, tables: list[layout.Block]) -> list[layout.Block | str]:
+def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> list[layout.Block | str]:
     """Returns all tables if they are short. Otherwise it returns at most the main one, with a hint."""
     if _line_count(tables) <= MOST_LINES:
         return tables
@@ -134,7 +135,7 @@ def _wrapped(text: str) -> str:
     return layout.wrap(text.replace(" %", "\N{NO-BREAK SPACE}%")).replace("\N{NO-BREAK SPACE}", " ")
 
 
-def load(sources: tuple[str, ...]) -> sweep_cases.SweepResults:
+def load(sources: tuple[str, ...]) -> SweepResults:
     """Returns the results that the arguments name. Raises Error if there is no case."""
     if not any(source.endswith(".toml") for source in sources):
         sweep = sweep_cases.load_runs(sources, paths.WORK / "results/comparison", check_build=True)
@@ -149,7 +150,7 @@ def load(sources: tuple[str, ...]) -> sweep_cases.SweepResults:
     return sweep
 
 
-def write(sweep: sweep_cases.SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
+def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
     """Writes the report, and says where it is."""
     with Waiting("Drawing the figures"):
         from skewbench.analysis.report import report  # Matplotlib is slow to load, and tables do not need it

@@ -16,6 +16,7 @@ from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.runs.stored import StoredRun
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Settings, Task
@@ -50,7 +51,7 @@ def case_lines(case: str) -> str:
 def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
     """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
     content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
-    (case,) = SweepFile(content, overrides=overrides).sweep().cases
+    (case,) = expand(SweepFile(content, overrides=overrides)).cases
     if case.options.get("save-model", "none") != "none":
         raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")
     case.label = original.id

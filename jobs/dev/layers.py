@@ -35,7 +35,10 @@ FORBIDDEN_IMPORTS = {
     "analysis.runs": ["analysis.report", "analysis.figures", "analysis.papers"],
     "analysis.report": ["analysis.papers"],
     "analysis.figures": ["analysis.papers"],
+    "jobs.cases": ["jobs.run", "jobs.commands"],
 }
+# Programs are started by jobs. Only this module of analysis asks one, for the edges of the graph that it draws.
+MAY_START_A_PROGRAM = "analysis.figures.worker_graphs"
 
 
 def _folder_rule(path: str) -> tuple[str, list[str]]:
@@ -87,7 +90,7 @@ def _module_name(path: str) -> str:
 
 
 def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
-    """Yields the line and module of each import from skewbench. `from a import b` yields a and a.b."""
+    """Yields the line and module of each import from skewbench or subprocess. `from a import b` yields a and a.b."""
     for node in ast.walk(ast.parse(text, path)):
         names = []
         if isinstance(node, ast.Import):
@@ -95,7 +98,7 @@ def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
         elif isinstance(node, ast.ImportFrom):
             names = [f"{node.module}", *(f"{node.module}.{alias.name}" for alias in node.names)]
         for name in names:
-            if name.startswith("skewbench."):
+            if name.startswith("skewbench.") or name == "subprocess":
                 yield node.lineno, name.removeprefix("skewbench.")
 
 
@@ -104,6 +107,8 @@ def _import_violation(module: str, imported: str) -> str:
         return f"{imported} is a test; move what is shared to a helper module"
     if ".tests." in module:
         return ""
+    if imported == "subprocess" and module.startswith("analysis.") and module != MAY_START_A_PROGRAM:
+        return "analysis must not start programs; that belongs in jobs"
     for package, forbidden in FORBIDDEN_IMPORTS.items():
         for other in forbidden:
             if f"{module}.".startswith(f"{package}.") and f"{imported}.".startswith(f"{other}."):

@@ -15,7 +15,8 @@ import threading
 import time
 from pathlib import Path
 
-from skewbench.analysis.sweeps import case_state, driver
+from skewbench.analysis.runs import liveness
+from skewbench.jobs.cases import driver
 from skewbench.jobs.run import launch
 from skewbench.paths import WORK
 
@@ -50,7 +51,7 @@ class Attempt:
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
-        origin = f"pid {self.process.pid} on {socket.gethostname()} in {case_state.pid_space()}"
+        origin = f"pid {self.process.pid} on {socket.gethostname()} in {liveness.pid_space()}"
         self._mark(f"start {origin}: {shlex.join(command)}")
         self._reader = threading.Thread(target=self._read_output, daemon=True)
         self._reader.start()

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
-from skewbench.analysis.sweeps import driver
-from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import EXAMPLES
+from skewbench.jobs.cases import driver
+from skewbench.jobs.cases.case import Case
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
 SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "trace")  # off unless they are given

@@ -7,6 +7,7 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.analysis.papers import claims
 from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.cases import paper_runs
 from skewbench.jobs.run import launch, slurm, sweeps
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Runner
@@ -80,7 +81,9 @@ def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
 
 def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
     """Cuts a claim's sweep down to the cases that a finding compares and that have no run."""
-    lacking = [case.options for finding in claims.load(path).findings for case in finding.cases if not case.run]
+    lacking = [
+        case.options for finding in paper_runs.judged_claim(path).findings for case in finding.cases if not case.run
+    ]
     choices = []
     for choice, options in zip(file.choices, claims.sweep_of(path).stated_cases()):
         if {name: str(value) for name, value in options.items()} in lacking:

@@ -20,15 +20,17 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.analysis.graphs import by_delay, programs
 from skewbench.analysis.report import race
 from skewbench.analysis.report.race import Entrant
-from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import SHARE, Run, read_run
-from skewbench.analysis.sweeps import driver, file_names
-from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import driver, sweep_cases
+from skewbench.jobs.cases.case import Case
+from skewbench.jobs.cases.expansion import cases_of, expand
+from skewbench.jobs.graphs import by_delay, programs
 from skewbench.jobs.run import launch, tune
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task
@@ -129,7 +131,7 @@ def entry_list(
     file = SweepFile(content, path=base.path)
     file.shipped_rates = base.tuned()
     # The names of the cases hold the hashes of the user's files, so an edited file is tuned again.
-    names = " ".join(case.name for case in file.sweep("guess").cases)
+    names = " ".join(case.name for case in expand(file, "guess").cases)
     file.rates_path = tune.FOLDER / f"{base.name}-{file_names.run_id(names + str(trial))}.rates.toml"
     return file
 
@@ -154,14 +156,14 @@ def _guest_choices(base: SweepFile, guest: dict, shared: dict, networks: Sequenc
     if "topology" in guest:
         return [guest]
     without_task = {name: value for name, value in shared.items() if name != "task"}  # it replaces base's model
-    (case,) = base.cases([guest | without_task])
+    (case,) = cases_of(base, [guest | without_task])
     return [guest | {"topology": case.config["topology"]}]
 
 
 def _entries(file: SweepFile) -> list[Entry]:
     """A rate that is not tuned yet has a stand-in."""
     stated = [{"lr": file.rates[0]} | options for options in file.stated_cases()]
-    cases = file.cases(stated)
+    cases = cases_of(file, stated)
     return [Entry(race.entrant_name(options), case, options.get("network")) for options, case in zip(stated, cases)]
 
 
@@ -170,7 +172,7 @@ def _tasks(file: SweepFile, entries: list[Entry], network: Network) -> dict[str,
     cases = [entry.case for entry in entries if entry.counts_on(network)]
     if not cases:
         return {}
-    placed = file.cases(case.options | {"network": network.of(case.config)} for case in cases)
+    placed = cases_of(file, [case.options | {"network": network.of(case.config)} for case in cases])
     for case in placed:
         case.label = f"{race.entrant_name(case.config)}, seed {case.config['seed']}"
     return {case.name: Task(on_network, sweep_cases.RUNS / file.name) for case, on_network in zip(cases, placed)}

@@ -23,11 +23,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from skewbench import Error, paths
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import case_state
-from skewbench.analysis.sweeps.case import Case
 from skewbench.jobs import repository
+from skewbench.jobs.cases import case_state, sweep_cases
+from skewbench.jobs.cases.case import Case
 from skewbench.jobs.run import launch
 from skewbench.jobs.run.attempt import Attempt, save_checkpoints
 from skewbench.jobs.run.progress import Bars, duration, say

@@ -19,11 +19,10 @@ from pathlib import Path
 
 from skewbench import Error
 from skewbench.analysis.names import unknown
-from skewbench.analysis.runs import sweep_cases
-from skewbench.analysis.sweeps import case_state
-from skewbench.analysis.sweeps.case import Case
-from skewbench.analysis.sweeps.sweep_file import Sweep
 from skewbench.analysis.sweeps.toml_file import read_toml, with_lower_keys
+from skewbench.jobs.cases import case_state, sweep_cases
+from skewbench.jobs.cases.case import Case
+from skewbench.jobs.cases.expansion import Sweep
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
 

@@ -7,13 +7,15 @@ import time
 from dataclasses import dataclass
 
 from skewbench import Error
-from skewbench.analysis.runs import stored, sweep_cases, user_code
+from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.runs.sweep_cases import RUNS
-from skewbench.analysis.sweeps import case_state, sweep_file
-from skewbench.analysis.sweeps.case import Case
-from skewbench.analysis.sweeps.sweep_file import Sweep, SweepFile
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
+from skewbench.jobs.cases import case_state, sweep_cases
+from skewbench.jobs.cases.case import Case
+from skewbench.jobs.cases.expansion import Sweep, cases_of, expand
+from skewbench.jobs.cases.sweep_cases import RUNS
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task, tally
 
@@ -26,8 +28,8 @@ class Part:
     only: str = ""
 
     def sweep(self, untuned: str = "skip") -> Sweep:
-        """Returns the cases that have a learning rate. `untuned` is as for SweepFile.sweep()."""
-        sweep = self.file.sweep(untuned)
+        """Returns the cases that have a learning rate. `untuned` is as for expand()."""
+        sweep = expand(self.file, untuned)
         sweep.cases = [case for case in sweep.cases if re.search(self.only, case.name, re.IGNORECASE)]
         return sweep
 
@@ -35,7 +37,7 @@ class Part:
         """Returns the other cases, each after the key of its missing rate. They have a stand-in for that rate."""
         untuned = self.file.untuned()
         choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
-        cases = self.file.cases(choice | {"lr": self.file.rates[0]} for choice in choices)
+        cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
         keys = map(self.file.rate_key, choices)
         return [(key, case) for key, case in zip(keys, cases) if re.search(self.only, case.name, re.IGNORECASE)]
 
@@ -122,7 +124,7 @@ def run_missing(runner: Runner, files: list[SweepFile]) -> None:
     tasks = []
     for file in files:
         try:
-            sweep = file.sweep()
+            sweep = expand(file)
         except Error as error:
             runner.fail(f"{file.name}: {error}")
             continue

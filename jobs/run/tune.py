@@ -15,8 +15,9 @@ from typing import NamedTuple
 from skewbench import Error
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 from skewbench.analysis.sweeps import file_names
-from skewbench.analysis.sweeps.case import LAUNCH
+from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.cases.expansion import cases_of
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Task
 from skewbench.paths import WORK
@@ -121,7 +122,7 @@ class Search:
             self.scores[index] = score_of(outcome)
             return self.next_tasks()
 
-        (case,) = self.file.cases([self.options | self.file.tune | {"lr": self._rate(index)}])
+        (case,) = cases_of(self.file, [self.options | self.file.tune | {"lr": self._rate(index)}])
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
         short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values speak for themselves
         case.label = f"{short_key} lr={self._rate(index):g}"

@@ -94,10 +94,16 @@ SEED_OFFSETS = {"relaysum": 100}  # epfml/relaysgd, train.py, adds this to the s
 FORMS = "dpa-ALPHA, relaysum-ALPHA, niid-dirichlet-ALPHA, niid-classes-K"
 
 
+def is_known(name: str) -> bool:
+    """Returns whether a name has one of the FORMS, with a positive number."""
+    rule, _, argument = name.rpartition("-")
+    return rule in RULES and bool(re.fullmatch(r"\d+(\.\d+)?", argument)) and float(argument) > 0
+
+
 def split(name: str, labels: np.ndarray, workers: int, seed: int) -> Shards:
     """Returns each worker's sample indices for a name such as dpa-0.1. Raises Error."""
     rule, _, argument = name.rpartition("-")
-    if rule not in RULES or not re.fullmatch(r"\d+(\.\d+)?", argument) or float(argument) == 0:
+    if not is_known(name):
         raise Error(f"unknown split '{name}'; known: {FORMS}, each with a positive number")
     if not 1 <= workers <= len(labels) // 100:
         raise Error(f"a split of {len(labels)} samples needs 1 to {len(labels) // 100} workers, not {workers}")

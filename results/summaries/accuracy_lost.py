@@ -22,6 +22,7 @@ from skewbench.analysis.papers.verdict import mean_interval
 from skewbench.analysis.report import layout, methods
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases import paper_runs
 from skewbench.paths import ROOT
 
 if TYPE_CHECKING:
@@ -79,8 +80,9 @@ def read(path: Path = SWEEP) -> list[Setting]:
         raise Error(f"{path} has no tuned rate for {untuned[0]}")
     lines = TUNED_RATE.finditer(file.rates_path.read_text(encoding="utf-8"))
     scores = {line["key"]: float(line["score"]) for line in lines}
+    own = paper_runs.own_runs([file.name]).outcomes
     settings = {}
-    for choice, case in zip(file.choices, claims.stated_cases(file)):
+    for choice, case in zip(file.choices, claims.stated_cases(file, own)):
         key = file.rate_key(choice)
         setting = settings.setdefault(key, Setting(case.options, scores[key]))
         if case.run:

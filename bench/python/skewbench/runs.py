@@ -21,10 +21,10 @@ import pandas
 
 from skewbench import Error
 from skewbench.analysis.report import evaluations
-from skewbench.analysis.runs import results_file, sweep_cases, user_code
+from skewbench.analysis.runs import results_file, user_code
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.stored import StoredRun
-from skewbench.analysis.sweeps import case_state, driver
+from skewbench.jobs.cases import case_state, driver, sweep_cases
 from skewbench.jobs.run import grid, runner
 from skewbench.jobs.run.grid import Request
 from skewbench.paths import IN_CLONE, ROOT

@@ -14,6 +14,7 @@ from skewbench import Error, algorithm_runner
 from skewbench.analysis.report import methods
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.tests.train.helpers import QUADRATICS, SECONDS, SMALL, RunTest, TrainTest, contents, small, words
 from skewbench.worker import Run, Worker
 
@@ -126,7 +127,7 @@ class Refusals(TrainTest):
 
 def test_a_sweep_pins_the_file_and_a_table_shows_its_name(tmp_path):
     (tmp_path / "s.toml").write_text(f'name = "s"\nreason = "r"\n[[grid]]\nalgorithm = ["{FILE}:rule=fedavg"]\n')
-    (case,) = sweep_file.load(tmp_path / "s.toml").sweep().cases
+    (case,) = expand(sweep_file.load(tmp_path / "s.toml")).cases
     assert case.options["algorithm"] == f"{FILE}@{zlib.crc32(FILE.read_bytes()):08x}:rule=fedavg"
     assert methods.name(case.config["algorithm"]) == "algorithms_fixture (rule=fedavg)"
 

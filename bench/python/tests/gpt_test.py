@@ -8,8 +8,9 @@ from examples import gpt
 
 import skewbench
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.sweeps import driver, sweep_file
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.jobs.cases import driver
 from skewbench.paths import ROOT, program
 
 BIBLE = "#!/bin/sh\nseq -f '1Sm1:%g abcdefghi' 450\nseq -f '2Sm1:%g jklmnopqr' 450\n"

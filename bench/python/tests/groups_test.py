@@ -9,8 +9,8 @@ from torch import nn
 import skewbench
 from skewbench.analysis.report import table
 from skewbench.analysis.report.result_table import Grid
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.fixture import capture
+from skewbench.jobs.cases import sweep_cases
 from skewbench.model_inputs import ModelCaller
 from skewbench.paths import program
 from skewbench.task_runner import TaskRunner

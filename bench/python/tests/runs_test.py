@@ -20,6 +20,7 @@ import skewbench
 from skewbench import pickled_task
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
 
@@ -131,11 +132,11 @@ def test_a_failing_torch_task_shows_its_traceback(capsys):
 def test_a_sweep_notices_an_edited_file(folder):
     file = write_file(folder / "mine.py", "before")
     sweep = write_file(folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n')
-    (waiting,) = sweep_file.load(sweep).sweep().cases
+    (waiting,) = expand(sweep_file.load(sweep)).cases
     assert capture([*waiting.program(folder), "--show-case"], cwd=ROOT) == (0, f"{waiting.text}\n")
 
     write_file(file, "after")
-    assert sweep_file.load(sweep).sweep().cases[0].stem != waiting.stem
+    assert expand(sweep_file.load(sweep)).cases[0].stem != waiting.stem
     _, output = capture(waiting.program(folder), cwd=ROOT)
     old_hash = re.search(r"@(\w+)", waiting.text)[1]
     assert old_hash in output.partition("train: ")[2]

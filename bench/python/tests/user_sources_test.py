@@ -11,9 +11,11 @@ import pytest
 import skewbench
 from skewbench import user_sources
 from skewbench.analysis.report.result_table import Grid
-from skewbench.analysis.runs import results_file, sweep_cases
+from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.run import sweeps
 
 TASK = """
@@ -89,7 +91,7 @@ def project(tmp_path, monkeypatch):
 def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, capsys):
     monkeypatch.setattr(sweeps, "RUNS", project)
     sweep = 'name = "runs"\nreason = "a test"\n[[grid]]\ntask = "mine.py"\nworkers = 2\nbatch = 4\nseed = [1, 2]'
-    sweep = sweep_file.load(write_file(project / "sweep.toml", sweep)).sweep()
+    sweep = expand(sweep_file.load(write_file(project / "sweep.toml", sweep)))
     first = skewbench.train("mine.py", out="runs", **OPTIONS)
     assert {source.name for source in results_file.read_run(first.file[0]).user_sources} == {"parts/net.py", "late.py"}
     assert skewbench.train("mine.py", out="runs", **OPTIONS).equals(first)

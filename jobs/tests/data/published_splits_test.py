@@ -14,6 +14,7 @@ import pytest
 from skewbench import Error, paths
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.cases.expansion import expand
 from skewbench.partitions.tools import published_splits
 
 LABELS = np.arange(3200) % 10
@@ -41,7 +42,7 @@ def cases_of(dataset, **grid):
     """Returns the cases of a short sweep of 16 workers."""
     require(dataset)
     defaults = {"dataset": dataset, "model": "logistic", "workers": 16, "epochs": 0.01, "eval-full": 0}
-    return SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": [grid]}).sweep().cases
+    return expand(SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": [grid]})).cases
 
 
 def trained_histogram(case):

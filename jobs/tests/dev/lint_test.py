@@ -101,6 +101,8 @@ def test_an_include_starts_at_the_top():
         ("analysis/tests/a_test.py", "from skewbench.jobs.dev import testing", None),
         ("analysis/papers/a.py", "import skewbench.jobs.run", "analysis must not import jobs"),
         ("analysis/papers/a.py", "def f(): from skewbench import jobs", "analysis must not import jobs"),
+        ("analysis/runs/a.py", "import subprocess", "analysis must not start programs"),
+        ("jobs/cases/a.py", "from skewbench.jobs.run import b", "jobs.cases must not import jobs.run"),
         ("partitions/tools/a.py", "from skewbench.analysis import b", "partitions must not import analysis"),
         ("analysis/sweeps/a.py", "from skewbench.analysis import runs", "sweeps must not import analysis.runs"),
         ("analysis/report/a.py", "from skewbench.analysis.papers.b import c", "must not import analysis.papers"),

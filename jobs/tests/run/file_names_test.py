@@ -7,8 +7,10 @@ import subprocess
 import pytest
 
 from skewbench import paths
-from skewbench.analysis.sweeps import case_state, file_names, sweep_file
-from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps import file_names, sweep_file
+from skewbench.jobs.cases import case_state
+from skewbench.jobs.cases.case import Case
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.tests.run.fake_driver import Workplace, stem
 from skewbench.jobs.tests.train.helpers import TrainTest, small
 
@@ -59,7 +61,7 @@ def test_cases_with_the_same_id_are_kept_apart(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
     monkeypatch.setattr(file_names, "run_id", lambda _: "00000000")
     snapshot = case_state.Folder(tmp_path)
-    states = [snapshot.state(snapshot.find(case))[0] for case in sweep_file.load(work.file).sweep().cases]
+    states = [snapshot.state(snapshot.find(case))[0] for case in expand(sweep_file.load(work.file)).cases]
     assert states == ["COMPLETE", "MISSING"]
 
 

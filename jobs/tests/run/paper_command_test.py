@@ -8,8 +8,8 @@ from click.testing import CliRunner
 from skewbench import Error
 from skewbench.analysis.papers import comparison, published, summary
 from skewbench.analysis.papers.scoreboard import Scoreboard
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.fixture import write_file
+from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.commands.paper import command
 
 

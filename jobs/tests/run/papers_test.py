@@ -42,13 +42,13 @@ of = { workers = 4 }
 above = 19
 """
 RUN_CLAIM = """import pathlib, sys
-from skewbench.analysis.papers import claims
+from skewbench.jobs.cases import paper_runs
 from skewbench.jobs.run.papers import run_claims
 from skewbench.jobs.run.runner import Runner, Settings
 path = pathlib.Path(sys.argv[1])
 runner = Runner(Settings(jobs=2))
 run_claims(runner, [path], [])
-print(claims.load(path).findings[0].effect.verdict, runner.finish())
+print(paper_runs.judged_claim(path).findings[0].effect.verdict, runner.finish())
 """
 
 

@@ -10,7 +10,8 @@ from skewbench import Error
 from skewbench.analysis.report import race as report
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps import driver, sweep_file
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases import driver
 from skewbench.jobs.commands.race import command
 from skewbench.jobs.run import launch, race
 from skewbench.paths import ROOT, program

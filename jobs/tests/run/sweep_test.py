@@ -13,6 +13,7 @@ from skewbench import Error, paths
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import TIMEOUT, wait_for
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.run import launch
 from skewbench.jobs.run.runner import Runner, Settings, Task
 from skewbench.jobs.tests.run.fake_driver import TRAIN, Workplace, stem
@@ -214,7 +215,7 @@ def launch_lines(work, monkeypatch, capsys):
     work.write("[[grid]]\nseed = [1, 2, 3]\n")
 
     def lines(jobs, device="host"):
-        cases = sweep_file.load(work.file).sweep().cases
+        cases = expand(sweep_file.load(work.file)).cases
         for case in cases:
             case.config["device"] = device
         Runner(Settings(jobs)).print_commands([Task(case, work.results) for case in cases])
@@ -293,7 +294,7 @@ GRID = '[[grid]]\nskew = "iid"\n'
 def test_an_invalid_sweep_file_is_rejected(work, text, message):
     work.write(text, head="")
     with pytest.raises(Error, match=message):
-        sweep_file.load(work.file).sweep(untuned="guess")
+        expand(sweep_file.load(work.file), untuned="guess")
 
 
 def test_a_character_that_the_locale_lacks_does_not_stop_the_runner(work):

@@ -9,7 +9,7 @@ import sys
 import pytest
 from click.testing import CliRunner
 
-from skewbench.analysis.sweeps.driver import unwrapped
+from skewbench.jobs.cases.driver import unwrapped
 from skewbench.jobs.commands import list as list_command
 from skewbench.jobs.commands import train
 from skewbench.jobs.commands import train as train_command

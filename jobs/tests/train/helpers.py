@@ -13,7 +13,7 @@ from pathlib import Path
 
 import h5py
 
-from skewbench.analysis.sweeps.driver import EVALUATION_ROW, unwrapped
+from skewbench.jobs.cases.driver import EVALUATION_ROW, unwrapped
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT
 

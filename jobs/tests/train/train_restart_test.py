@@ -16,8 +16,8 @@ import unittest
 from pathlib import Path
 
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps.driver import unwrapped
 from skewbench.analysis.tests.fixture import wait_for
+from skewbench.jobs.cases.driver import unwrapped
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation, rows_of
 from skewbench.paths import BUILD

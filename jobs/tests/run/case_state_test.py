@@ -6,8 +6,9 @@ import time
 
 import pytest
 
-from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.runs import liveness
 from skewbench.analysis.tests.fixture import write_file
+from skewbench.jobs.cases import case_state
 
 LONG_AGO = "2001-01-01T00:00:00Z"
 NO_PROCESS = 2**30
@@ -19,7 +20,7 @@ def mark(text, at=LONG_AGO):
 
 def start(pid=None, host="n1", where=None, at=LONG_AGO):
     """By default, this process has started the case."""
-    where = where or f" in {case_state.pid_space()}"
+    where = where or f" in {liveness.pid_space()}"
     return mark(f"start pid {pid or os.getpid()} on {host}{where}: a command", at)
 
 
@@ -64,7 +65,7 @@ def test_a_living_process_is_running(state_of_log):
 def test_the_pid_space_decides_and_not_the_host_name(state_of_log, tmp_path):
     running = write_file(tmp_path / "case.running.txt", "")
     assert state_of_log(start(NO_PROCESS, "renamed")).state == "INTERRUPTED"
-    other_container = start(NO_PROCESS, socket.gethostname(), f" in {case_state.pid_space()}0")
+    other_container = start(NO_PROCESS, socket.gethostname(), f" in {liveness.pid_space()}0")
     assert state_of_log(other_container).state == "RUNNING"
     os.utime(running, (0, 0))
     assert state_of_log(other_container).state == "INTERRUPTED"

@@ -4,30 +4,18 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterable
-from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
 from skewbench.analysis.runs import stored, user_code
-from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.outcome import Outcome, SweepResults
 from skewbench.analysis.runs.results_file import UNFINISHED_NAME, VOID, Run, UnreadableResult, read_folder, read_run
-from skewbench.analysis.sweeps import case_state, driver, sweep_file
-from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases import case_state, driver
+from skewbench.jobs.cases.case import Case
+from skewbench.jobs.cases.expansion import expand
 
 RUNS = paths.WORK / "results/runs"
-
-
-@dataclass
-class SweepResults:
-    """The outcomes that one report shows."""
-
-    name: str
-    folder: Path
-    cases: list[Outcome]
-    notes: list[str] = field(default_factory=list)
-    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
-    brief: str = ""  # with this caption, the report prints one table only
-    faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
 
 
 def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
@@ -39,7 +27,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         file = sweep_file.load(file)
     folder = RUNS / file.name
     try:
-        expected = file.sweep().cases
+        expected = expand(file).cases
     except Error as error:
         matching = stored_without_driver(file)
         if driver.is_built() and not matching:

@@ -10,12 +10,13 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench import Error, paths
-from skewbench.analysis.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.analysis.runs import results_file, stored
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import driver
 from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.cases import driver
+from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.commands import graph
+from skewbench.jobs.graphs import by_delay, edge_list, programs, stl_fw
 
 # Marfoq et al. (NeurIPS 2020) on Gaia, as in Do et al. (ICCV 2023), Table 3:
 # the model's bits, then milliseconds of computation, and of a round on the star, the tree and the ring.
@@ -98,7 +99,7 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
     split = {"dataset": "synthetic", "skew": "dirichlet:0.1", "workers": 6}
     defaults = split | {"topology": "stl_fw:3", "model": "logistic", "algorithm": "d_psgd", "epochs": "1steps"}
     grids = [{"seed": [1, 2]}, {"seed": 2, "holdout": 100}]
-    cases = SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": grids}).sweep().cases
+    cases = expand(SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": grids})).cases
     assert len({case.config["topology"] for case in cases}) == 3
     assert {Outcome(case.config, case.text, "MISSING").options["topology"] for case in cases} == {"stl_fw:3"}
 
@@ -109,9 +110,9 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
 
     options = stored.StoredRun(stored.row_of(run), tmp_path / "s.csv").sweep_options()
     assert options["topology"] == "stl_fw:3"
-    assert SweepFile({"name": "again", "reason": "r", "grid": [options]}).sweep().cases[0].text == cases[2].text
+    assert expand(SweepFile({"name": "again", "reason": "r", "grid": [options]})).cases[0].text == cases[2].text
     with pytest.raises(Error, match="stl_fw:0 needs a degree of at least 1"):
-        SweepFile({"name": "s", "reason": "r", "grid": [{"topology": "stl_fw:0"}]}).sweep()
+        expand(SweepFile({"name": "s", "reason": "r", "grid": [{"topology": "stl_fw:0"}]}))
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import math
 import numpy as np
 
 from skewbench import Error
-from skewbench.analysis.graphs import programs
+from skewbench.jobs.graphs import programs
 
 SPLIT_OPTIONS = ("dataset", "data", "skew", "workers", "seed", "holdout")  # the options of `train` that decide a split
 LAMBDA = 0.1  # the weight of the distance from the complete graph

@@ -3,34 +3,12 @@
 from __future__ import annotations
 
 import os
-import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import paths, user_sources
-from skewbench.analysis.sweeps import driver, file_names
-
-LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not options of the driver
-
-
-def variant(config: dict) -> str:
-    """Returns the launch settings of a run, such as "ranks=4,mpi=tcp", or an empty string."""
-    return ",".join(f"{name}={config[name]}" for name in LAUNCH if name in config)
-
-
-def full_name(case_string: str, config: dict) -> str:
-    """Returns a run's unique name: its case string, and its variant after a space."""
-    return f"{case_string} {variant(config)}".rstrip()
-
-
-def stated_skew(config: dict) -> str:
-    """Returns a case's skew as a sweep file states it: split:NAME in place of the split file of its seed."""
-    return re.sub(rf"^file:(.+)-seed{config.get('seed')}\.h5@\w+$", r"split:\1", config["skew"])
-
-
-def stated_topology(config: dict) -> str:
-    """Returns a case's topology as a sweep file states it: stl_fw:DEGREE in place of the graph file of its split."""
-    return re.sub(rf"^file:stl_fw-(\d+)-seed{config.get('seed')}\.txt@\w+$", r"stl_fw:\1", config["topology"])
+from skewbench.analysis.sweeps import file_names
+from skewbench.jobs.cases import driver
 
 
 @dataclass
@@ -53,7 +31,7 @@ class Case:
 
     @property
     def name(self) -> str:
-        return full_name(self.text, self.config)
+        return file_names.full_name(self.text, self.config)
 
     @property
     def id(self) -> str:
@@ -61,7 +39,7 @@ class Case:
 
     @property
     def variant(self) -> str:
-        return variant(self.config)
+        return file_names.variant(self.config)
 
     @property
     def on_device(self) -> bool:

@@ -11,8 +11,6 @@ MISSING      it has never started
 from __future__ import annotations
 
 import collections
-import contextlib
-import datetime
 import functools
 import os
 import re
@@ -23,8 +21,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from skewbench import paths
-from skewbench.analysis.sweeps import driver, file_names
-from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.runs import liveness
+from skewbench.analysis.sweeps import file_names
+from skewbench.jobs.cases import driver
+from skewbench.jobs.cases.case import Case
 
 # The runner and slurm_job.sh write these marks. A killed process may have left a partial line in front of one.
 LOG_MARK = re.compile(
@@ -37,7 +37,6 @@ LOG_MARK = re.compile(
 )
 STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
 DUE = ("MISSING", "FAILED", "INTERRUPTED")  # a runner starts the cases in these states
-SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
@@ -87,47 +86,6 @@ def submitted(script: Path) -> dict[str, dict[int, str]]:
         task = str(index // per_job + 1)
         tasks.setdefault(task, {})[index + 1] = result_file.removesuffix(".h5")
     return tasks
-
-
-def pid_space() -> str:
-    """Returns the scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc."""
-    try:
-        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-        return f"{boot_id}-{os.stat('/proc/self/ns/pid').st_ino}"
-    except OSError:
-        return ""
-
-
-def writer_may_live(running: Path, space: str, pid: int, started: str) -> bool:
-    """Returns whether a process that had started by `started` (ISO 8601) may still write the file `running`.
-
-    The rule is that of kernels/base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
-    """
-    if space and space == pid_space() and pid > 0:
-        return _process_may_live(pid, started)
-    try:
-        return time.time() - Path(running).stat().st_mtime <= SILENCE
-    except OSError:
-        return False
-
-
-def _process_may_live(pid: int, started: str) -> bool:
-    try:
-        with contextlib.suppress(PermissionError):  # another user's process, which /proc may hide
-            os.kill(pid, 0)
-        if os.readlink("/proc/self") != str(os.getpid()):  # the /proc of another namespace
-            return True
-        state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        booted = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
-        claimed = _unix_time(started)
-    except (ProcessLookupError, OverflowError):
-        return False
-    except (OSError, ValueError, TypeError):
-        return True
-    if state in "ZX":  # a zombie
-        return False
-    began = booted + float(fields[18]) / os.sysconf("SC_CLK_TCK")
-    return began <= claimed + 2  # a younger process has reused the pid; both clocks count whole seconds
 
 
 class Folder:
@@ -209,7 +167,7 @@ class Folder:
         has_left_queue = mark["job"] and self.knows_jobs
         if mark["pid"] and not has_left_queue:
             running = self.folder / f"{stem}.running.txt"
-            if writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
+            if liveness.writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
                 return Status("RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}")
         # Slurm's last message tells of an exceeded time or memory limit.
         slurm_output = _text(self.folder / "slurm" / f"{mark['job']}.out")
@@ -236,12 +194,8 @@ class Folder:
         for line in reversed(self._log(stem)):
             mark = LOG_MARK.match(line)
             if mark and mark["pid"]:
-                return _unix_time(mark["at"])
+                return liveness.unix_time(mark["at"])
         return None
-
-
-def _unix_time(text: str) -> float:
-    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
 
 
 def _text(path: Path) -> str:

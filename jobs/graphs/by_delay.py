@@ -11,7 +11,7 @@ import math
 
 import numpy as np
 
-from skewbench.analysis.graphs import programs
+from skewbench.jobs.graphs import programs
 
 
 def delays(network: str, workers: int, message_bytes: float) -> np.ndarray:

@@ -1,0 +1,58 @@
+"""Tells whether the writer of an unfinished run is alive, across hosts and containers."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import os
+import re
+import time
+from pathlib import Path
+
+SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
+
+
+def pid_space() -> str:
+    """Returns the scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc."""
+    try:
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+        return f"{boot_id}-{os.stat('/proc/self/ns/pid').st_ino}"
+    except OSError:
+        return ""
+
+
+def writer_may_live(running: Path, space: str, pid: int, started: str) -> bool:
+    """Returns whether a process that had started by `started` (ISO 8601) may still write the file `running`.
+
+    The rule is that of kernels/base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
+    """
+    if space and space == pid_space() and pid > 0:
+        return _process_may_live(pid, started)
+    try:
+        return time.time() - Path(running).stat().st_mtime <= SILENCE
+    except OSError:
+        return False
+
+
+def _process_may_live(pid: int, started: str) -> bool:
+    try:
+        with contextlib.suppress(PermissionError):  # another user's process, which /proc may hide
+            os.kill(pid, 0)
+        if os.readlink("/proc/self") != str(os.getpid()):  # the /proc of another namespace
+            return True
+        state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        booted = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
+        claimed = unix_time(started)
+    except (ProcessLookupError, OverflowError):
+        return False
+    except (OSError, ValueError, TypeError):
+        return True
+    if state in "ZX":  # a zombie
+        return False
+    began = booted + float(fields[18]) / os.sysconf("SC_CLK_TCK")
+    return began <= claimed + 2  # a younger process has reused the pid; both clocks count whole seconds
+
+
+def unix_time(text: str) -> float:
+    """Returns the seconds since 1970 of a time in ISO 8601."""
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()

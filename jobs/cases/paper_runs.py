@@ -1,0 +1,43 @@
+"""Gathers the stored runs and the user's own, for a published table or a claim."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+from skewbench.analysis.papers import claims, comparison
+from skewbench.analysis.papers.published import PublishedTable
+from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.jobs.cases import sweep_cases
+
+
+class FoundRuns(NamedTuple):
+    """Finished runs, and notes on those of the user's that have failed or cannot be read."""
+
+    outcomes: list[Outcome]
+    faults: list[str]
+
+
+def own_runs(sweeps: Iterable[str]) -> FoundRuns:
+    """Returns the user's runs of these sweeps, from results/runs."""
+    outcomes, faults = [], []
+    for name in sweeps:
+        results = sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True)
+        outcomes += [outcome for outcome in results.cases if outcome.finished]
+        faults += results.faults
+    return FoundRuns(outcomes, faults)
+
+
+def runs_of(table: PublishedTable) -> FoundRuns:
+    """Returns the stored runs that may belong to a table, and the user's runs of its sweeps."""
+    own = own_runs([table.name, *table.variants, table.smoke_name])
+    known = comparison.stored_for(table, comparison.stored_runs())
+    return FoundRuns(stored.merge(own.outcomes, known), own.faults)
+
+
+def judged_claim(path: Path) -> claims.Claim:
+    """Returns a claim file, judged from the stored runs and the user's runs of its sweep. Raises Error."""
+    own = own_runs([claims.sweep_of(path).name])
+    return claims.load(path, own.outcomes)
