@@ -41,7 +41,7 @@ def occupancy(gpu: dict, threads: int, registers: int, shared: int) -> Occupancy
         in_registers = gpu["registers"] // round_up(registers * WARP, gpu["register_unit"])
         by["registers"] = in_registers // gpu["warp_unit"] * gpu["warp_unit"] // warps
     by["shared memory"] = gpu["shared_bytes"] // round_up(shared + gpu["shared_bytes_reserved"], gpu["shared_unit"])
-    limit = min(by, key=by.get)
+    limit = min(by, key=lambda name: by[name])
     resident = by[limit] * warps
     return Occupancy(resident, resident / gpu["max_warps"], limit)
 
@@ -67,5 +67,5 @@ def predict(
         "compute": flops / gpu["tf32_flops" if uses_tensor_cores else "float32_flops"],
         "issue": thread_instructions / WARP / (clocks * gpu["schedulers"]),
     }
-    bound = max(bounds, key=bounds.get)
+    bound = max(bounds, key=lambda name: bounds[name])
     return Prediction(bounds[bound], bound)

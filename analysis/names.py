@@ -32,7 +32,7 @@ def nearest(typed: str, known: Collection[str]) -> str | None:
         return min(containing, key=len)
     allowed_edits = min(len(text) // 3, MOST_EDITS)
     edits = {name: _edit_distance(text, plain(name)) for name in known}
-    return min((name for name in known if edits[name] <= allowed_edits), key=edits.get, default=None)
+    return min((name for name in known if edits[name] <= allowed_edits), key=lambda name: edits[name], default=None)
 
 
 def unknown(what: str, typed: str, known: Collection[str]) -> Error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import operator
 import sys
 import threading
 import time
@@ -46,7 +47,7 @@ class Waiting:
     def over(self, items: Iterable[Item], total: int | None = None) -> Iterator[Item]:
         """Yields the items, and counts them for a bar. Give `total` if they have no length."""
         self._done = 0
-        self._total = len(items) if total is None else total
+        self._total = operator.length_hint(items) if total is None else total
         for item in items:
             yield item
             self._done += 1

@@ -37,7 +37,8 @@ def _own_hints() -> Iterator[None]:
     try:
         yield
     except click.NoSuchOption as error:
-        options = [name for option in error.ctx.command.get_params(error.ctx) for name in option.opts]
+        parameters = error.ctx.command.get_params(error.ctx) if error.ctx else []
+        options = [name for option in parameters for name in option.opts]
         hint = names.nearest(error.option_name, [name for name in options if name.startswith("--")])
         error.possibilities = [hint] if hint else None
         raise

@@ -29,7 +29,7 @@ def label_log_axis(axis: Axis, unit: str, base: int = 10) -> None:
 
 def _grouped(rows: list[dict], *axes: str) -> list[list[dict]]:
     """Groups the rows that agree in these axes."""
-    groups = {}
+    groups: dict[tuple, list[dict]] = {}
     for row in rows:
         groups.setdefault(tuple(row[axis] for axis in axes), []).append(row)
     return list(groups.values())
@@ -102,7 +102,7 @@ def _plot_series(above: plt.Axes, below: plt.Axes, series: list[dict], look: dic
 
 def _plot_limit(axes: plt.Axes, rows: list[dict]) -> None:
     """Plots the least time that the machine allows to any of the transports."""
-    limits = {}
+    limits: dict[int, float] = {}
     for row in rows:
         if row["limit_share"] > 0:
             seconds = row["limit_share"] * row["t_p50_s"]

@@ -8,8 +8,9 @@ import logging
 import math
 import os
 import zlib
+from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 # Figures ignore the user's settings. Matplotlib reads them on import, so other modules take `plt` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
@@ -53,7 +54,7 @@ STYLE = {
     "svg.fonttype": "path",
     "pdf.fonttype": 42,  # TrueType, which journals ask for, instead of Type 3
 }
-FILE_OPTIONS = {
+FILE_OPTIONS: dict[str, dict] = {
     ".svg": {"metadata": {"Date": None}},
     ".pdf": {"metadata": {"CreationDate": None}},
     ".png": {"dpi": 200},
@@ -110,7 +111,7 @@ def look_of(algorithm: str, variant: int = 0) -> dict:
 
 def looks_of(algorithms: list[str]) -> list[dict]:
     """Returns plot() arguments for each series. Those of one algorithm share a colour and differ in dashes."""
-    seen = collections.Counter()
+    seen: collections.Counter[str] = collections.Counter()
     looks = []
     for algorithm in algorithms:
         name = algorithm.partition(":")[0]
@@ -132,7 +133,7 @@ def panels(
     width: float = 2,
     height: float = 2.4,
     gap: float = 0.3,
-    sharey: bool | str = False,
+    sharey: bool | Literal["row"] = False,
     sharex: bool = True,
 ) -> tuple[plt.Figure, list[plt.Axes], int]:
     """Returns the figure, the axes and the number of columns. Sizes are in inches and exclude labels."""
@@ -162,7 +163,7 @@ def log_ticks(scale: axis.Axis) -> None:
     scale.set_minor_formatter(ticker.NullFormatter())
 
 
-def fixed_ticks(scale: axis.Axis, values: list[float]) -> None:
+def fixed_ticks(scale: axis.Axis, values: Sequence[float]) -> None:
     """Labels exactly the given values of an axis, as plain numbers."""
     scale.set_major_locator(ticker.FixedLocator(values))
     scale.set_minor_locator(ticker.NullLocator())

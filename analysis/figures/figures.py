@@ -90,7 +90,7 @@ def _time_caption(grid: Grid) -> str:
 
 
 def _has_sent_nothing(curve: Curve) -> bool:
-    return all(case.finished and not case.run.payload_per_worker().any() for case in curve.cell.cases)
+    return all(case.finished and not case.required_run.payload_per_worker().any() for case in curve.cell.cases)
 
 
 def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
@@ -113,7 +113,8 @@ def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Draw
 
 def graphs(grid: Grid) -> Drawing | None:
     """Draws the graphs of the runs, with each worker in the colours of its classes."""
-    shown, left_out = [], []
+    shown: list[tuple[Run, worker_graphs.Graph]] = []
+    left_out = []
     for run in _runs_with_distinct_graphs(grid):
         if len(shown) == MOST_GRAPHS:
             left_out.append(f"Only the first {MOST_GRAPHS} graphs are drawn.")
@@ -149,7 +150,7 @@ def _graph_subtitle(run: Run) -> str:
 
 def _runs_with_distinct_graphs(grid: Grid) -> list[Run]:
     """Returns a run of each topology and skew, with its most workers. If these are many, only the strongest skews."""
-    by_topology = defaultdict(dict)
+    by_topology: dict[str, dict[str, Run]] = defaultdict(dict)
     for curve in curves.all_curves(grid):  # the most workers come last
         run = curve.cell.runs[0]
         runs = by_topology[stated_topology(run.config)]
@@ -350,7 +351,7 @@ def _draw_scaling(left: plt.Axes, right: plt.Axes, series: speed_up.Scaling, loo
 
 def classes(grid: Grid) -> Drawing | None:
     """A heat map for each skew, from its run with the most workers."""
-    histograms = {}
+    histograms: dict[str, np.ndarray] = {}
     for curve in reversed(curves.all_curves(grid)):
         if curve.cell.runs[0].class_histogram is not None:
             histograms.setdefault(curve.skew, curve.cell.runs[0].class_histogram)
@@ -369,7 +370,7 @@ def classes(grid: Grid) -> Drawing | None:
     for panel in panels[::columns]:
         panel.set_ylabel("worker")
     scale = figure.colorbar(image, ax=panels, label="training samples", pad=0.02, fraction=0.1 / columns)
-    scale.outline.set_visible(False)
+    scale.ax.spines["outline"].set_visible(False)
     return Drawing(figure, "Classes per worker", "Training samples of each class that a worker holds, for one seed.")
 
 
@@ -381,10 +382,11 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
         shown[run.descriptions[METRIC_PREFIX + name]] = run.metric_of_workers(name)
     for name in run.own_score_names:
         shown[run.descriptions[OWN_PREFIX + name]] = run.own_scores(name)
-    if run.payload_up_and_down() is None:
+    up_and_down = run.payload_up_and_down()
+    if up_and_down is None:
         shown["payload sent by a worker (MB)"] = run.rows["payload_bytes"] / 1e6
     else:
-        up, down = np.hsplit(run.payload_up_and_down() / 1e6, 2)
+        up, down = np.hsplit(up_and_down / 1e6, 2)
         shown["payload up, from a worker to the centre (MB)"] = up
         shown["payload down, from the centre to a worker (MB)"] = down
     shown = {description: values for description, values in shown.items() if np.isfinite(values).any()}
@@ -414,7 +416,7 @@ def participation(curve: Curve) -> Drawing | None:
     if STALENESS in run.recorded:
         shown.append(("mean staleness", "worker", run.recorded[STALENESS][-1], run.recorded_means()[STALENESS][-1]))
         caption += "; the mean staleness, weighted by the shares"
-    if np.isfinite(run.accuracy_percent("worst_class")[-1]):
+    if run.accuracy_by_class is not None and np.isfinite(run.accuracy_percent("worst_class")[-1]):
         by_class, overall = 100 * run.accuracy_by_class[-1], run.accuracy_percent("average")[-1]
         shown.append(("averaged model's accuracy (%)", "class", by_class, overall))
         caption += "; the accuracy on all classes"

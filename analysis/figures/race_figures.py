@@ -95,8 +95,9 @@ def _draw_cell(panel: plt.Axes, column: int, row: int, entrants: list[Entrant], 
         is_clear = all(own.time < other.time for own, other in zip(winner.runs, reference.runs))
     if race.undecided(entrants):
         text += "?"
-    fill = {"facecolor": colours[winner.name], "alpha": 1 if is_clear else 0.35, "edgecolor": "white"}
-    panel.add_patch(plt.Rectangle((column - 0.5, row - 0.5), 1, 1, **fill))
+    square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, facecolor=colours[winner.name], edgecolor="white")
+    square.set_alpha(1 if is_clear else 0.35)
+    panel.add_patch(square)
     panel.text(column, row, text, ha="center", va="center", color="white" if is_clear else figure_style.INK)
 
 

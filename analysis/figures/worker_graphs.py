@@ -45,7 +45,8 @@ def graph_of(run: Run) -> Graph:
         raise Error(f"it has more than {MOST_WORKERS:,} workers")
     if topology == "complete" and math.comb(workers, 2) > MOST_LINKS:
         return Graph(workers, {(0, other) for other in range(1, workers)}, set(), is_partial=True)
-    links, other_links = set(), set()
+    links: set[Link] = set()
+    other_links: set[Link] = set()
     for phase, lane, sender, receiver in _edges(run):
         if sender != receiver:
             group = links if (phase, lane) == (0, 0) else other_links
@@ -101,7 +102,8 @@ def has_slices(histogram: np.ndarray) -> bool:
 
 def draw(panel: plt.Axes, graph: Graph, histogram: np.ndarray | None) -> None:
     """Fills a panel with a graph. `histogram` is [workers, classes]; without it the workers are grey."""
-    inches = panel.get_position().size * panel.figure.get_size_inches()
+    assert isinstance(panel.figure, plt.Figure)
+    inches = np.multiply(panel.get_position().size, panel.figure.get_size_inches())
     panel.set(xlim=(-inches[0] / 2, inches[0] / 2), ylim=(-inches[1] / 2, inches[1] / 2))
     panel.axis("off")
     places = _places(graph, inches / 2 - RADII[1])
@@ -126,7 +128,8 @@ def _draw_workers(panel: plt.Axes, places: np.ndarray, histogram: np.ndarray | N
                 _draw_slices(panel, places[worker], radius, shares, palette)
             else:
                 colours[worker] = np.clip(shares @ palette, 0, 1)
-    panel.scatter(*places.T, s=(2 * radius * POINTS_PER_INCH) ** 2, c=colours, linewidths=0, clip_on=False, zorder=2)
+    x, y = places.T
+    panel.scatter(x, y, s=(2 * radius * POINTS_PER_INCH) ** 2, c=colours, linewidths=0, clip_on=False, zorder=2)
 
 
 def _draw_slices(panel: plt.Axes, place: np.ndarray, radius: float, shares: np.ndarray, palette: np.ndarray) -> None:
@@ -135,7 +138,7 @@ def _draw_slices(panel: plt.Axes, place: np.ndarray, radius: float, shares: np.n
     for held in np.flatnonzero(shares):
         if held != np.argmax(shares):
             angles = ends[held], ends[held] + 360 * shares[held]
-            panel.add_artist(patches.Wedge(place, radius, *angles, color=palette[held], linewidth=0, zorder=3))
+            panel.add_artist(patches.Wedge(tuple(place), radius, *angles, color=palette[held], linewidth=0, zorder=3))
 
 
 def _distances(places: np.ndarray) -> np.ndarray:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 AT_FULL_SCALE = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED, verdict.NO_VERDICT)
 FAR = 5  # points of accuracy, from which the figure names a cell
-NUMBER = {"ha": "center", "va": "center_baseline", "fontsize": 8}  # the style of the number beside such a cell
+NUMBER: dict = {"ha": "center", "va": "center_baseline", "fontsize": 8}  # the style of the number beside such a cell
 
 
 @dataclass
@@ -95,7 +95,7 @@ def _name_far_points(axis: Axes, points: list[Point]) -> None:
     lines = [f"{FAR} or more points apart (ours − published):"] if far else []
     for number, point in enumerate(far, 1):
         offset = _free_side(point, points)
-        axis.annotate(number, (point.published, point.ours), offset, textcoords="offset points", **NUMBER)
+        axis.annotate(str(number), (point.published, point.ours), offset, textcoords="offset points", **NUMBER)
         lines.append(f"{number}   {_label(point)} ({point.ours - point.published:+.0f})".replace("(-", "(−"))
     axis.text(1.05, 0, "\n".join(lines), transform=axis.transAxes, va="bottom", fontsize=8.5, linespacing=1.7)
 

@@ -61,9 +61,9 @@ def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedC
     for options in stated:
         texts = {option: str(value) for option, value in options.items()}
         candidates = similar[texts.get("algorithm"), texts.get("seed")]
-        outcome = next((one for one in candidates if one.is_stated_by(options)), None)
-        if outcome:
-            cases.append(StatedCase(outcome.options | texts, outcome.run, outcome.outdated))
+        found = next((one for one in candidates if one.is_stated_by(options)), None)
+        if found:
+            cases.append(StatedCase(found.options | texts, found.run, found.outdated))
         else:
             cases.append(StatedCase(texts))
     return cases

@@ -169,7 +169,7 @@ def draw(claims: list[Claim], path: Path) -> None:
         figure = plt.figure(figsize=(4.4, ROW_INCHES * height))
         top = height
         for unit, rows in panels.items():
-            axis = figure.add_axes([0, (top - len(rows)) / height, 1, len(rows) / height])
+            axis = figure.add_axes((0, (top - len(rows)) / height, 1, len(rows) / height))
             top -= len(rows) + ROWS_BELOW_PANEL
             _set_scale(axis, unit, [finding for _, finding in rows])
             for place, (claim, finding) in enumerate(rows):
@@ -208,8 +208,8 @@ def _set_scale(axis: Axes, unit: str, findings: list[Finding]) -> None:
 
 def _draw_row(axis: Axes, place: int, claim: Claim, finding: Finding) -> None:
     def write(text: str, x: float, below: float = 0, fontsize: int = 9, **style: object) -> None:
-        position = (x, place + below)
-        axis.annotate(text, position, xycoords=("axes fraction", "data"), va="center", fontsize=fontsize, **style)
+        label = axis.text(x, place + below, text, transform=axis.get_yaxis_transform(), va="center", fontsize=fontsize)
+        label.set(**style)
 
     effect = finding.effect
     middle, low, high = effect.interval

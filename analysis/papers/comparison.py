@@ -77,11 +77,11 @@ def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:
 
 def missing_runs(table: PublishedTable, cells: list[PublishedCell], results: list[CellResult]) -> list[dict]:
     """Returns the options of each run that these cells still lack in the paper's set-up, at one learning rate."""
-    done = defaultdict(set)
+    done: dict[PublishedCell, set[int]] = defaultdict(set)
     for result in results:
         if not result.departures:
             done[result.cell].update(result.judgement.values)
-    missing = {}
+    missing: dict[frozenset, dict] = {}
     for cell in cells:
         if not cell.allowed:
             continue
@@ -94,12 +94,12 @@ def missing_runs(table: PublishedTable, cells: list[PublishedCell], results: lis
 
 
 def _value(cell: PublishedCell, outcome: Outcome) -> float:
-    return metrics.value_of(outcome.run, cell.metric, cell.last, cell.epoch)
+    return metrics.value_of(outcome.required_run, cell.metric, cell.last, cell.epoch)
 
 
 def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Outcome]) -> dict[str, dict]:
     """Returns {rate: {set-up: {seed: Outcome}}}. As in RelaySum, each seed of quadratics counts at its best rate."""
-    setups = {rate: defaultdict(dict) for rate in RATES}
+    setups: dict[str, dict[str, dict[int, Outcome]]] = {rate: defaultdict(dict) for rate in RATES}
     for outcome in outcomes:
         replaced = _replaced_options(table, outcome)
         if not _belongs_to(cell, outcome, replaced):
@@ -117,13 +117,13 @@ def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Ou
 
 def _replaced_options(table: PublishedTable, outcome: Outcome) -> dict:
     """Returns what the smoke test overrides, if the run is one of its. Such a run fills the cells it stands in for."""
-    if outcome.run.path.parent.name == table.smoke_name:
+    if outcome.required_run.path.parent.name == table.smoke_name:
         return table.smoke.get("defaults", {})
     return {}
 
 
 def _belongs_to(cell: PublishedCell, outcome: Outcome, replaced: dict) -> bool:
-    is_quadratics = not math.isnan(outcome.run.lowest_loss)
+    is_quadratics = not math.isnan(outcome.required_run.lowest_loss)
     if not cell.allowed or is_quadratics != cell.counts_steps:
         return False
     for option, values in cell.allowed.items():
@@ -138,7 +138,7 @@ def _closest_setup(
     """Prefers the fewest departures from the paper, then the most seeds, and then the latest runs."""
 
     def merit(runs: dict[int, Outcome]) -> tuple:
-        latest = max(outcome.run.started for outcome in runs.values())
+        latest = max(outcome.required_run.started for outcome in runs.values())
         return -len(_departures(table, cell, runs)), len(runs), latest
 
     return max(setups, key=merit)
@@ -159,20 +159,20 @@ def _departures(table: PublishedTable, cell: PublishedCell, runs: dict[int, Outc
 
 
 def _on_whole_test_set(cell: PublishedCell, outcome: Outcome) -> bool:
-    rows = outcome.run.rows
-    if outcome.run.diverged:
+    rows = outcome.required_run.rows
+    if outcome.required_run.diverged:
         return True
     if cell.epoch is None:
-        return rows["full"][-cell.last :].all()
+        return bool(rows["full"][-cell.last :].all())
     return rows["full"][np.abs(rows["epoch"] - cell.epoch).argmin()]
 
 
 def _has_failed(cell: PublishedCell, outcome: Outcome) -> bool:
     """Returns whether a run diverged, or ended within a point of chance level."""
     if cell.is_accuracy:  # a diverged run scores at chance level
-        at_the_end = metrics.value_of(outcome.run, cell.metric, cell.last)
-        return at_the_end <= metrics.chance_level(outcome.run, cell.metric) + 1
-    return outcome.run.diverged
+        at_the_end = metrics.value_of(outcome.required_run, cell.metric, cell.last)
+        return at_the_end <= metrics.chance_level(outcome.required_run, cell.metric) + 1
+    return outcome.required_run.diverged
 
 
 def _baseline(outcome: Outcome, against: dict[str, str], outcomes: list[Outcome]) -> Outcome | None:

@@ -42,7 +42,7 @@ class Costs:
         content = content or read_toml(PATH)
         self.datasets = content["datasets"]
         self.flops = content["flops"]
-        self.speeds = {}  # network: (training samples per second on one core, processor)
+        self.speeds: dict[str, tuple[float, str]] = {}  # network: (training samples a second on a core, processor)
         for processor, measured in content["per_core"].items():
             self.speeds |= {network: (speed, processor) for network, speed in measured.items()}
 

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from skewbench import Error
+
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
 
@@ -43,7 +45,10 @@ def curve(run: Run, metric: str) -> np.ndarray:
     if metric == "payload":
         return run.payload_per_worker()
     if metric == "payload_up":
-        return run.payload_up_and_down()[:, 0]
+        up_and_down = run.payload_up_and_down()
+        if up_and_down is None:
+            raise Error(f"the metric payload_up needs the topology star, not {run.config['topology']}")
+        return up_and_down[:, 0]
     if metric == "virtual_seconds":
         return run.seconds("virtual")
     if metric == "steps":
@@ -52,8 +57,8 @@ def curve(run: Run, metric: str) -> np.ndarray:
 
 
 def chance_level(run: Run, metric: str) -> float:
-    """Returns the accuracy of guessing in %, or NaN if the metric is no accuracy."""
-    if metric not in TOP_K:
+    """Returns the accuracy of guessing in %, or NaN if the metric is no accuracy or the classes are unknown."""
+    if metric not in TOP_K or run.class_histogram is None:
         return math.nan
     classes = run.class_histogram.shape[1]
     return 100 * TOP_K[metric] / classes

@@ -46,7 +46,7 @@ def scores_of(table: PublishedTable, results: list[CellResult]) -> list[CellScor
 
     It is one that can get a verdict, if there is any. Among those it is the one at the latest epoch, or else the first.
     """
-    judged = defaultdict(dict)
+    judged: dict[PublishedCell, dict[str, Judgement]] = defaultdict(dict)
     for result in results:
         if result.judgement.verdict in WORST_FIRST:
             judged[result.cell][result.rate] = result.judgement

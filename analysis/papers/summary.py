@@ -35,7 +35,7 @@ def text(table: PublishedTable, results: list[CellResult]) -> str:
 def _grid(table: PublishedTable, judgements: dict[PublishedCell, Judgement]) -> layout.Block:
     cells = [cell for cell in table.cells if cell.published]
     columns = list(dict.fromkeys(cell.column for cell in cells))
-    rows = {}
+    rows: dict[str, dict[str, str]] = {}
     for cell in cells:
         row = rows.setdefault(cell.row, dict.fromkeys(columns, ""))
         row[cell.column] = _cell_text(cell, judgements.get(cell))

@@ -32,7 +32,9 @@ def list_block() -> Block:
     """Returns a row for each published table, with its stored runs and its cost. Tables with results come first."""
     known = costs.Costs()
     outcomes = comparison.stored_runs()
-    with_results, without, processors = [], [], set()
+    with_results: list[list[str]] = []
+    without: list[list[str]] = []
+    processors: set[str] = set()
     for table in map(published.load_table, published.table_names()):
         results = comparison.compare(table, list(comparison.stored_for(table, outcomes).values()))
         runs = comparison.missing_runs(table, table.cells, results=[])
@@ -81,7 +83,7 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
         for seed, outcome in sorted(result.runs.items()):
             value = result.judgement.values.get(seed, math.nan)
             origin = "stored" if isinstance(outcome.run, stored.StoredRun) else "yours"
-            rows.append([result.rate, seed, outcome.options["lr"], f"{value:.5g}", outcome.run.id, origin])
+            rows.append([result.rate, seed, outcome.options["lr"], f"{value:.5g}", outcome.required_run.id, origin])
         texts = [f"{column} {text}" for column, text in judgement_texts(result.judgement).items() if text]
         notes.append(f"at the {result.rate} rate: {'; '.join(texts)}")
     if results:
@@ -159,7 +161,7 @@ def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: l
     outcomes = [outcome for result in results for outcome in result.runs.values()]
     notes = stored.notes(outcomes)
     if any(cell.is_accuracy and cell.metric != "average" for cell in cells):
-        notes += sampling_notes(outcome.run.worker_counts for outcome in outcomes)
+        notes += sampling_notes(outcome.required_run.worker_counts for outcome in outcomes)
     outdated = {outcome.name for outcome in outcomes if outcome.outdated}
     if outdated:
         notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
@@ -262,7 +264,8 @@ def _notes_on_verdicts(table: PublishedTable, results: list[CellResult]) -> list
 def _rows_on_one_side(compared: list[CellResult]) -> list[str]:
     rows = defaultdict(list)
     for result in compared:
-        rows[f"{result.cell.row} at the {result.rate} rate"].append(result.judgement.difference.middle)
+        if result.judgement.difference:
+            rows[f"{result.cell.row} at the {result.rate} rate"].append(result.judgement.difference.middle)
     shifted = []
     for row, differences in rows.items():
         low, high = min(differences), max(differences)

@@ -169,7 +169,7 @@ def _compare(cell: PublishedCell, numbers: list[float], judgement: Judgement) ->
     if judgement.is_ratio:
         share = margin / theirs.mean
         margins = (math.log1p(-share), math.log1p(share))
-        ours = Sample.of(np.log(numbers))
+        ours = Sample.of(list(np.log(numbers)))
         theirs = Sample(math.log(theirs.mean))  # no paper gives the spread of a ratio
         judgement.difference = Interval(*(100 * math.expm1(end) for end in difference(ours, theirs)))
     else:

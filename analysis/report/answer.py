@@ -153,7 +153,7 @@ def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> s
     if not pairs or weakest == hardest[0].skew:
         return ""
     losses = {after.method: start.mean - after.mean for start, after in pairs}
-    names = sorted(losses, key=losses.get)
+    names = sorted(losses, key=lambda name: losses[name])
     robust = [name for name in names if losses[name] < SMALL_LOSS]
     sentences = []
     if robust != names:

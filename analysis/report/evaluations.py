@@ -11,7 +11,7 @@ from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 
 def rows_of(case: Outcome) -> list[dict]:
     """Returns a row for each evaluation of a case. Values of workers or ranks are averaged."""
-    run = case.run
+    run = case.required_run
     columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
     columns["accuracy_worst"] = run.accuracy_percent("worst") / 100
     columns["accuracy_worst_class"] = run.accuracy_percent("worst_class") / 100

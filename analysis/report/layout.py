@@ -10,6 +10,7 @@ import csv
 import io
 import itertools
 import textwrap
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import rich.console
@@ -77,7 +78,12 @@ class Block:
 
 def render(block: Block, format: str = "text") -> str:
     """Returns the table in one of FORMATS, without a final newline. CSV has no title and no notes."""
-    renderers = {"text": as_text, "markdown": as_markdown, "latex": as_latex, "csv": as_csv}
+    renderers: dict[str, Callable[[Block], str]] = {
+        "text": as_text,
+        "markdown": as_markdown,
+        "latex": as_latex,
+        "csv": as_csv,
+    }
     return renderers[format](block)
 
 
@@ -147,7 +153,7 @@ def _cut(block: Block, width: int) -> list[Block]:
     if block.labels > 2 and max(widths[block.labels :], default=0) > room:
         return _cut(_numbered(block), width)
 
-    parts = [[]]
+    parts: list[list[int]] = [[]]
     for column in range(block.labels, len(widths)):
         if parts[-1] and sum(widths[other] for other in [*parts[-1], column]) > room:
             parts.append([])
@@ -205,7 +211,7 @@ def as_latex(block: Block) -> str:
     """Returns a `table` environment for booktabs and graphicx, with the title as caption. A wide table shrinks."""
 
     def escaped(text: object) -> str:
-        return str(text).translate(str.maketrans(LATEX))
+        return "".join(LATEX.get(character, character) for character in str(text))
 
     def line(cells: list) -> str:
         return " & ".join(map(escaped, cells)) + r" \\"

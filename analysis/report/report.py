@@ -53,7 +53,7 @@ def _task_text(grid: Grid) -> str:
 def _inline_svg(path: Path) -> str:
     """Returns an SVG file as an element of the page: without outer references, and in the page's colours."""
     text = path.read_text(encoding="utf-8")
-    box, width = re.search(r'viewBox="(\S+ \S+ (\S+) \S+)"', text).groups()
+    box, width = re.findall(r'viewBox="(\S+ \S+ (\S+) \S+)"', text)[0]
     body = text.partition("</metadata>")[2].replace("xlink:href", "href")
     body = re.sub(r'(\bid="|href="#|url\(#)', rf"\g<1>{path.stem}-", body)  # ids must be unique in the page
     body = body.replace("fill: #ffffff", "fill: var(--paper)")

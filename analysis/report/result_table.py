@@ -49,7 +49,7 @@ class Cell:
         """The finished runs. There are none if any seed diverged, because a mean over the others would hide that."""
         if self.diverged:
             return []
-        return [case.run for case in self.cases if case.finished]
+        return [case.required_run for case in self.cases if case.finished]
 
     @property
     def is_under_way(self) -> bool:
@@ -152,8 +152,9 @@ def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
     evaluation = np.argmax(run.accuracy_percent() >= target)
     if cost in CLOCKS:
         return run.seconds(cost)[evaluation]
-    if run.payload_up_and_down() is not None:
-        return run.payload_up_and_down()[evaluation]
+    up_and_down = run.payload_up_and_down()
+    if up_and_down is not None:
+        return up_and_down[evaluation]
     return run.payload_per_worker()[evaluation]
 
 
@@ -180,7 +181,7 @@ class Grid:
         self.skews = sorted({case.options.get("skew", "") for case in self.cases}, key=self._skew_order)
 
         names = _row_options(self.cases)
-        rows = {}
+        rows: dict[tuple, Row] = {}
         for case in self.cases:
             options = {name: case.options.get(name, "") for name in names}
             row = rows.setdefault(tuple(map(_natural, options.values())), Row(options, {}))
@@ -224,7 +225,8 @@ class Grid:
     def label_skew(self, skew: str) -> float | None:
         """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has classes."""
         cases = [case for case in self.cases if case.options.get("skew") == skew]
-        measured = [run.label_skew() for run in Cell(cases).runs if run.label_skew() is not None]
+        distances = [run.label_skew() for run in Cell(cases).runs]
+        measured = [distance for distance in distances if distance is not None]
         return float(np.mean(measured)) if measured else None
 
     def _default_clock(self) -> str:

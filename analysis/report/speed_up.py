@@ -78,7 +78,7 @@ def _series(points: list[Throughput], kind: str) -> list[Scaling]:
     for point in points:
         alike[_description(point, kind)].append(point)
 
-    groups = defaultdict(list)
+    groups: dict[tuple[str, ...], list[Throughput]] = defaultdict(list)
     for description, members in alike.items():
         repeats_ranks = len({point.ranks for point in members}) < len(members)  # on different numbers of nodes
         for point in members:

@@ -6,7 +6,7 @@ import collections
 import functools
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 import numpy as np
 
@@ -250,7 +250,7 @@ def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
     return block
 
 
-def _block(grid: Grid, title: str, quantities: dict[str, CellText]) -> Block:
+def _block(grid: Grid, title: str, quantities: Mapping[str, CellText]) -> Block:
     """Returns a table with the options that vary as its labels, and a column for each quantity and skew."""
     labels = grid.varied or ["algorithm"]
     header = ["method" if option == "algorithm" else option for option in labels]

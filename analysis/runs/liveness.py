@@ -41,11 +41,11 @@ def _process_may_live(pid: int, started: str) -> bool:
         if os.readlink("/proc/self") != str(os.getpid()):  # the /proc of another namespace
             return True
         state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        booted = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
+        booted = float(re.findall(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[0])
         claimed = unix_time(started)
     except (ProcessLookupError, OverflowError):
         return False
-    except (OSError, ValueError, TypeError):
+    except (OSError, ValueError, IndexError):
         return True
     if state in "ZX":  # a zombie
         return False

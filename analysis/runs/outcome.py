@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from skewbench import Error
 from skewbench.analysis.sweeps.file_names import full_name
 from skewbench.analysis.sweeps.input_names import stated_skew, stated_topology
 
@@ -60,12 +61,19 @@ class Outcome:
         return re.findall(r"/([a-z-]+)=", self.case)
 
     @property
+    def required_run(self) -> Run:
+        """The run of a case that is known to have one, such as a complete case. Raises Error otherwise."""
+        if self.run is None:
+            raise Error(f"{self.name} has no result: it is {self.state}")
+        return self.run
+
+    @property
     def complete(self) -> bool:
         return self.run is not None and self.run.state == "complete"
 
     @property
     def finished(self) -> bool:
-        return self.complete and self.run.evaluations > 0
+        return self.complete and self.required_run.evaluations > 0
 
     def accuracy(self, metric: str = "mean") -> float | None:
         """Returns the accuracy in % at the last evaluation, or None without one. NaN propagates."""

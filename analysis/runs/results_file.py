@@ -364,7 +364,7 @@ def _read_hdf5(path: Path) -> Run:
 
 def _read_text(path: Path) -> Run:
     header, _, table = path.read_bytes().decode(errors="replace").partition("\n\n")
-    attributes = {}
+    attributes: dict[str, str] = {}
     for line in header.split("\n"):
         key, _, escaped = line.partition("\t")
         attributes[key] = re.sub(r"\\(.)", lambda escape: escape[1].replace("n", "\n"), escaped)

@@ -126,11 +126,12 @@ class StoredRun(Run):
         options = {name: switches.get(value, value) for name, value in self.config.items() if name not in LAUNCH}
         options["skew"] = stated_skew(self.config)
         options["topology"] = stated_topology(self.config)
-        if ".py@" in options["algorithm"]:
-            options["algorithm"] = EXAMPLES + options["algorithm"]
+        if ".py@" in self.config["algorithm"]:
+            options["algorithm"] = EXAMPLES + self.config["algorithm"]
         if "task" in options:  # a result names the file without its folder, and fills in what the task defines
             is_whole_task = options["dataset"] == "own"
-            task = EXAMPLES + options.pop("task")
+            task = EXAMPLES + self.config["task"]
+            del options["task"]
             options = {name: value for name, value in options.items() if name != "model" and value != "own"}
             options["task" if is_whole_task else "model"] = task
         return options
@@ -301,7 +302,7 @@ def row_of(run: Run, core_seconds: float | None = None) -> dict[str, str]:
         "accuracy_worst": run.rows["accuracy"].min(axis=1),
         "accuracy_best": run.rows["accuracy"].max(axis=1),
     }
-    histogram = [] if run.class_histogram is None else run.class_histogram
+    histogram: Iterable[np.ndarray] = [] if run.class_histogram is None else run.class_histogram
     options = [f"{name}={value}" for name, value in sorted(run.config.items()) if name not in NOT_PART_OF_A_CASE]
     return {
         "case": run.case,

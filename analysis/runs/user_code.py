@@ -31,7 +31,7 @@ def tell_apart(outcomes: list[Outcome]) -> list[str]:
     by_model = collections.defaultdict(list)
     for outcome in outcomes:
         by_model[outcome.options.get("model")].append(outcome)
-    names = set()
+    names: set[str] = set()
     for same_model in by_model.values():
         disputed = _disputed([source for outcome in same_model for source in _sources(outcome)])
         names.update(os.path.basename(source.path) for source in disputed)
@@ -50,11 +50,12 @@ def _sources(outcome: Outcome) -> list[user_sources.Source]:
 
 def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:
     """Returns the sources whose name or path also occurs with another checksum."""
-    checksums = collections.defaultdict(set)
+    by_name = collections.defaultdict(set)
+    by_path = collections.defaultdict(set)
     for source in sources:
-        checksums[source.role, source.name].add(source.checksum)
-        checksums[source.path].add(source.checksum)
-    return {one for one in sources if len(checksums[one.role, one.name] | checksums[one.path]) > 1}
+        by_name[source.role, source.name].add(source.checksum)
+        by_path[source.path].add(source.checksum)
+    return {one for one in sources if len(by_name[one.role, one.name] | by_path[one.path]) > 1}
 
 
 def _label(outcomes: list[Outcome], disputed: set[user_sources.Source]) -> None:

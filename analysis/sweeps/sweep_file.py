@@ -13,7 +13,7 @@ from skewbench.analysis.names import unknown
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml, with_lower_keys
 
-KEYS = {
+KEYS: dict[str, type | tuple[type, ...]] = {
     "name": str,
     "reason": str,
     "ranks": int,
@@ -85,8 +85,7 @@ class SweepFile:
     def rate_keys(self) -> dict[str, dict]:
         """Returns {key in the rates file: a choice with that key}, in the order of the cases."""
         choices = {self.rate_key(choice): choice for choice in self.choices}
-        choices.pop(None, None)
-        return choices
+        return {key: choice for key, choice in choices.items() if key is not None}
 
     def tuned(self) -> dict[str, float]:
         """Returns {key: learning rate} from the rates file."""

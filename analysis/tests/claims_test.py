@@ -155,6 +155,17 @@ def test_a_diverged_run_has_chance_accuracy_and_misses_targets(tmp_path):
     assert math.isnan(metrics.value_of(run, "payload"))
 
 
+def test_a_diverged_run_without_classes_has_no_chance_accuracy(tmp_path):
+    run = example_run(tmp_path, verdict="DIVERGED")
+    run.class_histogram = None
+    assert math.isnan(metrics.value_of(run, "accuracy"))
+
+
+def test_only_a_star_has_an_upload(tmp_path):
+    with pytest.raises(Error, match="payload_up needs the topology star, not ring"):
+        metrics.value_of(example_run(tmp_path), "payload_up")
+
+
 def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
     path = tmp_path / "claim.toml"
     path.write_text("""

@@ -80,7 +80,7 @@ def submitted(script: Path) -> dict[str, dict[int, str]]:
     """Returns the cases of a job script N.sh as {task of the array: {line number in N.txt: stem}}."""
     stated = re.search(r"^per_job=(\d+)", _text(script), re.MULTILINE)
     per_job = int(stated[1]) if stated else 1
-    tasks = {}
+    tasks: dict[str, dict[int, str]] = {}
     for index, command in enumerate(_text(script.with_suffix(".txt")).splitlines()):
         result_file = command.rstrip("'").rpartition("/")[2]
         task = str(index // per_job + 1)
@@ -128,7 +128,8 @@ class Folder:
         """Estimates the time that {stem: state} still needs, from the latest results. None before the first."""
         complete = [stem for stem, state in states.items() if state == "COMPLETE"]
         ends = sorted(((self.folder / f"{stem}.h5").stat().st_mtime, stem) for stem in complete)
-        durations = [end - self._started(stem) for end, stem in ends[-20:] if self._started(stem)]
+        spans = [(self._started(stem), end) for end, stem in ends[-20:]]
+        durations = [end - start for start, end in spans if start]
         if not durations:
             return None
         typical = statistics.median(durations)
@@ -180,7 +181,9 @@ class Folder:
 
     def _last_mark(self, stem: str) -> tuple[re.Match | None, list[str]]:
         """Returns the last mark of a log, and the program's output between the mark before it and this one."""
-        last, output, pending = None, [], []
+        last = None
+        output: list[str] = []
+        pending: list[str] = []
         for line in self._log(stem):
             mark = LOG_MARK.match(line)
             if mark:

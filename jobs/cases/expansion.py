@@ -64,7 +64,7 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
             raise Error(
                 f"{file.path}: no learning rate has been chosen for {key}; run `skewbench sweep tune {file.path}`"
             )
-    distinct = {}
+    distinct: dict[str, Case] = {}
     for case in cases_of(file, choices):
         first = distinct.setdefault(case.name, case)
         if first.search_folders != case.search_folders:
@@ -146,7 +146,7 @@ def _label(cases: list[Case]) -> None:
 
 def _name_files(cases: list[Case]) -> None:
     """Names the files of each case after the options in which the cases differ."""
-    varied = set()
+    varied: set[str] = set()
     for case in cases:
         varied.update(name for name, _ in case.config.items() ^ cases[0].config.items())
     counts = collections.Counter(case.id for case in cases)

@@ -67,12 +67,13 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
 
     Runs of the same case get the option "file", which tells them apart.
     """
-    sources = [paths.find(source) for source in sources]
-    absent = [str(source) for source in sources if not source.exists()]
+    found = [paths.find(source) for source in sources]
+    absent = [str(source) for source in found if not source.exists()]
     if absent:
         raise Error(f"there is no file or folder {', '.join(absent)}")
-    outcomes, notes = [], []
-    for source in sources:
+    outcomes: list[Outcome] = []
+    notes = []
+    for source in found:
         if source.suffix == ".csv":
             stored_runs = stored.read(source)
             outcomes += stored.outcomes_of(stored_runs).values()
@@ -81,7 +82,7 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
             part = load_folder(source, check_build)
             outcomes += part.cases
             notes += part.notes
-    distinct = {(outcome.run.path.resolve(), outcome.name): outcome for outcome in outcomes}
+    distinct = {(outcome.required_run.path.resolve(), outcome.name): outcome for outcome in outcomes}
     by_case = collections.defaultdict(list)
     for outcome in distinct.values():
         by_case[outcome.name].append(outcome)
@@ -138,15 +139,15 @@ def missing_models(folder: Path, cases: list[Case]) -> list[str]:
         if wanted is None:
             continue
         outcome = find_case(folder, case, now)
-        if outcome.complete and outcome.run.lacks_model(wanted):
-            path = paths.relative(outcome.run.path)
+        if outcome.complete and outcome.required_run.lacks_model(wanted):
+            path = paths.relative(outcome.required_run.path)
             sentences.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")
     return sentences
 
 
 def _label_by_file(outcomes: list[Outcome]) -> None:
     """Sets the option "file" to the shortest part of the paths in which all of them differ."""
-    files = [outcome.run.path for outcome in outcomes]
+    files = [outcome.required_run.path for outcome in outcomes]
     for labels in ([file.stem for file in files], [file.parent.name for file in files], list(map(str, files))):
         if len(set(labels)) == len(files):
             break
@@ -158,7 +159,7 @@ def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
     def merit(run):
         return run.state == "complete", run.state == "running", run.started
 
-    best = {}
+    best: dict[str, Run] = {}
     for run in runs:
         if run.name in best:
             worse, run = sorted((best[run.name], run), key=merit)

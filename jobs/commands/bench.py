@@ -29,6 +29,7 @@ def benchmark(function: Callable[..., int]) -> Callable[..., None]:
     @functools.wraps(function)
     def with_target(cluster: str | None, dry_run: bool, **options: object) -> None:
         name = click.get_current_context().command.name
+        assert name
         sys.exit(function(Target(name, cluster, dry_run), **options))
 
     return with_target
@@ -112,7 +113,7 @@ def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, b
     It uses the PyTorch of tasks: that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
     """
     networks = [model.lower() for model in models]
-    return compute.beside_pytorch(target, networks, DEVICES.get(device), batch, repetitions)
+    return compute.beside_pytorch(target, networks, DEVICES[device] if device else None, batch, repetitions)
 
 
 @command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import click
-import numpy as np
 
 from skewbench import Error
 from skewbench.analysis.report import layout
@@ -63,15 +62,17 @@ def describe(text: str, workers: int, network: str | None, model: str, compute: 
         if network:
             question = ["--compare", "--network", network, "--model", model, "--compute", compute]
             table = programs.output("topology", f"file:{path}", workers, *question)
-            step = re.search(r"(?m)^file +\S+ \S*?B *\S+ \S*?B *(\S+ \S+)", table)[1]  # follows two sizes
+            step = re.findall(r"(?m)^file +\S+ \S*?B *\S+ \S*?B *(\S+ \S+)", table)[0]  # follows two sizes
             lines.append(f"On {network}, a step with messages of {model} and {compute} of computation takes {step}.")
     return lines
 
 
-def write(text: str, train_options: dict, out: Path, workers: int, network: str | None, **step: str) -> None:
+def write(
+    text: str, train_options: dict, out: Path, workers: int, network: str | None, model: str, compute: str
+) -> None:
     """Writes an edge list, describes it, and prints a command that trains on it. Raises Error if `out` exists."""
     with Waiting("Describing the graph"):
-        lines = describe(text, workers, network, **step)  # bad options leave no file
+        lines = describe(text, workers, network, model, compute)  # bad options leave no file
     try:
         with open(out, "x", encoding="utf-8") as file:
             file.write(text)
@@ -81,10 +82,6 @@ def write(text: str, train_options: dict, out: Path, workers: int, network: str 
     for line in lines:
         click.echo(layout.wrap(line))
     advise("Train on it with", ["train", "--model", "mlp", *driver.arguments(options)])
-
-
-def delays(options: dict) -> np.ndarray:
-    return by_delay.delays(options["network"], options["workers"], size_in_bytes(options["model"]))
 
 
 @click.group(cls=Group)
@@ -97,21 +94,29 @@ def command() -> None:
 
 @command.command()
 @shared_options(needs_network=True)
-def tree(**options: object) -> None:
+def tree(out: Path, workers: int, network: str, model: str, compute: str) -> None:
     """Write the minimum spanning tree of a network, by delay."""
     with Waiting("Searching the tree"):
-        edges = by_delay.spanning_tree(delays(options))
-    write(edge_list.of_edges(edges), {"algorithm": "relaysgd"}, **options)
+        edges = by_delay.spanning_tree(by_delay.delays(network, workers, size_in_bytes(model)))
+    write(edge_list.of_edges(edges), {"algorithm": "relaysgd"}, out, workers, network, model, compute)
 
 
 @command.command()
 @shared_options(needs_network=True)
 @click.option("--directed", is_flag=True, help="Send one way only. A step then takes the mean delay, not the longest.")
-def tour(directed: bool, **options: object) -> None:
+def tour(directed: bool, out: Path, workers: int, network: str, model: str, compute: str) -> None:
     """Write a short ring through a network (Christofides, 2-opt)."""
     with Waiting("Searching a short ring"):
-        order = by_delay.tour(delays(options))
-    write(edge_list.of_edges(by_delay.ring(order, directed), directed), {"algorithm": "d_psgd"}, **options)
+        order = by_delay.tour(by_delay.delays(network, workers, size_in_bytes(model)))
+    write(
+        edge_list.of_edges(by_delay.ring(order, directed), directed),
+        {"algorithm": "d_psgd"},
+        out,
+        workers,
+        network,
+        model,
+        compute,
+    )
 
 
 @command.command("stl-fw")
@@ -122,12 +127,14 @@ def tour(directed: bool, **options: object) -> None:
 @click.option("--seed", metavar="N")
 @click.option("--holdout", metavar="N")
 @shared_options(needs_network=False)
-def for_split(degree: int, out: Path, network: str | None, model: str, compute: str, **split: object) -> None:
+def for_split(
+    degree: int, out: Path, workers: int, network: str | None, model: str, compute: str, **split: object
+) -> None:
     """Write a graph whose weights even out the classes (STL-FW).
 
     It suits one split, so another seed needs another graph. --network only times it.
     """
-    split = {name: value for name, value in split.items() if value is not None}
+    split = {name: value for name, value in split.items() if value is not None} | {"workers": workers}
     with Waiting("Fitting the graph to the split"):
         text = edge_list.of_weights(stl_fw.mixing_matrix(stl_fw.class_counts(split), degree))
-    write(text, {"algorithm": "d_psgd", **split}, out, split["workers"], network, model=model, compute=compute)
+    write(text, {"algorithm": "d_psgd", **split}, out, workers, network, model, compute)

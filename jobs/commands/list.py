@@ -62,7 +62,7 @@ class Entry:
 def read_entries() -> list[Entry]:
     """Asks the driver for all names."""
     listing = launch.output(paths.program("train"), "--list")
-    entries = []
+    entries: list[Entry] = []
     for line in listing.splitlines():
         key, name, description = line.split("\t")
         if key == "parameter":  # OWNER:NAME, below its owner
@@ -101,6 +101,7 @@ def parameters(entry: Entry) -> Table:
     table.add_column("meaning", overflow="fold")
     for name, description in entry.parameters.items():
         parts = PARAMETER.fullmatch(description)
+        assert parts, description
         table.add_row(f"{name}={parts['default']}", f"{parts['help']}; in {parts['range']}")
     return table
 
@@ -120,7 +121,7 @@ def explain(console: Console, entry: Entry, entries: list[Entry]) -> None:
     """Prints one name: what it is, its paper, how to choose it, and its parameters."""
     if entry.key == "method":
         console.print(f"{entry.name} is {entry.description}\n")
-        algorithm = re.match(r"--algorithm (\w+)", entry.description)[1]
+        algorithm = re.findall(r"--algorithm (\w+)", entry.description)[0]
         entry = next(other for other in entries if (other.key, other.name) == ("algorithm", algorithm))
     kind = next(kind for kind in KINDS.values() if kind.key == entry.key)
     console.print(Text.assemble((entry.name, "bold"), f": {entry.description}"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -104,6 +105,7 @@ def command(
         layout.show(tables[0], format=format)
         return
 
+    shown: Sequence[layout.Block | str]
     if is_brief:
         shown = tables[:1]
         lines = [*table.heading(sweep, grid, table.MAIN_SETTINGS), sweep.brief]
@@ -116,7 +118,7 @@ def command(
     write(sweep, grid, tables, out or sweep.folder)
 
 
-def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> list[layout.Block | str]:
+def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> Sequence[layout.Block | str]:
     """Returns all tables if they are short. Otherwise it returns at most the main one, with a hint."""
     if _line_count(tables) <= MOST_LINES:
         return tables

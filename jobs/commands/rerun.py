@@ -40,7 +40,9 @@ def find(prefix: str) -> StoredRun:
     ids = sorted({run.id for run in stored.runs() if run.id.startswith(prefix.lower())})
     if len(ids) > 1:
         raise Error(f"{len(ids)} IDs begin with '{prefix}', such as {ids[0]} and {ids[1]}; give more digits")
-    return stored.find(ids[0] if ids else prefix).run
+    run = stored.find(ids[0] if ids else prefix).run
+    assert isinstance(run, StoredRun)
+    return run
 
 
 def case_lines(case: str) -> str:

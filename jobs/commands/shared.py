@@ -7,6 +7,7 @@ import shutil
 import sys
 import textwrap
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -40,7 +41,7 @@ class ProgramCommand(click.Command):
 
     ignore_unknown_options = True
 
-    def __init__(self, program: str | Path, **settings: object) -> None:
+    def __init__(self, program: str | Path, **settings: Any) -> None:
         super().__init__(**settings)
         self.program = program
         self.params.append(click.Argument(["options"], nargs=-1, type=click.UNPROCESSED, metavar=""))

@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -40,7 +41,7 @@ def driver() -> str:
     return str(path)
 
 
-def case_of(options: list[str]) -> str:
+def case_of(options: Sequence[str]) -> str:
     """Has the driver check its options, and returns their case string. Exits with the driver's code if it refuses."""
     program = driver()
     check = subprocess.run([program, *options, "--show-case"], capture_output=True, text=True, errors="replace")
@@ -62,13 +63,13 @@ def free_folder(run_name: str) -> Path:
     return folder
 
 
-def plan(case: str, options: list[str], ranks: int | None) -> Launch:
+def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
     """Chooses the launch line."""
     program = driver()
     threads = int(launch.option_value(options, "--threads") or 1)
     on_device = "device=cuda" in case.split("/")
     if ranks is None:
-        workers = int(re.search(r"/n(\d+)/", case)[1])
+        workers = int(re.findall(r"/n(\d+)/", case)[0])
         ranks = min(launch.default_ranks(on_device, threads), workers)
     fills_machine = ranks * threads >= launch.cores()
     command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
@@ -97,7 +98,7 @@ class Training:
         )
         is_interrupted = False
         try:
-            signal.signal(signal.SIGTSTP, lambda *_: launch.suspend(self.process))
+            signal.signal(signal.SIGTSTP, self._suspend)
             if self.stop_requested:
                 launch.request_checkpoint(self.process)
             self._forward_errors()
@@ -117,6 +118,10 @@ class Training:
         print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
         return 128 - code
 
+    def _suspend(self, *_: object) -> None:
+        if self.process is not None:
+            launch.suspend(self.process)
+
     def _request_stop(self, *_: object) -> None:
         self.stop_requested = True
         if self.process is not None:
@@ -124,6 +129,7 @@ class Training:
 
     def _forward_errors(self) -> None:
         """Copies the run's stderr, without the launcher's report on the exit code after an error or a stop."""
+        assert self.process and self.process.stderr
         hide_launcher = False
         for line in launch.watch(self.process, self.process.stderr):
             from_driver = line.startswith("train: ")
@@ -150,7 +156,7 @@ def _with_found_example(word: str) -> str:
     help="MPI processes. Results do not depend on it. [one per core or GPU, at most one per worker]",
 )
 @click.option("--dry-run", is_flag=True, help="Check the options and print the launch line.")
-def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
+def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
     """Train one case and write its result file.
 
     \b
@@ -172,7 +178,7 @@ def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
         folder = free_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
         options = ["--out", f"{os.path.relpath(folder)}/", *options]
     planned = plan(case, options, ranks)
-    if dry_run:
+    if training is None:
         click.echo(shlex.join(planned.command))
         return
 

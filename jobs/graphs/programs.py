@@ -9,7 +9,7 @@ from skewbench import Error, paths
 
 def output(program: str, *arguments: object) -> str:
     """Returns what a program such as "topology" prints. Raises Error with its message if it fails."""
-    command = [paths.program(program), *map(str, arguments)]
+    command = [str(paths.program(program)), *map(str, arguments)]
     done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="surrogateescape")
     if done.returncode:
         lines = done.stderr.strip().splitlines() or [f"{program} ended with exit code {done.returncode}"]

@@ -108,6 +108,7 @@ class Attempt:
             self._log.write(f"{line}\n".encode(errors="surrogateescape"))
 
     def _read_output(self) -> None:
+        assert self.process.stdout
         with self.process.stdout as output:
             lines = (raw.decode(errors="replace") for raw in output)
             for line in map(str.rstrip, launch.watch(self.process, lines)):

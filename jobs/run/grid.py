@@ -38,14 +38,14 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
         Error: if the driver rejects any combination.
     """
     combinations = [one for table in _tables(options, cases) for one in _combinations(table)]
-    files = {}
+    files: dict[tuple[str, int], str] = {}
     tables = [_as_text(combination, scratch, files) for combination in combinations]
     answers = driver.resolve([{name: table[name] for name in table if name != "ranks"} for table in tables])
     labels = [shorten(label, scratch) for label in _labels(tables)]
-    _require_accepted(answers, labels)
+    accepted = _require_accepted(answers, labels)
 
-    distinct = {}
-    for combination, table, answer, label in zip(combinations, tables, answers, labels):
+    distinct: dict[str, Request] = {}
+    for combination, table, answer, label in zip(combinations, tables, accepted, labels):
         pickled = tuple(role for role in FUNCTIONS if _is_object(combination.get(role)))
         variant = dict(part.partition("=")[::2] for part in str(table.get("variant", "")).split(","))
         request = Request(answer.case, table, answer.config | variant, answer.build_hash, label, pickled=pickled)
@@ -121,10 +121,10 @@ def _labels(tables: list[dict]) -> list[str]:
     return [" ".join(f"{name}={table[name]}" for name in varied if name in table) for table in tables]
 
 
-def _require_accepted(answers: list[driver.Resolved | Error], labels: list[str]) -> None:
+def _require_accepted(answers: list[driver.Resolved | Error], labels: list[str]) -> list[driver.Resolved]:
     rejected = [(label, answer) for label, answer in zip(labels, answers) if isinstance(answer, Error)]
     if not rejected:
-        return
+        return [answer for answer in answers if isinstance(answer, driver.Resolved)]
     label, error = rejected[0]
     reason = str(error).removeprefix("train: ")
     if len(rejected) == len(answers):

@@ -23,7 +23,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from skewbench import Error
 from skewbench.jobs.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
@@ -174,7 +174,7 @@ def temporary_base(*preferred: str) -> str:
     if max(free.values(), default=0) < 32 << 20:
         tried = ", ".join(bases)
         raise Error(f"none of {tried} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks")
-    return max(free, key=free.get)
+    return max(free, key=lambda base: free[base])
 
 
 def _lock_name() -> str:
@@ -322,7 +322,7 @@ def _exit_on_signal(number: int, _frame: object) -> None:
     sys.exit(128 + number)
 
 
-def catch_signals(handler: Callable = _exit_on_signal) -> None:
+def catch_signals(handler: Callable | signal.Handlers = _exit_on_signal) -> None:
     """Installs `handler` for the signals that ask a job to stop. SIGHUP stays ignored under nohup."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
@@ -411,6 +411,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
         stderr=subprocess.PIPE,
         start_new_session=True,
     )
+    assert process.stderr
     errors = _without_exit_report(watch(process, process.stderr))
     forwarder = threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)
     forwarder.start()
@@ -424,7 +425,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
 
 def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:
     """Drops the boxes in which Open MPI says that a rank's exit code is not 0. The rank has said why."""
-    box = []
+    box: list[str] = []
     for line in lines:
         is_rule = line.startswith("-" * 20)
         if not box and not is_rule:
@@ -438,7 +439,7 @@ def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:
     yield from box
 
 
-def output(*command: object, **options: object) -> str:
+def output(*command: object, **options: Any) -> str:
     """Returns what a program prints. `options` are those of subprocess.run(). Raises Error if it fails."""
     words = [str(word) for word in command]
     try:

@@ -50,7 +50,7 @@ def advise(purpose: str, arguments: list[str]) -> None:
 
 
 def _options_with_values(arguments: list[str]) -> list[str]:
-    parts = []
+    parts: list[str] = []
     for word in map(shlex.quote, arguments):
         if parts and not word.startswith("--"):
             parts[-1] += f" {word}"

@@ -114,7 +114,7 @@ def entry_list(
         standing = [choice for choice in standing if not choice["topology"].startswith("stl_fw")]
     invited = [choice for guest in guests for choice in _guest_choices(base, guest, options, networks)]
     entered = standing + [choice | {"seed": seed} for choice in invited for seed in seeds]
-    choices = {}
+    choices: dict[tuple, dict] = {}
     for choice in entered:
         choice = choice | {"skew": skew} | options
         name = race.entrant_name(choice)
@@ -250,7 +250,7 @@ def results(file: SweepFile, networks: list[Network], target: float) -> list[lis
     entries = _entries(file)
     known = stored.outcomes(file.name)
     synchronous = [entry.case for entry in entries if entry.network is None]
-    stored_runs = [(case, known[case.name].run) for case in synchronous if case.name in known]
+    stored_runs = [(case, known[case.name].required_run) for case in synchronous if case.name in known]
     clocks = _time_stored(stored_runs, networks, target)
     others = [entry for entry in entries if entry.case.name not in known]
     races = []
@@ -261,7 +261,7 @@ def results(file: SweepFile, networks: list[Network], target: float) -> list[lis
             if not entry.counts_on(network):
                 continue
             case = entry.case
-            run = known[case.name].run if case.name in known else _trained(tasks[case.name])
+            run = known[case.name].required_run if case.name in known else _trained(tasks[case.name])
             seconds = clocks[case.name][network.of(case.config)] if case.name in clocks else run.seconds("virtual")
             runs[entry.name].append(race.timed(run, seconds, target))
         races.append([Entrant(name, its_runs) for name, its_runs in runs.items()])
@@ -272,9 +272,10 @@ def _trained(task: Task) -> Run:
     outcome = sweep_cases.find_case(task.folder, task.case)
     if not outcome.finished:
         raise Error(f"{task.case.label} has no result: it is {outcome.state}")
-    if math.isnan(outcome.run.accuracy_percent()[0]):
-        raise Error(f"a race needs an accuracy, which {outcome.run.config['model']} does not report")
-    return outcome.run
+    run = outcome.required_run
+    if math.isnan(run.accuracy_percent()[0]):
+        raise Error(f"a race needs an accuracy, which {run.config['model']} does not report")
+    return run
 
 
 def _time_stored(runs: list[tuple[Case, Run]], networks: list[Network], target: float) -> dict[str, dict]:

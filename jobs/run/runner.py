@@ -236,7 +236,7 @@ class Runner:
         try:
             task.folder.mkdir(parents=True, exist_ok=True)
             if outcome.complete:
-                archive(outcome.run.path)
+                archive(outcome.required_run.path)
             if not self.settings.store:
                 task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
             attempt = Attempt(self._command(task, slot), task.file("log"), launch.environment(task.case.on_device))
@@ -320,7 +320,7 @@ def _without_run(task: Task, state: str, reason: str = "") -> Outcome:
 
 
 def _accuracy(outcome: Outcome) -> str:
-    percent = outcome.accuracy() if outcome.finished else math.nan
+    percent = outcome.required_run.accuracy_percent()[-1] if outcome.finished else math.nan
     return f"{percent:.1f} %" if math.isfinite(percent) else ""
 
 

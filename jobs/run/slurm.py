@@ -184,9 +184,11 @@ def read_cluster(path: str | Path) -> Cluster:
 def _is_of_kind(value: object, kind: type) -> bool:
     if type(value) is not kind:
         return False
-    if kind is list:
+    if isinstance(value, list):
         return all(isinstance(item, str) for item in value)
-    return kind is str or value >= 0
+    if isinstance(value, (int, float)):
+        return value >= 0
+    return True
 
 
 def _note(message: str) -> None:
@@ -283,7 +285,7 @@ def _launch_line(case: Case, cluster: Cluster, ranks: int, folder: Path, shares_
 
 def _job_arrays(cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None) -> list[JobArray]:
     """Puts the cases that need the same resources into one array."""
-    groups = {}
+    groups: dict[Allocation, list[tuple[Case, int]]] = {}
     for case in cases:
         available = most_ranks or (case.nodes or cluster.nodes) * cluster.ranks_per_node
         ranks = case.ranks or min(available, int(case.config["workers"]))

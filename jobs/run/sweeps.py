@@ -30,21 +30,19 @@ class Part:
     def sweep(self, untuned: str = "skip") -> Sweep:
         """Returns the cases that have a learning rate. `untuned` is as for expand()."""
         sweep = expand(self.file, untuned)
-        sweep.cases = [case for case in sweep.cases if re.search(self.only, case.name, re.IGNORECASE)]
+        sweep.cases = [case for case in sweep.cases if self._has(case)]
         return sweep
 
-    def untuned_cases(self) -> list[tuple[str, Case]]:
-        """Returns the other cases, each after the key of its missing rate. They have a stand-in for that rate."""
+    def searches(self) -> dict[str, dict]:
+        """Returns those of SweepFile.untuned() that the cases need. A stand-in for the rate gives them their names."""
         untuned = self.file.untuned()
         choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
         cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
-        keys = map(self.file.rate_key, choices)
-        return [(key, case) for key, case in zip(keys, cases) if re.search(self.only, case.name, re.IGNORECASE)]
+        needed = {self.file.rate_key(choice) for choice, case in zip(choices, cases) if self._has(case)}
+        return {key: choice for key, choice in untuned.items() if key in needed}
 
-    def searches(self) -> dict[str, dict]:
-        """Returns those of SweepFile.untuned() that the cases need."""
-        needed = {key for key, _ in self.untuned_cases()}
-        return {key: choice for key, choice in self.file.untuned().items() if key in needed}
+    def _has(self, case: Case) -> bool:
+        return bool(re.search(self.only, case.name, re.IGNORECASE))
 
 
 def load(path: str, only: str, overrides: list[str]) -> Sweep:
@@ -60,7 +58,7 @@ def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
     def store(task: Task, outcome: Outcome) -> None:
         if not outcome.finished:
             return
-        run = outcome.run
+        run = outcome.required_run
         if run.environment.get("git_dirty") != "no":
             raise Error(f"not stored: {run.path} has no revision, or its tree had changes; remove it to run it again")
         # A driver names the clone's revision even if it was built from older sources. Only --store checks that, and

@@ -10,6 +10,7 @@ import math
 import os
 import re
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 from skewbench import Error
@@ -70,16 +71,25 @@ def score_of(outcome: Outcome) -> TrialScore:
     """Returns the score of a finished trial."""
     if outcome.state == "DIVERGED":
         return TrialScore((-math.inf,), "diverged")
-    loss = outcome.run.rows["loss_of_average"][-1]
-    steps = outcome.run.steps_to_optimum()
+    run = outcome.required_run
+    loss = run.rows["loss_of_average"][-1]
+    steps = run.steps_to_optimum()
     if math.isfinite(steps):
         return TrialScore((-steps, 0), f"{steps:g} steps")
     if math.isinf(steps):  # it missed the target
         return TrialScore((-steps, -loss), f"{steps:g} steps")
-    accuracy = outcome.accuracy()
+    accuracy = float(run.accuracy_percent()[-1])
     if not math.isnan(accuracy):
         return TrialScore((accuracy,), f"{accuracy:.2f} %")
     return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
+
+
+def _writable_rates(file: SweepFile) -> Path:
+    path = file.rates_path
+    assert path, "a sweep that is tuned has a rates file"
+    if not os.access(path if path.exists() else path.parent, os.W_OK):
+        raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
+    return path
 
 
 class Search:
@@ -87,6 +97,7 @@ class Search:
 
     def __init__(self, file: SweepFile, key: str, choice: dict):
         self.file = file
+        self.rates_path = _writable_rates(file)
         self.key = key
         self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
         self.followers: list[Search] = []  # the searches that start from this one's result
@@ -143,7 +154,7 @@ class Search:
         if self.key in self.file.tuned():  # a concurrent search has finished first
             return
         tried = ", ".join(f"{self._rate(index):g}: {score.text}" for index, score in sorted(self.scores.items()))
-        with open(self.file.rates_path, "a", encoding="utf-8") as rates:
+        with open(self.rates_path, "a", encoding="utf-8") as rates:
             if rates.tell() == 0:
                 rates.write("# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.\n")
             rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}{remark}\n')
@@ -162,9 +173,6 @@ def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
     on how many searches run side by side. Those of a claim all start in the middle of the grid, because two claims
     that share a case must find the same rate.
     """
-    path = file.rates_path
-    if choices and not os.access(path if path.exists() else path.parent, os.W_OK):
-        raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
     tuned = file.tuned()
     searches: dict[str, Search] = {}
     ready = []
