@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 import numpy as np
-from scipy import special
 
 from skewbench.analysis.papers.published import PublishedCell
 
@@ -48,7 +47,9 @@ class Sample:
 
 
 def _t_quantile(freedom: float) -> float:
-    return float(special.stdtrit(freedom, 0.975))  # scipy.stats takes a second to import
+    from scipy import special  # it is slow to load, and scipy.stats is slower still
+
+    return float(special.stdtrit(freedom, 0.975))
 
 
 def mean_interval(values: Sequence[float]) -> Interval:

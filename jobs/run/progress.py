@@ -8,10 +8,6 @@ import shlex
 import sys
 import textwrap
 
-from rich.console import Console
-from rich.progress import BarColumn, Progress, TextColumn
-from rich.table import Column
-
 from skewbench.paths import relative
 
 WIDTH = 80
@@ -64,6 +60,13 @@ class Bars:
 
     def __init__(self) -> None:
         self.visible = sys.stdout.isatty()
+        if not self.visible:
+            return
+        # Rich is slow to load, and a log does not need it.
+        from rich.console import Console
+        from rich.progress import BarColumn, Progress, TextColumn
+        from rich.table import Column
+
         console = Console(soft_wrap=True)
         text_width = max(1, console.width - BAR_WIDTH - 4)  # an echoed ^C must not wrap, or a bar stays behind
         self._progress = Progress(
@@ -86,6 +89,8 @@ class Bars:
 
     def show(self, bars: list[tuple[float, str]]) -> None:
         """Replaces the bars. Each is the fraction that is done, and a text."""
+        if not self.visible:
+            return
         for task in self._progress.task_ids[len(bars) :]:
             self._progress.remove_task(task)
         with contextlib.suppress(OSError):
