@@ -1,7 +1,8 @@
-"""Checks the formatting, the layers and the links of the pages: `make lint`."""
+"""Checks the formatting, the types, the layers and the links of the pages: `make lint`."""
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -13,10 +14,11 @@ import click
 
 from skewbench.jobs import repository
 from skewbench.jobs.dev import layers
-from skewbench.paths import ROOT
+from skewbench.paths import BUILD, ROOT
 
 TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis")
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
+SUBPACKAGES = ("analysis", "jobs", "partitions")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
 MAX_COLUMNS = 120
 INDEX = "jobs/index.md"
@@ -114,10 +116,32 @@ def check_with_tool(root: Path, name: str) -> list[str]:
     return violations
 
 
+def check_types(root: Path, folder: Path) -> list[str]:
+    """Returns what mypy objects to in the package. Its cache stays in `folder`."""
+    if not find_tool("mypy"):
+        return ["mypy is not installed; run `make setup`"]
+    # mypy finds a module by its path alone. So links put the top folders below a folder named skewbench.
+    links = folder / "skewbench"
+    links.mkdir(parents=True, exist_ok=True)
+    command = [sys.executable, "-m", "mypy", f"--cache-dir={folder / 'cache'}", "--package=skewbench"]
+    command += ["--no-error-summary", "--show-absolute-path"]
+    for name in SUBPACKAGES:
+        (links / name).unlink(missing_ok=True)
+        (links / name).symlink_to(root / name)
+        command.append(f"--package=skewbench.{name}")
+    environment = {**os.environ, "MYPYPATH": f"{root / 'bench/python'}:{folder}"}
+    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
+    if done.returncode == 0:
+        return []
+    printed = (done.stdout + done.stderr).replace(f"{links}/", "").replace(f"{root}/", "")
+    return [f"{printed}mypy objects"]
+
+
 @click.command()
 def main() -> None:
-    """Check the formatting and the rules of the repository."""
+    """Check the formatting, the types and the rules of the repository."""
     violations = check_rules(ROOT) + check_with_tool(ROOT, "ruff") + check_with_tool(ROOT, "clang-format")
+    violations += check_types(ROOT, BUILD / "mypy")
     click.echo("\n".join([*violations, f"{len(violations)} violations"]))
     sys.exit(1 if violations else 0)
 

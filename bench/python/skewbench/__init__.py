@@ -2,6 +2,7 @@
 
 import importlib
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 # In a clone, the subpackages `jobs`, `analysis` and `partitions` are its top folders.
 if not Path(__file__).with_name("jobs").is_dir():
@@ -24,12 +25,24 @@ def _read_version() -> str:
     return header.partition('kVersion = "')[2].partition('"')[0]
 
 
-def __getattr__(name):
+def _import_on_first_use(name):
     if name == "__version__":
         return _read_version()
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(importlib.import_module(f".{_MODULES[name]}", __name__), name)
+
+
+# A type checker would take any misspelt name for granted if it saw __getattr__.
+if TYPE_CHECKING:
+    from skewbench.runs import read as read
+    from skewbench.runs import train as train
+    from skewbench.saved_model import load as load
+    from skewbench.torch_task import TorchTask as TorchTask
+
+    __version__: str
+else:
+    __getattr__ = _import_on_first_use
 
 
 def __dir__():

@@ -7,7 +7,9 @@ import pytest
 
 from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.dev import layers, lint
-from skewbench.paths import ROOT
+from skewbench.paths import BUILD, ROOT
+
+needs_mypy = pytest.mark.skipif(not lint.find_tool("mypy"), reason="mypy is not installed; `make lint` installs it")
 
 
 @pytest.fixture
@@ -45,6 +47,27 @@ def test_the_tools_notice_bad_code(clone, tool):
     printed = "\n".join(lint.check_with_tool(clone, tool))
     for name in {"ruff": ["spaces.py", "hints.py"], "clang-format": ["spaces.cc"]}[tool]:
         assert name in printed
+
+
+@needs_mypy
+def test_the_package_has_no_type_errors():
+    violations = lint.check_types(ROOT, BUILD / "mypy")
+    assert not violations, "\n".join(violations)
+
+
+@needs_mypy
+def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    for package in ("bench/python/skewbench", *lint.SUBPACKAGES):
+        write_file(tmp_path / package / "__init__.py", "")
+    write_file(tmp_path / "partitions/sizes.py", "def double(size: int) -> int: return 2 * size\n")
+    wrong_call = "from skewbench.partitions.sizes import double\ndef without_hints(): double('one')\n"
+    for path in ("bench/python/skewbench/call.py", "jobs/gpu/call.py", "jobs/tests/call_test.py"):
+        write_file(tmp_path / path, wrong_call)
+    write_file(tmp_path / "analysis/lost.py", "import skewbench.partitions.absent\n")
+    (printed,) = lint.check_types(tmp_path, tmp_path / "build/mypy")
+    places = {line.partition(": error: ")[0] for line in printed.splitlines() if ": error: " in line}
+    assert places == {"bench/python/skewbench/call.py:2", "jobs/gpu/call.py:2", "analysis/lost.py:1"}
 
 
 @pytest.mark.parametrize(
