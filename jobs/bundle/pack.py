@@ -53,6 +53,14 @@ root=$(CDPATH= cd -P -- "${{self%/*}}/{up}" && pwd) || exit
 """
 
 
+def find_program(name: str) -> Path:
+    """Returns a program on the PATH. Raises Error if there is none."""
+    found = shutil.which(name)
+    if not found:
+        raise Error(f"there is no {name} on the PATH")
+    return Path(found)
+
+
 def libraries_of(files: list) -> dict[str, Path]:
     """Returns {name: path} of all libraries that `files` load. Raises Error if one is missing."""
     listing = output("ldd", *files)
@@ -90,8 +98,8 @@ class Bundle:
 
     def __init__(self, root: Path):
         self.root = root
-        self.foreign = []  # the originals of other projects' files
-        self.loaded = []  # files that the machine's loader may have to load
+        self.foreign: list[Path] = []  # the originals of other projects' files
+        self.loaded: list[Path] = []  # files that the machine's loader may have to load
 
     def place(self, name: str) -> Path:
         """Returns the path of a new file, whose folder then exists."""
@@ -101,7 +109,7 @@ class Bundle:
     def carry(self, source: Path, name: str) -> Path:
         """Adds another project's file."""
         self.foreign.append(source)
-        return shutil.copy(source, self.place(name))
+        return Path(shutil.copy(source, self.place(name)))
 
     def wrap(self, name: str, command: str) -> None:
         """Adds a script that runs `command`, a function of start.sh."""
@@ -118,7 +126,7 @@ class Bundle:
 
     def add_mpi(self) -> list[Path]:
         """Adds mpirun and the components for one host. Returns their originals."""
-        mpirun = Path(shutil.which(launch.find_launcher(BUILD / "bin/train").command[0])).resolve()
+        mpirun = find_program(launch.find_launcher(BUILD / "bin/train").command[0]).resolve()
         info = output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable")
         folders = {name: Path(path) for name, path in re.findall(r"^path:(\w+):(.*)", info, re.M)}
         launchers = {"mpirun": mpirun}
@@ -145,7 +153,7 @@ class Bundle:
 
     def add_libraries(self, programs: list[Path]) -> None:
         """Adds the libraries of `programs`, and TOOLS with theirs."""
-        tools = {name: Path(shutil.which(name)) for name in TOOLS}
+        tools = {name: find_program(name) for name in TOOLS}
         needed = libraries_of(programs)
         for name in GLIBC_FOR_NVIDIA:
             needed[name] = needed["libc.so.6"].with_name(name)
@@ -167,7 +175,7 @@ class Bundle:
 
     def add_placeholder(self, name: str, path: Path) -> None:
         """Adds a library that lets programs start without `name`. It reports no version, which they check first."""
-        prefix = NVIDIA.match(name)[1]
+        prefix = name.removeprefix("lib").partition(".")[0]
         source = "#include <stdio.h>\n#include <stdlib.h>\n"
         for function in re.findall(rf" [TW] ({prefix}\w+)", output("nm", "-D", path)):
             if function.endswith("GetVersion"):
@@ -181,7 +189,8 @@ class Bundle:
     def write_probes(self) -> None:
         """Lists the files that need the newest symbols, for start.sh: a system that can load these can load all."""
         driver = self.root / "libexec/bin/train"
-        newest, probes = {}, {}  # by family of symbols
+        newest: dict[str, list[int]] = {}  # by family of symbols
+        probes = {}
         for path in (driver, *self.loaded):
             needs = output("objdump", "-p", path).partition("Version References")[2]
             for family, number in re.findall(r" (GLIBC|GLIBCXX|CXXABI|GCC|G?OMP)_([\d.]+)$", needs, re.M):
@@ -201,7 +210,8 @@ class Bundle:
                 texts[package] = text
         unknown = [path.name for path in self.foreign if packages.get(path) not in texts]
 
-        system = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())[1]
+        named = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())
+        system = named[1] if named else "a Linux distribution"
         index = f"From {system}, which publishes the sources.\n\n"
         if texts:
             index += ask_dpkg("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
@@ -223,8 +233,10 @@ def cuda_requirement(toolkit: str) -> str:
     """Says which driver the programs need. Any driver of the toolkit's major version will do."""
     if not toolkit:
         return "This bundle was built without CUDA."
-    major = re.search(r"release (\d+)", output(Path(toolkit, "bin/nvcc"), "--version"))[1]
-    return f"On the GPU's machine, nvidia-smi must show CUDA Version {major}.0 or later."
+    release = re.search(r"release (\d+)", output(Path(toolkit, "bin/nvcc"), "--version"))
+    if not release:
+        raise Error(f"the nvcc of {toolkit} does not name its release")
+    return f"On the GPU's machine, nvidia-smi must show CUDA Version {release[1]}.0 or later."
 
 
 def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:

@@ -101,7 +101,7 @@ def all_cases() -> dict[str, str]:
     """Returns {method: what follows --algorithm}, sorted by name."""
     cases = {name: name for name in listed("algorithm")}
     for name, description in listed("method").items():
-        cases[name] = re.match(r"--algorithm ([^(]*)", description)[1]
+        cases[name] = description.removeprefix("--algorithm ").partition("(")[0]
     cases.update(CASES)
     return {name: cases[name] for name in sorted(cases, key=str.lower)}
 
@@ -191,7 +191,7 @@ def run_case(problem: dict, case: str) -> Answer | None:
 def describe(algorithm: str, parameters: dict[str, str], options: dict[str, str]) -> dict:
     """Returns a method's entry in answers.json."""
     values = {**defaults("option"), **options}
-    settings = {
+    settings: dict[str, object] = {
         "algorithm": algorithm,
         "parameters": {name: parse_value(value) for name, value in parameters.items()},
         "graph": f"{values['topology']} {values['weights']}",
@@ -229,7 +229,7 @@ def write_json(description: dict) -> None:
     (RESULTS / "answers.json").write_text("{\n" + ",\n".join(sections) + "\n}\n")
 
 
-def write_csv(models: dict[str, np.ndarray], shape: tuple[int, int]) -> None:
+def write_csv(models: dict[str, np.ndarray], shape: tuple[int, ...]) -> None:
     """Writes answers.csv with one step per line. `shape` is (workers, dimensions)."""
     columns = [f"x{worker}_{dimension}" for worker, dimension in np.ndindex(shape)]
     lines = [",".join(["method", "step", *columns])]

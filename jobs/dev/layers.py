@@ -92,11 +92,12 @@ def _module_name(path: str) -> str:
 def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
     """Yields the line and module of each import from skewbench or subprocess. `from a import b` yields a and a.b."""
     for node in ast.walk(ast.parse(text, path)):
-        names = []
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
             names = [f"{node.module}", *(f"{node.module}.{alias.name}" for alias in node.names)]
+        else:
+            continue
         for name in names:
             if name.startswith("skewbench.") or name == "subprocess":
                 yield node.lineno, name.removeprefix("skewbench.")
@@ -119,7 +120,7 @@ def _import_violation(module: str, imported: str) -> str:
 def check_imports(sources: dict[str, str]) -> list[str]:
     """Returns the violations of Python files, given as {path: text}, and one import cycle if there is any."""
     violations = set()
-    graph = {}
+    graph: dict[str, set[str]] = {}
     for path, text in sources.items():
         module = _module_name(path)
         graph[module] = set()

@@ -83,7 +83,7 @@ def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
         command = [driver, *COMMON_OPTIONS.split(), *options.split(), "--out", result]
         run(*launch.find_launcher(driver).start(command, example.ranks, bind=False))
         with h5py.File(result) as file:
-            names = []
+            names: list[str] = []
             file.visit(names.append)
             datasets = [name for name in names if isinstance(file[name], h5py.Dataset)]
             if results_file.has_old_clock(file["config"].attrs):

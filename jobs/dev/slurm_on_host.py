@@ -109,7 +109,7 @@ class LocalSlurm:
             "".join(described) + CONFIGURATION.format(host=host, port=port, folder=self.folder)
         )
         # Slurm 24 requires cgroups unless they are disabled; Slurm 22 does not recognise that setting.
-        if int(re.search(r"\d+", self.ask("slurmd", "-V"))[0]) >= 24:
+        if int(re.findall(r"\d+", self.ask("slurmd", "-V"))[0]) >= 24:
             (self.folder / "cgroup.conf").write_text("CgroupPlugin=disabled\n")
 
     def __enter__(self) -> LocalSlurm:
@@ -135,8 +135,7 @@ class LocalSlurm:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.daemons.stdin.close()
-        self.daemons.wait()
+        self.daemons.communicate()  # closes their input, and waits
 
     def ask(self, *command: str | Path) -> str:
         return subprocess.run(

@@ -26,7 +26,7 @@ from skewbench.paths import BUILD, ROOT
 
 def launches_of(counts: list[dict]) -> dict[str, list[dict]]:
     """Returns {mangled kernel: its launches} over all counted cases."""
-    launches = {}
+    launches: dict[str, list[dict]] = {}
     for case in counts:
         for launch in case["launches"]:
             launches.setdefault(launch["kernel"], []).append(launch)
@@ -53,7 +53,8 @@ def resource_rows(kernels: list[cuda_resources.Kernel], gpus: dict, launches: di
         usage, found = kernel.usage, occupancy_of(kernel, gpus, launches)
         threads, dynamic, occupancy = found or (0, 0, None)
         tensor = " ".join(
-            f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}" for opcode, number in kernel.code.tensor.items()
+            f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}"
+            for opcode, number in kernel.summary.tensor.items()
         )
         machine = (
             usage.registers,
@@ -63,13 +64,13 @@ def resource_rows(kernels: list[cuda_resources.Kernel], gpus: dict, launches: di
             threads or "?",
             f"{100 * occupancy.share:.0f}" if occupancy else "?",
             occupancy.limit if occupancy else "",
-            kernel.code.slots or "-",
+            kernel.summary.slots or "-",
         )
         yield (
             kernel.name,
             kernel.architecture,
             *(machine if kernel.architecture != cuda_resources.PTX else ("",) * len(machine)),
-            kernel.code.instructions,
+            kernel.summary.instructions,
             cuda_resources.histogram(kernel.loop_loads),
             cuda_resources.histogram(kernel.loop_stores),
             tensor or "-",
@@ -95,9 +96,9 @@ def traffic_rows(counts: list[dict], gpus: dict, tensor_kernels: set[str]) -> It
 
 
 def print_table(rows: Iterator[Sequence]) -> None:
-    rows = [tuple(map(str, row)) for row in rows]
-    widths = [max(len(row[i]) for row in rows) for i in range(len(rows[0]))]
-    for row in rows:
+    texts = [tuple(map(str, row)) for row in rows]
+    widths = [max(len(row[i]) for row in texts) for i in range(len(texts[0]))]
+    for row in texts:
         cells = [
             cell.ljust(width) if i == 0 or not re.match(r"[\d.]+$", cell) else cell.rjust(width)
             for i, (cell, width) in enumerate(zip(row, widths))
@@ -125,7 +126,7 @@ def main(only: str) -> None:
     print("# Occupancy: documented limits of A100 and H100.")
     print_table(resource_rows(shown, gpus, launches_of(counts)))
     if counts:
-        tensor_kernels = {kernel.mangled for kernel in kernels if kernel.code.tensor}
+        tensor_kernels = {kernel.mangled for kernel in kernels if kernel.summary.tensor}
         cases = [case for case in counts if re.search(only, case["case"])]
         print("\n# Traffic counted on the CPU.")
         print("# Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU.")

@@ -54,12 +54,17 @@ class Kernel:
     problems: list = field(default_factory=list)
 
     @property
+    def summary(self) -> sass.Summary:
+        """What is known of the code. Without disassembly, all its counts are 0."""
+        return self.code or sass.Summary()
+
+    @property
     def loop_loads(self) -> Counter:
-        return self.code.loop_loads or self.code.loads
+        return self.summary.loop_loads or self.summary.loads
 
     @property
     def loop_stores(self) -> Counter:
-        return self.code.loop_stores or self.code.stores
+        return self.summary.loop_stores or self.summary.stores
 
 
 def sources(root: Path, build: Path) -> list[tuple[Path, Path]]:
@@ -114,7 +119,7 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
                 str(source),
                 architecture,
                 usage,
-                code and sass.summarise(code[mangled]),
+                sass.summarise(code[mangled]) if code else None,
                 limits.get(mangled, 0),
             )
             if usage.registers != reported.registers:
@@ -132,11 +137,8 @@ def read_build(root: Path, build: Path, expected: dict | None = None) -> list[Ke
     machine code or a kernel has a stack, without which it cannot use local memory.
     """
     with ThreadPoolExecutor(max_workers=2) as pool:
-        return [
-            kernel
-            for kernels in pool.map(lambda pair: read_file(*pair, expected), sources(root, build))
-            for kernel in kernels
-        ]
+        files = [pool.submit(read_file, source, kept, expected) for source, kept in sources(root, build)]
+        return [kernel for file in files for kernel in file.result()]
 
 
 def table_of(expected: dict, name: str) -> dict:
@@ -163,10 +165,10 @@ def load_expectations(root: Path) -> tuple[dict, list[str]]:
 
 def check(kernel: Kernel, table: dict) -> list[str]:
     """Returns a message for each requirement that `kernel` violates."""
-    usage, code, problems = kernel.usage, kernel.code, list(kernel.problems)
+    usage, code, problems = kernel.usage, kernel.summary, list(kernel.problems)
     if usage.spill_stores or usage.spill_loads:
         problems.append(f"spills registers: {usage.spill_stores} bytes stored, {usage.spill_loads} loaded")
-    if usage.stack or usage.local or (code and code.local):
+    if usage.stack or usage.local or code.local:
         problems.append(f"uses local memory: a stack of {usage.stack} bytes, {code.local} accesses")
     for what in ("load", "store"):
         width = table.get(what + "s")

@@ -24,8 +24,9 @@ def find_tool(name: str, path: list = sys.path) -> Path:
     """Looks for a tool next to nvcc, on PATH and in this Python's packages. Raises Error if it is missing."""
     nvcc = shutil.which("nvcc")
     candidates = [Path(nvcc).parent / name] if nvcc else []
-    if shutil.which(name):
-        candidates.append(Path(shutil.which(name)))
+    on_path = shutil.which(name)
+    if on_path:
+        candidates.append(Path(on_path))
     for folder in filter(None, path):
         candidates += sorted(Path(folder).glob(f"nvidia/*/bin/{name}"))
     for tool in candidates:

@@ -43,7 +43,8 @@ def _width_suffix(width_in_bytes: int) -> str:
 
 def parse(text: str) -> dict[str, sass.Function]:
     """Returns {mangled kernel: sass.Function}."""
-    functions, current, is_body = {}, None, False
+    functions: dict[str, sass.Function] = {}
+    current, is_body = None, False
     for line in text.splitlines():
         if found := _ENTRY.match(line):
             current, is_body = functions.setdefault(found[1], sass.Function()), False

@@ -51,7 +51,8 @@ class Function:
 
 def parse(text: str) -> dict[str, Function]:
     """Parses nvdisasm's output into {mangled kernel: Function}."""
-    functions, current = {}, None
+    functions: dict[str, Function] = {}
+    current = None
     for line in text.splitlines():
         if found := _SECTION.match(line):
             current = functions.setdefault(found[1], Function())
@@ -113,7 +114,7 @@ def blocks_of(after: list[set[int]], entries: set[int]) -> tuple[list[int], list
 
 def dominators(edges: list[set[int]], entries: set[int]) -> tuple[list[set[int] | None], list[list[int]]]:
     """Returns the dominators (None if unreachable) and the predecessors of each block."""
-    before = [[] for _ in edges]
+    before: list[list[int]] = [[] for _ in edges]
     for block, targets in enumerate(edges):
         for target in targets:
             before[target].append(block)
@@ -124,7 +125,8 @@ def dominators(edges: list[set[int]], entries: set[int]) -> tuple[list[set[int] 
         for block in range(len(edges)):
             if block in entries:
                 continue
-            known = [found[b] for b in before[block] if found[b] is not None]
+            of_predecessors = [found[b] for b in before[block]]
+            known = [each for each in of_predecessors if each is not None]
             if known and (now := set.intersection(*known) | {block}) != found[block]:
                 found[block], changed = now, True
     return found, before
@@ -137,10 +139,11 @@ def loops_of(function: Function) -> dict[int, set[int]]:
     after, entries = successors(function)
     firsts, edges, entry_blocks = blocks_of(after, entries)
     dominated_by, before = dominators(edges, entry_blocks)
-    loops, ends = {}, firsts[1:] + [len(function.instructions)]
+    loops: dict[int, set[int]] = {}
+    ends = firsts[1:] + [len(function.instructions)]
     for block, targets in enumerate(edges):
         for head in targets:
-            if dominated_by[block] is None or head not in dominated_by[block] or _is_padding(function, firsts[head]):
+            if head not in (dominated_by[block] or ()) or _is_padding(function, firsts[head]):
                 continue
             body, waiting = {head}, [block]
             while waiting:

@@ -66,7 +66,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
     if len(rank_counts) > 1:
         options = [*options, "--ranks=" + ",".join(map(str, rank_counts))]
 
-    stem = option_value(options, "--out")
+    stem: str | Path = option_value(options, "--out")
     if not stem:
         stem = RESULTS / "comm-quick" if quick and not target.cluster else target.stem
         options = [*options, "--out", str(stem)]
@@ -102,7 +102,7 @@ def _quick_options(ranks: int, options: list[str]) -> list[str]:
 
 def quick_table(result: comm_results.CommResult) -> layout.Block:
     """Returns the median times of --quick, with a column for each size."""
-    times = {name: [] for name in QUICK_ROWS.values()}
+    times: dict[str, list[str]] = {name: [] for name in QUICK_ROWS.values()}
     for row in result.rows:
         name = QUICK_ROWS[row["topology"], row["transport"], row["operation"]]
         times[name].append(comm_results.median_text(row))

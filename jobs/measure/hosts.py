@@ -75,7 +75,7 @@ class Hosts:
         self.addresses = {f"host{number}": f"{SUBNET}.{number}" for number in range(1, count + 1)}
         self.names = list(self.addresses)
         self._first_rate = rate
-        self._keepers = {}  # {name: the process that keeps its namespaces alive}
+        self._keepers: dict[str, subprocess.Popen] = {}  # {name: the process that keeps its namespaces alive}
 
     def __enter__(self) -> Hosts:
         if os.geteuid() != 0:
@@ -111,7 +111,7 @@ class Hosts:
         local = launch.find_launcher(program)
         if local.kind != launch.OPENMPI:
             raise Error(f"several hosts need Open MPI, but {program} is started by {local.kind or local.command[0]}")
-        settings = dict.fromkeys(launch.PLACES, "/dev/shm")
+        settings: dict[str, str | int | Path] = dict.fromkeys(launch.PLACES, "/dev/shm")
         settings.update(OMPI_MCA_pml="ob1", OMPI_MCA_btl="self,vader,tcp", OMPI_MCA_btl_tcp_if_include="eth0")
         for prefix, shell in (("OMPI_MCA", "rsh"), ("PRTE_MCA", "ssh")):  # Open MPI 4 and 5
             settings[f"{prefix}_ras"] = "^slurm"
@@ -171,6 +171,7 @@ class Hosts:
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
+        assert keeper.stdout
         answer = keeper.stdout.readline().strip()
         if answer != "ready":
             keeper.communicate()

@@ -16,7 +16,9 @@ import re
 import statistics
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 LAYOUTS = ("channels_last", "contiguous_format")
 MODES = {"host": ("eager",), "cuda": ("eager", "graph")}
@@ -40,6 +42,7 @@ class OwnSteps:
         self.network = json.loads(self._read())
 
     def _read(self) -> str:
+        assert self.process.stdout
         for line in self.process.stdout:
             if line.startswith(("INCORRECT", "DIVERGED")):
                 sys.exit(line.rstrip())
@@ -54,9 +57,12 @@ class OwnSteps:
 
 def take_turns(bench: str, model: str, device: str, batch: int, repetitions: int) -> tuple[dict, list[dict]]:
     """Returns the network, and each turn's seconds per step: ours by precision, theirs by (layout, mode, precision)."""
-    import pytorch_steps  # beside this script
+    if TYPE_CHECKING:
+        from skewbench.jobs.measure import pytorch_steps
+    else:
+        import pytorch_steps  # beside this script
 
-    timers = {}
+    timers: dict[str | tuple[str, str, str], Callable[[int], float]] = {}
     with contextlib.ExitStack() as stack:
         for precision in PRECISIONS[device]:
             command = [bench, "--turns", "--model", model, "--batch", str(batch)]

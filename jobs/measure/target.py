@@ -58,7 +58,7 @@ class Target:
     def start(self, steps: list[Step], nodes: int | None = None) -> int:
         """Runs, submits or prints the steps. A failed step does not stop the others. Returns the exit code."""
         if self.cluster:
-            self._submit(steps, nodes)
+            self._submit(self.cluster, steps, nodes)
             return 0
         launch.catch_signals()  # exits through launch.run(), which ends the ranks
         failure = 0
@@ -85,10 +85,10 @@ class Target:
             return step.run(line)
         return launch.run(line, on_device=step.on_device)
 
-    def _submit(self, steps: list[Step], nodes: int | None) -> None:
+    def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
         ranks = max(1, *(step.ranks for step in steps))
         options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
-        lines = [self.cluster.header(self.cluster.allocation(ranks, nodes), options) + "status=0"]
+        lines = [cluster.header(cluster.allocation(ranks, nodes), options) + "status=0"]
         for step in steps:
             if step.heading:
                 lines.append(f"echo {shlex.quote(step.heading)}")

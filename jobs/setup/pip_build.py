@@ -63,10 +63,10 @@ def compile_programs(build: str) -> None:
         programs.remove("bench_kernels")
         (ROOT / build / "bin/bench_kernels").unlink(missing_ok=True)
     if missing:
-        labels, packages = zip(*missing.values())
+        labels, all_packages = zip(*missing.values())
         sys.exit(
             f"skewbench: building needs {', '.join(labels)}; on Debian or Ubuntu run "
-            f"`sudo apt-get install {' '.join(packages)}`, or see 'Without root' in jobs/setup/README.md"
+            f"`sudo apt-get install {' '.join(all_packages)}`, or see 'Without root' in jobs/setup/README.md"
         )
 
     targets = " ".join(os.path.join(build, "bin", name) for name in programs)

@@ -163,12 +163,13 @@ def _download(url: str) -> bytes:
 
 def _verified_files(dataset: Dataset, source: Path | str, candidates: wrapping.Files) -> dict[str, bytes]:
     """Returns {name: content} of all files. A wrong file is passed over if a right one exists, as MNIST's are."""
-    verified, faults = {}, {}
+    verified = {}
+    faults: dict[str | None, Error] = {}  # under None: a broken archive
     for path, content in candidates:
         name = dataset.installed_name(path)
         if isinstance(content, Error):
             faults.setdefault(name, content)
-        elif name not in verified:
+        elif name and name not in verified:
             try:
                 verified[name] = _verified_content(dataset, path, content)
             except Error as error:
@@ -209,7 +210,7 @@ def _verified_content(dataset: Dataset, path: Path, content: bytes) -> bytes:
         batch = pickle.loads(content, encoding="latin1")
         labels = zip(*(batch[key] for key in dataset.label_keys))
         return b"".join(bytes(label) + image.tobytes() for label, image in zip(labels, batch["data"]))
-    _verify(path, content, dataset.files[dataset.installed_name(path)])
+    _verify(path, content, dataset.files[_plain_name(path)])
     return content
 
 

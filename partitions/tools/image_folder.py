@@ -15,8 +15,8 @@ import collections
 import itertools
 import os
 from collections.abc import Iterable
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
 from skewbench import Error
 from skewbench.partitions.tools.image_pixels import ARCHIVE_CLASSES, SUFFIXES, archive_labels
@@ -42,7 +42,8 @@ SYSTEM_NAMES = {
 }
 
 
-class LabelledImage(NamedTuple):
+@dataclass
+class LabelledImage:
     path: str  # relative to the folder
     label: int
     group: int = -1
@@ -60,7 +61,7 @@ class ImageFolder:
         self.groups: list[str] = []
         self.train: list[LabelledImage] = []
         self.test: list[LabelledImage] = []
-        self.left_out = collections.defaultdict(list)  # {reason: paths}
+        self.left_out: dict[str, list[str]] = collections.defaultdict(list)  # {reason: paths}
         # The pickled version has the same names without .npz, and gets a message of its own.
         telltales = (TRAIN_ARCHIVES[0], TEST_ARCHIVE)
         if any(self._find(name) or self._find(name.removesuffix(".npz")) for name in telltales):
@@ -112,7 +113,7 @@ class ImageFolder:
     def _add_images(self) -> None:
         top = self._by_folder(sorted(self._walk("", [self.root.resolve()])), depth=0)
         train, test = _split_folders(top)
-        if test:
+        if train and test:
             self._add_split_folders(top, train, test)
             return
         # A lone folder train/ may be a class, as in bus/, car/, train/.
@@ -149,9 +150,10 @@ class ImageFolder:
         self.classes = list(by_class)
         self.groups = sorted(set(group_names.values()))
         numbers = {name: number for number, name in enumerate(self.groups)}
+        group_of = {path: numbers[name] for path, name in group_names.items()}
         samples = []
         for label, paths in enumerate(by_class.values()):
-            samples.append([LabelledImage(path, label, numbers.get(group_names.get(path), -1)) for path in paths])
+            samples.append([LabelledImage(path, label, group_of.get(path, -1)) for path in paths])
         return samples
 
     def _walk(self, prefix: str, ancestors: list[Path]) -> list[str]:

@@ -46,15 +46,16 @@ def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
     changes = []
     turn = None
     with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
-        turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation))
+        turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation, 1))
     if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
         changes.append("read without their transparency")
     if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
         raise ValueError("signed, 32-bit and floating-point pixels have no standard range")
     if image.mode.startswith("I"):  # convert() would clip; for 16-bit colour, Pillow itself keeps the high byte
-        image = Image.fromarray((np.asarray(image) >> 8).astype(np.uint8))
+        pixels = (np.asarray(image) >> 8).astype(np.uint8)
+        image = Image.fromarray(pixels)
         changes.append("scaled from 16-bit grey to 8 bits")
-        if 0 < image.getextrema()[1] < 16:
+        if 0 < pixels.max() < 16:
             changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
     image = image.convert("RGB")
     if turn is not None:
@@ -69,8 +70,8 @@ def fit(image: Image.Image, resize: int, side: int) -> Image.Image:
     left, top = (width - side) // 2, (height - side) // 2
     box = (left, top, left + side, top + side)
     if width * height > 1 << 25:  # a thin strip, enlarged as a whole, would exhaust memory
-        box = [edge * old / scaled for edge, old, scaled in zip(box, image.size * 2, (width, height) * 2)]
-        return image.resize((side, side), Image.Resampling.BILINEAR, box)
+        x0, y0, x1, y1 = [edge * old / scaled for edge, old, scaled in zip(box, image.size * 2, (width, height) * 2)]
+        return image.resize((side, side), Image.Resampling.BILINEAR, (x0, y0, x1, y1))
     return image.resize((width, height), Image.Resampling.BILINEAR).crop(box)
 
 

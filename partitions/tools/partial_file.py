@@ -118,8 +118,9 @@ def resume(path: Path, folder: ImageFolder, sides: tuple[int, int], keys: list[i
             try:
                 partial = _create(rebuilt, folder, sides, layout)
                 kept = {number: key for number, key in enumerate(keys) if key in finished}
-                for number, key in kept.items():
-                    write_at(partial.descriptor, earlier.read(finished[key]), partial.slot(number).offset)
+                if earlier:
+                    for number, key in kept.items():
+                        write_at(partial.descriptor, earlier.read(finished[key]), partial.slot(number).offset)
                 partial.commit(kept)
                 replacement.replace(path)
             finally:

@@ -7,13 +7,14 @@ import concurrent.futures
 import contextlib
 import ctypes
 import functools
+import itertools
 import multiprocessing
 import os
 import signal
 import sys
 import time
 import warnings
-from collections.abc import Iterator
+from collections.abc import Generator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -103,7 +104,9 @@ def _fill(partial: PartialFile, samples: list[LabelledImage], keys: list[int], c
     work = [(samples[number], partial.slot(number)) for number in missing]
     results = convert(partial.descriptor, conversion, work)
 
-    unreadable, changes, written = 0, collections.Counter(), {}
+    unreadable = 0
+    changes: collections.Counter[str] = collections.Counter()
+    written: dict[int, int] = {}
     committed = time.monotonic()
     # Without a thread that refreshes it, because the converting processes are forked.
     progress = Progress(*Progress.get_default_columns(), MofNCompleteColumn(), auto_refresh=False)
@@ -130,9 +133,10 @@ def _fill(partial: PartialFile, samples: list[LabelledImage], keys: list[int], c
 
 def _convert_files(
     descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
-) -> Iterator[Converted]:
+) -> Generator[Converted, None, None]:
     """Converts in order. It uses processes, because small images spend much of their time in the interpreter."""
     count = max(1, min(conversion.threads, len(work)))
+    pool: concurrent.futures.Executor
     try:
         context = multiprocessing.get_context("fork")
         pool = concurrent.futures.ProcessPoolExecutor(count, context, _end_with_parent, (os.getpid(),))
@@ -159,16 +163,19 @@ def _convert_file(descriptor: int, conversion: Conversion, item: tuple[LabelledI
 
 def _convert_archives(
     descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
-) -> Iterator[Converted]:
+) -> Generator[Converted, None, None]:
     """Converts in order, with one archive in memory at a time."""
-    loaded = None
-    for sample, slot in work:
-        if sample.path != loaded:
-            images = None  # frees the archive before
-            images = archive_images(conversion.folder / sample.path, conversion.resize, slot.side)
-            loaded = sample.path
-        write_at(descriptor, images[sample.index].tobytes(), slot.offset)
-        yield Converted("", [])
+    for (path, side), items in itertools.groupby(work, key=_archive_of):
+        images = archive_images(conversion.folder / path, conversion.resize, side)
+        for sample, slot in items:
+            write_at(descriptor, images[sample.index].tobytes(), slot.offset)
+            yield Converted("", [])
+        del images  # before the next archive is read
+
+
+def _archive_of(item: tuple[LabelledImage, Slot]) -> tuple[str, int]:
+    sample, slot = item
+    return sample.path, slot.side
 
 
 def _end_with_parent(parent: int) -> None:

@@ -136,7 +136,12 @@ def read_labels(dataset: str, data: Path | str | None = None) -> np.ndarray:
     if dataset not in DATASETS:
         raise Error(f"published splits exist for {' and '.join(DATASETS)}, not for {dataset}")
     pattern, read, checksum = DATASETS[dataset]
-    places = [paths.BUILD / "share/datasets", fetch.user_folder(), "/usr/local/share/datasets", "/usr/share/datasets"]
+    places: list[Path | str] = [
+        paths.BUILD / "share/datasets",
+        fetch.user_folder(),
+        "/usr/local/share/datasets",
+        "/usr/share/datasets",
+    ]
     if data:
         places = [data]
     for depth, place in itertools.product(range(4), places):

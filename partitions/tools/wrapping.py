@@ -20,7 +20,11 @@ DEEPEST = 6  # levels of folders, and of wrappings
 LARGEST_ARCHIVE = 1 << 30  # bytes; a larger one that lies in a folder is about something else
 ARCHIVE_NAME = re.compile(r"\.(tar|tgz|tbz2?|txz|zip|deb|gz|bz2|xz)$", re.IGNORECASE)
 # By their first bytes, because browsers unpack a download and keep its name.
-DECOMPRESSORS = {b"\x1f\x8b\x08": gzip.decompress, b"BZh": bz2.decompress, b"\xfd7zXZ": lzma.decompress}
+DECOMPRESSORS: dict[bytes, Callable[[bytes], bytes]] = {
+    b"\x1f\x8b\x08": gzip.decompress,
+    b"BZh": bz2.decompress,
+    b"\xfd7zXZ": lzma.decompress,
+}
 DAMAGE = (OSError, EOFError, ValueError, RuntimeError, zlib.error, lzma.LZMAError, tarfile.TarError, zipfile.BadZipFile)
 
 IsWanted = Callable[[Path], object]
@@ -73,10 +77,11 @@ def _unwrap(path: Path, content: bytes, is_wanted: IsWanted) -> Iterator[tuple[P
                 if not member.is_dir() and matters(member.filename):
                     yield Path(f"{path}/{member.filename}"), archive.read(member)
     elif _is_tar(content):
-        with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
-            for member in archive:
-                if member.isfile() and matters(member.name):
-                    yield Path(f"{path}/{member.name}"), archive.extractfile(member).read()
+        with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as tar:
+            for entry in tar:
+                file = tar.extractfile(entry) if entry.isfile() else None
+                if file and matters(entry.name):
+                    yield Path(f"{path}/{entry.name}"), file.read()
 
 
 def _is_tar(content: bytes) -> bool:

@@ -1,6 +1,7 @@
 """The entry point of the command `skewbench` and of `python -m skewbench`."""
 
 import codecs
+import io
 import os
 import sys
 
@@ -27,7 +28,7 @@ def main() -> None:
     """Runs the command, shielded from the user's import path and locale."""
     _search_foreign_folders_last()
     codecs.register_error("to_ascii", _to_ascii)
-    if sys.stdout:
+    if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="to_ascii")
 
     from skewbench.jobs import cli

@@ -29,6 +29,8 @@ from skewbench.worker import Mean, Run, Worker, describe_value
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)
 WORD = 8  # bytes; a checkpoint stores words
 
+Step = Generator[object, object, None]  # one worker's step: it yields messages, and receives the answers
+
 
 class Message:
     """The tensors that a worker has yielded. They travel as their bytes, without padding."""
@@ -38,7 +40,7 @@ class Message:
         if isinstance(value, Mean):
             self.kind, value = MEAN, value.value
         self.is_tuple = isinstance(value, (tuple, list))
-        self.tensors = list(value) if self.is_tuple else [value]
+        self.tensors: list[Tensor] = list(value) if isinstance(value, (tuple, list)) else [value]
         for tensor in self.tensors:
             if not isinstance(tensor, Tensor) or tensor.layout != torch.strided:
                 raise Error(f"an algorithm must yield dense tensors, not {describe_value(tensor)}")
@@ -86,8 +88,8 @@ class AlgorithmRunner:
         self._run = run
         self._type = str(run.argument.dtype).removeprefix("torch.")
         self._workers: dict[int, Worker] = {}
-        self._generators: dict[int, Generator] = {}
-        self._messages: dict[int, Message | None] = {}  # None: the worker has ended its step
+        self._generators: dict[int, Step] = {}
+        self._messages: dict[int, Message] = {}  # of the workers that have not ended their step
         self._round = 0
         self._steps_here = 0
         self._modules = _users_modules()
@@ -120,7 +122,7 @@ class AlgorithmRunner:
 
     def receive(self, *words: str) -> list[int]:
         """Resumes each worker with its inbox. The words are the receiver, sender, weight and address of each edge."""
-        edges = {number: [] for number in self._workers}
+        edges: dict[int, list[tuple[int, float, str]]] = {number: [] for number in self._workers}
         for at in range(0, len(words), 4):
             receiver, sender, weight, address = words[at : at + 4]
             edges[int(receiver)].append((int(sender), float(weight), address))
@@ -137,7 +139,7 @@ class AlgorithmRunner:
 
     def interrupt(self, number: str) -> None:
         """Raises an Error that says what a worker yields, from the line where it waits."""
-        message = self._messages[int(number)]
+        message = self._messages.get(int(number))
         if message is None:
             raise Error(f"worker {number} ends its step")
         error = Error(f"worker {number} yields {message}")
@@ -171,18 +173,21 @@ class AlgorithmRunner:
 
     def _advance(self, received: Callable[[int], object]) -> list[int]:
         reply = []
+        messages = {}
         for number, generator in self._generators.items():
             self._seed(number)
-            message = self._messages[number] = self._resume(generator, received(number))
+            message = self._resume(generator, received(number))
             if message is None:
                 reply += [END_OF_STEP, 0, 0]
             else:
+                messages[number] = message
                 reply += [message.kind, message.bytes, zlib.crc32(str(message).encode())]
+        self._messages = messages
         self._round += 1
         self._require_nothing_shared()
         return reply
 
-    def _resume(self, generator: Generator, value: object) -> Message | None:
+    def _resume(self, generator: Step, value: object) -> Message | None:
         try:
             yielded = generator.send(value)
         except StopIteration:
@@ -216,7 +221,7 @@ class AlgorithmRunner:
                 )
 
 
-def _as_generator(function: Callable, worker: Worker) -> Generator:
+def _as_generator(function: Callable, worker: Worker) -> Step:
     """An algorithm that never communicates may be a plain function."""
     worker._begin_step()
     result = function(worker)
@@ -228,10 +233,10 @@ def _as_generator(function: Callable, worker: Worker) -> Generator:
 
 
 def _check_logs(names: object) -> tuple[str, ...]:
-    is_list = isinstance(names, (list, tuple))
-    if not is_list or not all(isinstance(name, str) and name.isascii() and name.isidentifier() for name in names):
-        raise Error(f"algorithm.logs must be a list of names made of letters, digits and underscores, not {names!r}")
-    return tuple(dict.fromkeys(names))
+    if isinstance(names, (list, tuple)):
+        if all(isinstance(name, str) and name.isascii() and name.isidentifier() for name in names):
+            return tuple(dict.fromkeys(names))
+    raise Error(f"algorithm.logs must be a list of names made of letters, digits and underscores, not {names!r}")
 
 
 def _shared_values(function: Callable, modules: list[ModuleType]) -> Iterator[tuple[str, object]]:

@@ -17,7 +17,7 @@ SPOT_CHECKS = 64  # samples that must confirm a dataset's own list of targets
 SAMPLES_PER_FETCH = 64
 
 
-def check_dataset(name: str, dataset: object) -> None:
+def check_dataset(name: str, dataset: data.Dataset) -> None:
     """Raises Error unless the dataset has samples that can be read by index."""
     if isinstance(dataset, Mapping):
         raise Error(
@@ -72,7 +72,7 @@ def collate(samples: Sequence, name: str = "sample") -> object:
     return list(samples)
 
 
-def _like(sequence: Sequence, values: list) -> Sequence:
+def _like(sequence: tuple | list, values: list) -> Sequence:
     """Returns the values in a list, tuple or named tuple of the same type as `sequence`."""
     if hasattr(sequence, "_fields"):
         return type(sequence)(*values)
@@ -92,7 +92,7 @@ def apply(function: Callable, batch: object) -> object:
 
 def copy_of(value: object) -> object:
     """Returns a deep copy of a tensor or any other object."""
-    return value.clone() if torch.is_tensor(value) else copy.deepcopy(value)
+    return value.clone() if isinstance(value, torch.Tensor) else copy.deepcopy(value)
 
 
 def columns(batch: object, name: str = "") -> dict[str, object]:
@@ -111,8 +111,9 @@ def columns(batch: object, name: str = "") -> dict[str, object]:
 def have_equal_values(a: object, b: object) -> bool:
     """Returns whether the dense tensors of two batches are equal. NaN counts as 0."""
     for x, y in zip(columns(a).values(), columns(b).values()):
-        if torch.is_tensor(x) and x.layout == torch.strided and not torch.equal(x.nan_to_num(), y.nan_to_num()):
-            return False
+        if isinstance(x, torch.Tensor) and x.layout == torch.strided:
+            if not torch.equal(torch.nan_to_num(x), torch.nan_to_num(y)):
+                return False
     return True
 
 
@@ -152,10 +153,13 @@ def _stored(dataset: data.Dataset, column: str | None = None) -> list | None:
         whole = _stored(dataset.dataset, column)
         return whole and [whole[i] for i in as_list(dataset.indices)]
     if isinstance(dataset, data.ConcatDataset):
-        parts = [_stored(part, column) for part in dataset.datasets]
-        if None in parts:
-            return None
-        return [value for part in parts for value in part]
+        joined = []
+        for part in dataset.datasets:
+            stored = _stored(part, column)
+            if stored is None:
+                return None
+            joined.extend(stored)
+        return joined
     if hasattr(dataset, "column_names") and hasattr(dataset, "with_format"):  # Hugging Face
         column = column or target_key(dataset.column_names)
         if column not in dataset.column_names:
@@ -180,7 +184,7 @@ def _samples(dataset: data.Dataset) -> Iterator:
 
 def _classes(dataset: data.Dataset) -> list[int | str]:
     """Returns the targets if they are classes, and otherwise zeros. Floats are classes only if all are 0, 1 or -1."""
-    zeros = [0] * len(dataset)
+    zeros: list[int | str] = [0] * len(dataset)
     indices = random.Random(0).sample(range(len(dataset)), min(SPOT_CHECKS, len(dataset)))
     targets = [target_of(sample) for sample in fetch(dataset, indices)]
     seen = [_label(target) for target in targets]
@@ -190,9 +194,10 @@ def _classes(dataset: data.Dataset) -> list[int | str]:
     if len(labels) != len(dataset) or [labels[i] for i in indices] != seen:
         labels = [_label(target_of(sample)) for sample in _samples(dataset)]
     are_floats = isinstance(seen[0], int) and torch.as_tensor(targets[0]).is_floating_point()
-    if None in labels or (are_floats and not set(labels) <= {-1, 0, 1}):
+    classes = [label for label in labels if label is not None]
+    if len(classes) < len(labels) or (are_floats and not set(classes) <= {-1, 0, 1}):
         return zeros
-    return labels
+    return classes
 
 
 def _column(name: str, dataset: data.Dataset, column: str, noun: str) -> list:
@@ -218,9 +223,11 @@ def read_labels(
         values = as_list(source)
     if len(values) != len(dataset):
         raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} {noun}s")
-    labels = [_label(value) for value in values]
-    if None in labels:
-        index = labels.index(None)
-        shown = " ".join(repr(values[index]).split())[:40]
-        raise Error(f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}")
+    labels = []
+    for index, value in enumerate(values):
+        label = _label(value)
+        if label is None:
+            shown = " ".join(repr(value).split())[:40]
+            raise Error(f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}")
+        labels.append(label)
     return labels

@@ -61,7 +61,7 @@ class OriginWatcher(TermWatcher):
     def __init__(self) -> None:
         super().__init__()
         self._calls = 0
-        self._origins = {}  # id: (weak reference, call)
+        self._origins: dict[int, tuple[weakref.ref, int | None]] = {}  # id: (weak reference, call)
 
     def origin_of(self, tensor: object) -> int | None:
         """Returns the number of the call that made the tensor, or the one that it is a view of."""
@@ -92,7 +92,7 @@ class EqualScores(torch.overrides.TorchFunctionMode):
         self._noise = noise
         self._calls = 0
         self._sources = WeakIdKeyDictionary()  # of a tensor: "scores", "learned" or both
-        self.leaf = None
+        self.leaf: Tensor | None = None
         self.is_mixed = False
 
     def keep(self, output: Tensor) -> Tensor:
@@ -144,7 +144,7 @@ def _are_equal_scores(scores: Tensor) -> bool:
 
 
 def _may_be_scores(value: object) -> bool:
-    return torch.is_tensor(value) and value.is_floating_point() and value.dim() > 1 and _is_dense(value)
+    return isinstance(value, Tensor) and value.is_floating_point() and value.dim() > 1 and _is_dense(value)
 
 
 def _is_dense(tensor: Tensor) -> bool:

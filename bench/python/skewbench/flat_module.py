@@ -19,7 +19,16 @@ from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _NormBase
 
 from skewbench import Error, loss_terms, module_state
-from skewbench.module_state import Modes, Snapshot, are_equal, counting_writes_to_data, joined, listed, summary
+from skewbench.module_state import (
+    Modes,
+    SavedTensor,
+    Snapshot,
+    are_equal,
+    counting_writes_to_data,
+    joined,
+    listed,
+    summary,
+)
 from skewbench.vector_entries import Counter, Parameter, Statistic
 
 STATISTIC_MOMENTUM = 0.1  # Options::statistic_momentum in kernels/sgd/sgd.h
@@ -64,7 +73,7 @@ class FlatModule:
         self._modules = {prefix: module for prefix, module in modules.items() if isinstance(module, nn.Module)}
         self._modes = modes
         self._allow_unused = allow_unused
-        self._views = {}  # by the address of a vector
+        self._views: dict[int, tuple[list[Tensor], list[Tensor]]] = {}  # by the address of a vector
         self._is_bound = False
         self._batches = 0
         for _, layer in self._layers():
@@ -76,9 +85,9 @@ class FlatModule:
         for entry in self._parameters:
             entry.initial = self._snapshot.tensors.pop(id(entry.tensor)).value
         self._tolerance = GPU_TOLERANCE if self._parameters[0].initial.is_cuda else TOLERANCE
-        self._statistics = []
-        self._written = {}  # the saved tensors that some batch writes to, by id
-        self._harmless = set()  # the attributes that training may change
+        self._statistics: list[Statistic | Counter] = []
+        self._written: dict[int, SavedTensor] = {}  # the saved tensors that some batch writes to, by id
+        self._harmless: set[str] = set()  # the attributes that training may change
 
         generator = torch.Generator().manual_seed(0)
         first = [entry.initial for entry in self._parameters]
@@ -154,7 +163,7 @@ class FlatModule:
     def _check_parameters(self) -> None:
         if not self._parameters:
             raise Error("the model has no trainable parameters")
-        names = {}
+        names: dict[int, str] = {}
         for entry in self._parameters:
             tensor = entry.tensor
             if not tensor.is_floating_point() or tensor.layout != torch.strided:
@@ -180,16 +189,17 @@ class FlatModule:
         self._observe(first, batch, is_training=True)
         for name in aliases.keys() - self._snapshot.changes().keys():
             raise Error(f"{name} shares memory with parameter {aliases[name]}, so derive it inside forward() instead")
-        self._statistics = self._buffer_statistics(original, other_values)
-        first_values = [entry.summary() for entry in self._statistics]
+        buffers = self._buffer_statistics(original, other_values)
+        first_values = [entry.summary() for entry in buffers]
         numbers = {name: table[key] for name, (table, key) in self._snapshot.numbers.items() if key in table}
         self._observe(first, batch, is_training=True)
         counters = {name: type(value) is int for name, value in numbers.items() if self._has_counted(name, value)}
-        pairs = zip(self._statistics, first_values)
+        pairs = zip(buffers, first_values)
         self._statistics = [entry for entry, value in pairs if not self._is_cache(entry, value)]
         self._reset()
         for name, is_integer in counters.items():
-            self._statistics.append(Counter(name, *self._snapshot.numbers[name], is_integer, first[0].device))
+            attributes, key = self._snapshot.numbers[name]
+            self._statistics.append(Counter(name, attributes, key, is_integer, first[0].device))
 
     def _check_outside(self, roots: dict[str, object], parameters: list[Tensor], batch: Replay) -> None:
         """Runs the first evaluations. Raises Error for caches and counters that no reset reaches."""
@@ -214,9 +224,9 @@ class FlatModule:
         numbers = self._snapshot.numbers.items()
         return any(attributes is vars(entry.owner) and name in changes for name, (attributes, _) in numbers)
 
-    def _has_counted(self, name: str, before: object) -> bool:
+    def _has_counted(self, name: str, before: float) -> bool:
         table, key = self._snapshot.numbers[name]
-        now = table.get(key)
+        now = table.get(key, math.nan)
         return all(type(value) in (int, float) and math.isfinite(value) for value in (before, now)) and now != before
 
     def _aliases(self) -> dict[str, str]:
@@ -382,7 +392,7 @@ class FlatModule:
     def place(self, offsets: Sequence[int]) -> None:
         """Sets the first element of each of `tensors` in a flat vector."""
         self._views.clear()
-        for entry, offset in zip(self._parameters + self._statistics, offsets):
+        for entry, offset in zip([*self._parameters, *self._statistics], offsets):
             entry.offset = offset
 
     def _views_of(self, vector: Tensor) -> tuple[list[Tensor], list[Tensor]]:
@@ -456,8 +466,8 @@ class FlatModule:
         self._backward(loss, out)
         # The optimiser computes old + STATISTIC_MOMENTUM (s - old). This s makes that the module's own update, whatever
         # its rule is. For batch norm with the default momentum, s is the batch's mean or variance.
-        for entry, old, view in zip(self._statistics, old_statistics, self._views_of(out)[1]):
-            torch.lerp(old, entry.read(old), 1 / STATISTIC_MOMENTUM, out=view)
+        for statistic, old, view in zip(self._statistics, old_statistics, self._views_of(out)[1]):
+            torch.lerp(old, statistic.read(old), 1 / STATISTIC_MOMENTUM, out=view)
         changes = self._snapshot.changes().keys() - {entry.name for entry in self._statistics}
         self.release()
         # A batch may change more than the probes did, and what was harmless may begin to matter after a warm-up.

@@ -76,7 +76,9 @@ def is_transformed(values: Sequence) -> bool:
 
 
 def _is_scalar(value: object) -> bool:
-    return isinstance(value, numbers.Real) or (torch.is_tensor(value) and value.dim() == 0 and not value.is_complex())
+    if isinstance(value, Tensor):
+        return value.dim() == 0 and not value.is_complex()
+    return isinstance(value, numbers.Real)
 
 
 def _class_divisor(scores: Tensor, target: Tensor, options: dict) -> float:
@@ -95,7 +97,7 @@ def _divisor(name: str, arguments: tuple, options: dict) -> float:
     if name == "mean" and arguments:
         return arguments[0].numel()
     if name in _CLASS_LOSSES and reduction == "mean":
-        return _class_divisor(*arguments[:2], options)
+        return _class_divisor(arguments[0], arguments[1], options)
     if name in _ELEMENTWISE_LOSSES and reduction == "mean":
         return arguments[0].numel()
     if name == "kl_div" and reduction == "batchmean":
@@ -113,13 +115,13 @@ class TermWatcher(TorchFunctionMode):
     def __init__(self) -> None:
         super().__init__()
         self.saw_empty_mean = False
-        self._known = {}  # id: (tensor, terms); holding the tensor keeps its id unique
+        self._known: dict[int, tuple[Tensor, list[Term]]] = {}  # by id; holding the tensor keeps its id unique
 
     def terms_of(self, scalar: Tensor | float) -> list[Term]:
         """Returns terms that add up to the scalar."""
         if id(scalar) in self._known:
             return self._known[id(scalar)][1]
-        if torch.is_tensor(scalar):
+        if isinstance(scalar, Tensor):
             return [Term(float(scalar.item()))]
         return [Term(float(scalar))] if scalar != 0 else []
 

@@ -76,13 +76,14 @@ def _concatenate(name: str, values: list, counts: list[int], may_pad: bool) -> o
 
 
 def _number(name: str, value: object) -> float:
-    if getattr(value, "shape", None) in ((), (1,)):
+    if hasattr(value, "item") and getattr(value, "shape", None) in ((), (1,)):
         value = value.item()
     if not isinstance(value, numbers.Real):
         raise Error(f"metrics[{name!r}] must return one number, but returned {' '.join(repr(value).split())[:60]}")
-    if name == "accuracy" and (value < 0 or value > 1):
-        raise Error(f"metrics['accuracy'] must return a fraction from 0 to 1, but returned {value:g}")
-    return float(value)
+    number = float(value)
+    if name == "accuracy" and (number < 0 or number > 1):
+        raise Error(f"metrics['accuracy'] must return a fraction from 0 to 1, but returned {number:g}")
+    return number
 
 
 def _copy(output: object, device: torch.device | str | None = None) -> object:
@@ -96,7 +97,9 @@ class Metrics:
         self._metrics = metrics
         self._accumulators = {id(each): each for each in metrics.values() if _is_accumulator(each)}.values()
         self._has_functions = not all(map(_is_accumulator, metrics.values()))
-        self._outputs, self._targets, self._counts = [], [], []
+        self._outputs: list[object] = []
+        self._targets: list[object] = []
+        self._counts: list[int] = []
         for metric in self._accumulators:
             metric.reset()
 
@@ -111,7 +114,7 @@ class Metrics:
 
     def compute(self) -> dict[str, float]:
         """Returns the values by name. Raises Error if one is no number, or if the batches do not fit together."""
-        may_pad = any(torch.is_tensor(target) and (target.long() == PADDING).any() for target in self._targets)
+        may_pad = any(isinstance(target, Tensor) and (target.long() == PADDING).any() for target in self._targets)
         values = {}
         for name, metric in self._metrics.items():
             if _is_accumulator(metric):

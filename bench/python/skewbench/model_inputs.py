@@ -19,7 +19,7 @@ class _Reads(TorchFunctionMode):
 
     def __init__(self) -> None:
         super().__init__()
-        self.ids = set()
+        self.ids: set[int] = set()
 
     def __torch_function__(self, function, types, args=(), kwargs=None):
         self.ids.update(map(id, batches.columns([*args, kwargs or {}]).values()))
@@ -31,14 +31,14 @@ class ModelCaller:
 
     def __init__(self, task: TorchTask) -> None:
         self._model = task.model
-        self._passed = None  # the ids of what the model has received, while describe_dropped() runs
+        self._passed: set[int] | None = None  # the ids of what the model has received, while describe_dropped() runs
         self._model_computes_loss = task.loss is None
         splits = (task.labels, task.test_labels, task.groups, task.test_groups)
         self._split_columns = {column for column in splits if isinstance(column, str)}
 
         forward = getattr(task.model, "_orig_mod", task.model).forward  # torch.compile hides the signature
         try:
-            arguments = inspect.signature(forward).parameters.values()
+            arguments = list(inspect.signature(forward).parameters.values())
         except ValueError:  # TorchScript
             arguments = []
         named = [each for each in arguments if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
@@ -120,7 +120,7 @@ class ModelCaller:
             return self._call(*tensors.values(), batch[target_key])
         return self._call(*tensors.values())
 
-    def _call_with_whole(self, batch: object) -> object:
+    def _call_with_whole(self, batch: Mapping | tuple | list) -> object:
         layer = self._model
         while type(layer) is nn.Sequential and len(layer):
             layer = layer[0]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 import types
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, MutableMapping
 
 import torch
 from torch import Tensor
@@ -71,16 +71,18 @@ def map_tensors(function: Callable[[Path, Tensor], object], output: object, path
 
 
 def with_parts(output: object, parts: dict) -> object:
-    """Returns a copy of the output in which `parts` replace its parts_of()."""
+    """Returns a copy of the output in which `parts` replace its parts_of(). A read-only mapping becomes a dict."""
     if not parts:
         return output
     if hasattr(output, "_fields"):
         return type(output)(*parts.values())
     if isinstance(output, (tuple, list)):
         return type(output)(parts.values())
+    if isinstance(output, Mapping) and not isinstance(output, MutableMapping):
+        return parts
     output = copy.copy(output)
     for key, part in parts.items():
-        if isinstance(output, Mapping):
+        if isinstance(output, MutableMapping):
             output[key] = part
         else:
             vars(output)[key] = part

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import inspect
 import operator
 import random
 import sys
 import types
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sized
+from typing import TYPE_CHECKING, Union
 
 import torch
 from torch import Tensor, nn
@@ -21,6 +23,11 @@ from torch.overrides import TorchFunctionMode
 from torch.utils.data import Dataset
 
 from skewbench import Error, model_outputs
+
+if TYPE_CHECKING:
+    import numpy as np
+
+    RandomGenerator = Union[torch.Generator, random.Random, np.random.Generator, np.random.RandomState]
 
 COMPARED_ELEMENTS = 4096  # of a constant, after each batch: a frozen backbone is too large to compare in full
 _CONTAINERS = (dict, list, set, collections.deque)
@@ -58,12 +65,12 @@ def counting_writes_to_data() -> Iterator[None]:
 
 def summary(value: object, depth: int = 3) -> list[float]:
     """Returns a few numbers that differ if two values do. Objects of unknown types all look alike."""
-    if torch.is_tensor(value) and value.layout == torch.strided and not value.is_quantized:
+    if isinstance(value, Tensor) and value.layout == torch.strided and not value.is_quantized:
         magnitudes = value.detach().flatten().abs() if value.is_complex() else value.detach().flatten().float()
         return [value.numel(), magnitudes.abs().sum().item(), magnitudes[::2].clamp(min=0).sum().item()]
     if isinstance(value, (int, float)):
         return [value]
-    if isinstance(value, (str, bytes)) or not hasattr(value, "__len__") or not hasattr(value, "__iter__"):
+    if isinstance(value, (str, bytes)) or not isinstance(value, Sized) or not isinstance(value, Iterable):
         return []
     members = value.values() if isinstance(value, dict) else value
     if depth == 0 or torch.is_tensor(value) or getattr(value, "ndim", 1) == 0:
@@ -146,7 +153,7 @@ class SavedTensor:
         self.memory = tensor.data
         self._version = _version_of(tensor)
         self._is_leaf = tensor.is_leaf
-        self._index = ...
+        self._index: tuple = (...,)  # the elements that `value` holds
 
     def keep_a_sample(self) -> None:
         """Frees most of a large copy. restore() is then impossible."""
@@ -179,21 +186,20 @@ def _version_of(tensor: Tensor) -> int:
 class _SavedContainer:
     """A dict, list, set or deque with a shallow copy. An object's attributes are such a dict."""
 
-    def __init__(self, name: str, container: Iterable, holds_attributes: bool) -> None:
+    def __init__(self, name: str, container: dict | list | set | collections.deque, holds_attributes: bool) -> None:
         self._name = name
         self.container = container
         self._holds_attributes = holds_attributes
-        self._is_dict = isinstance(container, dict)
         self._members = list(container)
-        self._values = list(container.values()) if self._is_dict else self._members
+        self._values = list(container.values()) if isinstance(container, dict) else self._members
 
     def is_changed(self) -> bool:
-        values = self.container.values() if self._is_dict else self.container
+        values = self.container.values() if isinstance(self.container, dict) else self.container
         return len(values) != len(self._values) or not all(map(operator.is_, values, self._values))
 
     def changes(self) -> dict[str, object]:
         """Returns the present value of what has changed, by name."""
-        if not self._holds_attributes:
+        if not self._holds_attributes or not isinstance(self.container, dict):
             return {self._name: self.container}
         before = dict(zip(self._members, self._values))
         keys = [key for key in {**before, **self.container} if not _is_same(self.container.get(key), before.get(key))]
@@ -201,7 +207,7 @@ class _SavedContainer:
 
     def restore(self) -> None:
         self.container.clear()
-        if self._is_dict:
+        if isinstance(self.container, dict):
             for key, value in zip(self._members, self._values):
                 self.container[key] = value
         elif isinstance(self.container, set):
@@ -226,13 +232,13 @@ class Snapshot:
     """
 
     def __init__(self, roots: dict[str, object]) -> None:
-        self.tensors = {}
-        self.numbers = {}
-        self.generators = {}
-        self._containers = []
-        self._method_caches = set()
-        self._seen = {}
-        self._queue = collections.deque()
+        self.tensors: dict[int, SavedTensor] = {}
+        self.numbers: dict[str, tuple[dict, str]] = {}
+        self.generators: dict[str, RandomGenerator] = {}
+        self._containers: list[_SavedContainer] = []
+        self._method_caches: set[functools._lru_cache_wrapper] = set()
+        self._seen: dict[int | type, object] = {}
+        self._queue: collections.deque[tuple[str, object]] = collections.deque()
         for prefix, root in roots.items():  # registered tensors and layers come first, to get their usual names
             if isinstance(root, nn.Module):
                 self._queue.extend([*root.named_parameters(prefix), *root.named_buffers(prefix)])
@@ -245,10 +251,10 @@ class Snapshot:
         if value is None or isinstance(value, (str, int, float)) or id(value) in self._seen:
             return
         self._seen[id(value)] = value
-        if torch.is_tensor(value):
+        if isinstance(value, Tensor):
             if not nn.parameter.is_lazy(value) and value.layout == torch.strided and not value.is_meta:
                 self.tensors[id(value)] = SavedTensor(name, value)
-        elif _is_generator(value):
+        elif isinstance(value, _generator_types()):
             self.generators[name] = value
         elif isinstance(value, nn.Module):
             self._visit_attributes(name, value)
@@ -310,11 +316,11 @@ class Snapshot:
                 generator.seed(seed)
 
 
-def _is_generator(value: object) -> bool:
+def _generator_types() -> tuple[type[RandomGenerator], ...]:
     numpy = sys.modules.get("numpy")
-    if numpy and isinstance(value, (numpy.random.Generator, numpy.random.RandomState)):
-        return True
-    return isinstance(value, (torch.Generator, random.Random))
+    if numpy:
+        return torch.Generator, random.Random, numpy.random.Generator, numpy.random.RandomState
+    return torch.Generator, random.Random
 
 
 def _is_writable_array(value: object) -> bool:
@@ -339,7 +345,7 @@ class _Operands(TorchFunctionMode):
 
     def __init__(self) -> None:
         super().__init__()
-        self.ids = set()
+        self.ids: set[int] = set()
 
     def __torch_function__(self, function, types, arguments=(), options=None):
         result = function(*arguments, **(options or {}))
@@ -363,15 +369,17 @@ def refuse_caches(parameters: dict[str, Tensor], evaluate: Callable[[TorchFuncti
 
 def _numbers_around(callables: Iterable[object]) -> dict[str, float]:
     """Returns the numbers in their classes, and in the globals and closures that they or their forward() name."""
-    variables = {}
+    variables: dict[str, object] = {}
     for each in callables:
         for base in type(each).__mro__:
             variables.update((f"{base.__name__}.{key}", value) for key, value in vars(base).items())
         function = vars(type(each)).get("forward") if isinstance(each, nn.Module) else each
+        if not callable(function):
+            continue
         with contextlib.suppress(TypeError, ValueError):  # no Python function, or an empty cell
             found = inspect.getclosurevars(function)
             variables.update({**found.globals, **found.nonlocals})
-    return {name: value for name, value in variables.items() if type(value) in (int, float)}
+    return {name: value for name, value in variables.items() if type(value) is int or type(value) is float}
 
 
 def refuse_counters(callables: list[object], train: Callable[[], None]) -> None:

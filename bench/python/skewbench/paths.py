@@ -1,5 +1,7 @@
 """Where the suite's files are. A clone and an installed package have the same folders below ROOT."""
 
+from __future__ import annotations
+
 import os
 from pathlib import Path
 
@@ -26,7 +28,7 @@ def program(name: str) -> Path:
     raise Error(f"{path} is not built; run `make build`")
 
 
-def find(path: os.PathLike) -> Path:
+def find(path: str | os.PathLike) -> Path:
     """Returns the path as it is if it exists, else the suite's own file of that name below ROOT, if there is one."""
     if not Path(path).exists() and (ROOT / path).exists():
         return ROOT / path

@@ -18,7 +18,7 @@ import pickle
 import re
 import sys
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from skewbench import Error, user_sources
@@ -64,7 +64,7 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     is_task = role == "task" and isinstance(value, TorchTask)
     if isinstance(value, torch.nn.Module) or not (is_task or callable(value)):
         raise Error(f"{role}= must be {_EXPECTED[role]}, but has the type {type(value).__name__}")
-    named = value.model if is_task else getattr(value, "func", value)  # functools.partial
+    named = value.model if isinstance(value, TorchTask) else getattr(value, "func", value)  # functools.partial
     name = re.sub(r"\W", "", getattr(named, "__name__", type(named).__name__), flags=re.ASCII) or role
     path = folder / f"{name}.py"
     arguments = ""
@@ -135,6 +135,8 @@ def digest(value: object) -> str:
 
 def _users_source(module: types.ModuleType | None) -> bytes:
     """Returns the content of a module's file, or b"" for the main script and for libraries."""
+    if module is None:
+        return b""
     file = getattr(module, "__file__", None) or ""
     if not Path(file).is_file() or not user_sources.is_users(os.path.abspath(file)) or module.__name__ == "__main__":
         return b""
@@ -158,7 +160,7 @@ class _Describer(cloudpickle.CloudPickler):
         # Pickle abbreviates repeated objects, and whether equal strings are one object is chance.
         if type(value) is str:
             return f"str {value!a}".encode()
-        if type(value) in (set, frozenset):
+        if type(value) is set or type(value) is frozenset:
             return sorted(map(digest, value))
         if isinstance(value, types.CodeType):
             return [_describe_code_field(getattr(value, f"co_{name}", None)) for name in _CODE_FIELDS]
@@ -179,10 +181,11 @@ class _Describer(cloudpickle.CloudPickler):
             return (tuple, (value.__qualname__, source)) if source else reduced
         if len(reduced) < 3:
             return reduced
-        state = [_essential_items(attributes) for attributes in reduced[2]]
+        state: list[object] = [_essential_items(attributes) for attributes in reduced[2]]
         definition = value.__bases__ if isinstance(value, type) else value.__code__
         if isinstance(value, enum.EnumMeta):  # its state lacks the members
-            state.append([(name, member.value) for name, member in value.__members__.items()])
+            members: Mapping[str, enum.Enum] = value.__members__
+            state.append([(name, member.value) for name, member in members.items()])
         if isinstance(value, type) and type(value) not in (type, abc.ABCMeta):
             state.append(type(value))
         return tuple, (value.__name__, definition), state

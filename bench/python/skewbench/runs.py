@@ -94,8 +94,9 @@ def train(
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
             outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
     for outcome in outcomes:
-        if "warning" in outcome.run.environment:
-            warnings.warn(f"{outcome.run.environment['warning']} (in {outcome.name})", stacklevel=2)
+        environment = outcome.required_run.environment
+        if "warning" in environment:
+            warnings.warn(f"{environment['warning']} (in {outcome.name})", stacklevel=2)
     for note in user_code.tell_apart(outcomes):
         warnings.warn(note, stacklevel=2)
     return _frame(outcomes)
@@ -142,9 +143,9 @@ def _why_insufficient(outcome: Outcome, request: Request) -> str:
         return f"{outcome.edited[0]} has changed"
     if outcome.outdated:
         return "skewbench has changed"
-    if outcome.run.lacks_model(request.options.get("save-model")):
+    if outcome.required_run.lacks_model(request.options.get("save-model")):
         return "the model was not saved"
-    environment = {"threads": "1", **outcome.run.environment}
+    environment = {"threads": "1", **outcome.required_run.environment}
     for name in ("ranks", "threads", "variant"):  # no part of the case, but of its times
         if name in request.options and str(request.options[name]) != environment.get(name):
             return f"it was not run with {name}={request.options[name]}"
@@ -181,7 +182,7 @@ class _Listener:
 
     def deliver(self, outcome: Outcome) -> None:
         """Passes on the rows that the callback has not seen."""
-        if self._callback is None or outcome.run.evaluations <= self._delivered:
+        if self._callback is None or outcome.required_run.evaluations <= self._delivered:
             return
         for row in _frame([outcome]).iloc[self._delivered :].to_dict("records"):
             self._delivered += 1
@@ -225,7 +226,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         raise Error(results.notes[0].removeprefix("not read: "))
     if not results.cases:
         raise Error(f"there is no result in {', '.join(files)}")
-    old = sum(case.run.has_old_clock for case in results.cases)
+    old = sum(case.required_run.has_old_clock for case in results.cases)
     if old:
         results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
     for note in results.notes:
@@ -237,8 +238,12 @@ def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
     """Returns a row for each run, evaluation and "class" or "worker". Runs without such values cause a warning."""
     frames = []
     for outcome in outcomes:
-        run = outcome.run
-        columns = run.recorded if by == "worker" else {"accuracy": run.accuracy_by_class}
+        run = outcome.required_run
+        columns = {}
+        if by == "worker":
+            columns = run.recorded
+        elif run.accuracy_by_class is not None:
+            columns = {"accuracy": run.accuracy_by_class}
         first = next(iter(columns.values()), None)
         if first is None or first.size == 0 or isinstance(run, StoredRun):
             continue
@@ -258,7 +263,7 @@ def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
 
 def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
     for outcome in outcomes:
-        outcome.options["file"] = outcome.run.path
+        outcome.options["file"] = outcome.required_run.path
     with tempfile.NamedTemporaryFile() as table:  # through text, so that pandas finds the type of each option
         evaluations.write_csv(outcomes, table.name)
         rows = pandas.read_csv(table.name, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
@@ -330,6 +335,7 @@ def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]
         start_new_session=True,
         preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),  # ends the run if this process is killed
     ) as process:
+        assert process.stdout
         try:
             for line in process.stdout:
                 log.append(line.rstrip("\n"))

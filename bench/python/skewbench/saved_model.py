@@ -65,7 +65,7 @@ def load(
         raise Error(f"{path} cannot be read as a result: {' '.join(str(error).split())}") from None
 
 
-def _path_of(result: object) -> str:
+def _path_of(result: str | os.PathLike | pandas.DataFrame | pandas.Series) -> str:
     if not isinstance(result, (str, os.PathLike)):
         if not hasattr(result, "iloc"):
             raise Error(f"a result is a file name or rows of skewbench.train, not a {type(result).__name__}")
@@ -123,12 +123,15 @@ def _read(group: h5py.Group) -> dict[str, torch.Tensor]:
         tensor = torch.as_tensor(dataset[...])
         state[unquote(name)] = tensor.bfloat16() if dataset.attrs.get("dtype") == "torch.bfloat16" else tensor
     if REST in group:
-        others, state._metadata = _unpack(group[REST][...].tobytes())
+        others, versions = _unpack(group[REST][...].tobytes())
         state.update(others)
+        vars(state)["_metadata"] = versions  # where load_state_dict() looks
     return state
 
 
 def _is_dense(value: object) -> bool:
+    if not isinstance(value, torch.Tensor):
+        return False
     if type(value) not in (torch.Tensor, torch.nn.Parameter) or value.layout != torch.strided:
         return False
     return value.dtype in _NUMPY_TYPES or value.dtype == torch.bfloat16
@@ -174,7 +177,7 @@ class Writer:
 
     def __init__(self, path: str) -> None:
         self._path = path
-        self._stored = {}  # the names of datasets, by their content
+        self._stored: dict[tuple, str] = {}  # the names of datasets, by their content
 
     def write(self, name: str, modules: dict[str, torch.nn.Module]) -> None:
         """Adds the group `name` for the modules {"": model, "loss": loss, if it is one}. Raises Error if that fails."""

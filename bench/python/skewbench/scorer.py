@@ -53,9 +53,9 @@ class _Observation:
         if len(self.terms) < 2:
             self.terms = [Term(self.loss, self.terms[0].divisor if self.terms else 1)]
         self.is_empty = loss_terms.has_no_targets(self.terms)
-        self.predictions = None
-        self.counted = 0
-        self._mixed = set()  # the paths of outputs that are only a part of a prediction
+        self.predictions: class_scores.Predictions | None = None
+        self.counted: float = 0  # NaN if the loss hides the targets
+        self._mixed: set[model_outputs.Path] = set()  # the paths of outputs that are only a part of a prediction
 
     def gradient(self, path: model_outputs.Path, noise: float) -> Tensor | None:
         """Returns the loss's gradient at equal scores in the place of an output, or None if it has none."""
@@ -97,7 +97,7 @@ class _Observation:
         """Returns whether a sample's scores change with its one target, as under ArcFace's margin."""
         batch, _ = self._load()
         target = batches.target_of(batch)
-        if self._task.loss is not None or not _is_one_class_each(target):
+        if self._task.loss is not None or not isinstance(target, Tensor) or not _is_one_class_each(target):
             return False
         original = target.clone()
         target.copy_(original.roll(1))
@@ -181,8 +181,8 @@ class Scorer:
         self._task, self._forward = task, forward
         self.metric_names = [name for name in task.metrics if name != "accuracy"]
         self.notes = []
-        self.class_shares = []
-        self.class_counts = []
+        self.class_shares: list[float] = []
+        self.class_counts: list[tuple[int, int, int]] = []
         self._place = None
         probes = [self._samples_with_targets(loader, count) for count in PROBE_SAMPLES]
         whole = self._observe(loader(probes[0] + probes[1]))
@@ -254,8 +254,10 @@ class Scorer:
 
     def _reset(self) -> None:
         self._loss = _LossSums()
-        self._top5 = self._targets = 0
-        self._class_sizes, self._class_hits = Counter(), Counter()
+        self._top5 = 0
+        self._targets: float = 0
+        self._class_sizes: Counter[int] = Counter()
+        self._class_hits: Counter[int] = Counter()
         self._metrics = Metrics(self._task.metrics)
 
     def add(self, load: Loader) -> None:
@@ -275,7 +277,7 @@ class Scorer:
             self._class_hits.update(seen.predictions.hits(1).tolist())
             self._top5 += len(seen.predictions.hits(5))
             self._class_sizes.update(seen.predictions.target.tolist())
-        elif "accuracy" in self._task.metrics and _is_one_class_each(seen.target):
+        elif "accuracy" in self._task.metrics and isinstance(seen.target, Tensor) and _is_one_class_each(seen.target):
             self._class_sizes.update(seen.target.tolist())
         output = model_outputs.unwrap(seen.output)
         self._metrics.add(output, seen.target, seen.count)
@@ -283,7 +285,9 @@ class Scorer:
     def finish(self) -> tuple[float, ...]:
         """Ends an evaluation. Returns the fields of Evaluation in bench/train/step/task.h, in their order."""
         loss_sum, loss_weight = self._loss.total()
-        top1, top5, targets = sum(self._class_hits.values()), self._top5, self._targets
+        top1: float = sum(self._class_hits.values())
+        top5: float = self._top5
+        targets = self._targets
         values = self._metrics.compute()
         if "accuracy" in values:
             top1, top5, targets = values.pop("accuracy"), math.nan, 1
@@ -295,5 +299,5 @@ class Scorer:
         return loss_sum, top1, top5, loss_weight, targets, *values.values()
 
 
-def _is_one_class_each(target: object) -> bool:
-    return torch.is_tensor(target) and target.dim() == 1 and not target.is_floating_point()
+def _is_one_class_each(target: Tensor) -> bool:
+    return target.dim() == 1 and not target.is_floating_point()

@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import faulthandler
+import io
 import os
 import platform
 import random
@@ -21,11 +22,15 @@ import traceback
 import types
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from skewbench import Error, user_sources
 from skewbench.rank import Connection, tensor_at
 from skewbench.user_file import load_function, parse_arguments
+
+if TYPE_CHECKING:
+    from skewbench.saved_model import Writer
 
 SOCKET = 3  # kPythonSocket in bench/train/tasks/python_process.cc
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3  # from malloc.h
@@ -73,8 +78,8 @@ class TaskServer:
         self._arguments = parse_arguments(arguments)
         self._folder = folder
         self._synchronise = lambda: None
-        self._initial_model = None
-        self._model_writer = None
+        self._initial_model: str | None = None
+        self._model_writer: Writer | None = None
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Carries out a request, and waits for the device. The rank may then use the vectors on its own stream."""
@@ -248,7 +253,8 @@ def main(kind: str, file: str, *more: str) -> None:
     threading.Thread(target=exit_with_rank, daemon=True).start()
     keep_freed_memory()
     user_sources.RECORDER.start(kind, file)
-    sys.stdout.reconfigure(line_buffering=True)
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
     rank = Connection(SOCKET)
     server = {"task": TaskServer, "algorithm": AlgorithmServer}[kind](rank, file, *more)
     while True:

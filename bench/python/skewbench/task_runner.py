@@ -74,7 +74,7 @@ class TaskRunner:
             self._modules["loss"] = task.loss.to(device)
         self._call_model = ModelCaller(task)
         self._probe_key = (torch.initial_seed(),)
-        self._flat = None
+        self._seed_own_generators = lambda: None  # until FlatModule has found them
         self._modes = Modes(self._modules)
         self.notes = list(self._modes.notes)
         self._share_module()
@@ -98,6 +98,7 @@ class TaskRunner:
         task = self._task
         probes = [self._spread_batch(PROBE_SAMPLES), self._spread_batch(PROBE_SAMPLES + 2, shift=1)]
         self._flat = FlatModule({"": task.model, "loss": task.loss}, self._modes, probes, task.find_unused_parameters)
+        self._seed_own_generators = self._flat.seed_generators
         self.notes += self._flat.notes
         self._first_batch = probes[0].load()
 
@@ -148,8 +149,7 @@ class TaskRunner:
         random.seed(seed)
         if "numpy" in sys.modules:
             sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
-        if self._flat:
-            self._flat.seed_generators()
+        self._seed_own_generators()
 
     def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
         """Seeds the generators, and returns the batch on the device and its number of samples."""
@@ -159,11 +159,13 @@ class TaskRunner:
             raise Error("a worker has no samples for its batch")
         if isinstance(batch, Selection):
             collate = self._task.collate or batches.collate
-            batch = collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
+            samples = collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
         elif self._task.collate:
             images, labels = batch
-            batch = self._task.collate(list(zip(images, labels.tolist())))
-        return batches.apply(lambda tensor: tensor.to(self._device), batch), count
+            samples = self._task.collate(list(zip(images, labels.tolist())))
+        else:
+            samples = batch
+        return batches.apply(lambda tensor: tensor.to(self._device), samples), count
 
     def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
         """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
@@ -183,7 +185,7 @@ class TaskRunner:
                 output = model_outputs.unwrap(self._call_model(batch))
                 with loss_terms.watching(watcher):
                     loss = self._task.loss(output, target)
-        if not torch.is_tensor(loss):
+        if not isinstance(loss, Tensor):
             raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
         if loss.numel() != 1:
             raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")

@@ -75,8 +75,8 @@ class TorchTask:
         batches.check_dataset("test", test)
         self.model = model
         self.loss = loss
-        self.train = train
-        self.test = test
+        self.train: Dataset = train
+        self.test: Dataset = test
         self.collate = collate
         self.labels = labels
         self.test_labels = test_labels

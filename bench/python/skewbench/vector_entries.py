@@ -47,7 +47,7 @@ class Parameter(Entry):
         self.name = name
         self.tensor = layer._parameters[key]
         self.is_written = False
-        self._mask = None  # where training leaves it unchanged, if it zeroes the rest
+        self._mask: Tensor | None = None  # where training leaves it unchanged, if it zeroes the rest
         is_in_norm_layer = any("Norm" in base.__name__ for base in type(layer).__mro__)
         if is_in_norm_layer and self.tensor.squeeze().dim() <= 1:
             self.kind = "norm_shift" if key in ("bias", "beta", "shift") else "norm_scale"
@@ -121,7 +121,7 @@ class Statistic(Entry):
     ) -> None:
         self.name, self.owner, self._table, self._key, self._saved = name, owner, table, key, saved
         self.starts_unset = not saved or saved.value.shape != value.shape or not saved.value.isfinite().all()
-        self.initial = torch.zeros_like(value.detach()) if self.starts_unset else saved.value
+        self.initial = saved.value if saved and not self.starts_unset else torch.zeros_like(value.detach())
         self._dtype = value.dtype
         if value.is_complex():
             raise Error(f"training changes buffer {name}, but a running statistic must be real")
@@ -151,16 +151,17 @@ class Statistic(Entry):
     def read(self, old: Tensor) -> Tensor:
         """Returns the module's value as float32, after a batch that started from `old`. Raises Error if it has none."""
         value = self._table[self._key] if self._key in self._table else None
-        is_shaped = value is not None and value.shape == self.initial.shape
+        if value is not None and value.shape != self.initial.shape:
+            value = None
         if self.starts_unset and not old.any():
-            if not is_shaped or not value.isfinite().any():
+            if value is None or not value.isfinite().any():
                 return old  # the batch has skipped the layer
             if not value.isfinite().all():
                 raise Error(
                     f"buffer {self.name} is still partly infinite or NaN after a batch, "
                     "so start it with finite values, such as 1e30 for infinity"
                 )
-        if not is_shaped:
+        if value is None:
             raise Error(
                 f"buffer {self.name} no longer has the shape {tuple(self.initial.shape)}, "
                 "but what a worker keeps between batches must have a fixed one"
@@ -173,6 +174,7 @@ class Counter(Entry):
 
     kind = "running_statistic"
     starts_unset = False
+    owner = None
 
     def __init__(self, name: str, attributes: dict, key: str, is_integer: bool, device: torch.device) -> None:
         self.name, self._attributes, self._key, self._is_integer = name, attributes, key, is_integer

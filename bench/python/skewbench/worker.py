@@ -55,14 +55,24 @@ class Worker:
         senders: the ids of the in-neighbours, in the order of the last inbox.
     """
 
+    x: Tensor
+    id: int
+    samples: int
+    statistics: Tensor
+    senders: tuple[int, ...]
+    _run: Run
+    _logged: Tensor
+    _state: dict[str, Tensor]
+    _calls: set[str]
+    _model: Tensor  # the rank's memory, of which `x` is a copy during a step
+    _unchanged: dict[str, float]  # the states that still hold the one number they began with
+
     def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
         parameters = len(run.argument)
         vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=())
-        vars(self).update(_run=run, _logged=logged, _state={}, _calls=set())
-        vars(self).update(_model=vector[:parameters])  # the rank's memory, of which `x` is a copy during a step
-        vars(self).update(_unchanged={})  # the states that still hold the one number they began with
+        vars(self).update(_run=run, _logged=logged, _state={}, _calls=set(), _model=vector[:parameters], _unchanged={})
 
-    def __setattr__(self, name: str, value: object) -> None:
+    def __setattr__(self, name: str, value: Tensor) -> None:
         if name not in ("x", "statistics"):
             raise Error(f"w.{name} cannot be set; keep a value between steps in w.state({name!r})")
         target = getattr(self, name)

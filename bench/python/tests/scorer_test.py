@@ -2,6 +2,7 @@
 
 import math
 from pathlib import Path
+from types import MappingProxyType
 
 import pytest
 import torch
@@ -312,3 +313,12 @@ def test_scores_that_depend_on_their_target_give_no_accuracy(margin):
 
     runner, _ = start(Net(with_loss), None, LABELS[:, 0])
     assert runner.has_accuracy == (margin == 0)
+
+
+def test_a_read_only_mapping_as_output_scores_like_a_dict():
+    def loss(output, target):
+        return F.cross_entropy(output["scores"].mT, target)
+
+    plain = start(Net(lambda scores: {"scores": scores}), loss, LABELS)
+    read_only = start(Net(lambda scores: MappingProxyType({"scores": scores})), loss, LABELS)
+    assert evaluate(*read_only, COUNT) == evaluate(*plain, COUNT)
