@@ -1,5 +1,5 @@
 // Tells whether the writer of a file is alive, across hosts and containers.
-// Python has the same rule in analysis/sweeps/case_state.py.
+// Python has the same rule in analysis/runs/liveness.py.
 #pragma once
 
 #include <chrono>
