@@ -26,6 +26,8 @@ class Parameters {
   /// Throws an Error that names the component if a parameter is unknown, repeated or out of range.
   Parameters(std::string_view component, const std::vector<Parameter>& table, std::string_view text);
 
+  bool has(const std::string& name) const { return values_.contains(name); }
+
   /// The accessors throw for a name that is not in the table.
   double number(const std::string& name) const;
   int64_t count(const std::string& name) const;

@@ -177,6 +177,11 @@ bool Options::flag(const std::string& name) const {
   return value == "true";
 }
 
+bool Options::is_default(const std::string& name) const {
+  static const Options standard;
+  return text(name) == standard.text(name);
+}
+
 void Options::set(const std::string& name, const std::string& value) {
   const auto at = values_.find(name);
   if (at == values_.end()) {

@@ -30,6 +30,7 @@ class Options {
   double number(const std::string& name) const;
   int64_t integer(const std::string& name) const;
   bool flag(const std::string& name) const;  ///< throws unless the value is "true" or "false"
+  bool is_default(const std::string& name) const;
   /// Throws for an unknown name, and suggests the nearest one.
   void set(const std::string& name, const std::string& value);
   const std::map<std::string, std::string>& all() const { return values_; }

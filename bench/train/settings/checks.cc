@@ -1,0 +1,337 @@
+#include "bench/train/settings/checks.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <limits>
+
+#include "bench/train/algorithms/algorithm.h"
+#include "bench/train/tasks/make_task.h"
+#include "kernels/base/error.h"
+#include "kernels/base/names.h"
+
+namespace skewbench::train {
+namespace {
+
+// --- Options as they were typed ---
+
+void one_of(const Options& options, const std::string& name, const std::vector<std::string>& known) {
+  if (std::find(known.begin(), known.end(), options.text(name)) == known.end())
+    fail_unknown("--" + name, options.text(name), known);
+}
+
+void check_named(const char* kind, const std::string& name, const std::vector<Named>& table) {
+  std::vector<std::string> known;
+  for (const Named& entry : table) known.push_back(split_argument(entry.name).name);
+  if (std::find(known.begin(), known.end(), split_argument(name).name) == known.end()) fail_unknown(kind, name, known);
+}
+
+void check_names(const Options& options) {
+  if (!parse_python_file(options.text("model"))) check_named("model", options.text("model"), list_all_models());
+  check_named("dataset", options.text("dataset"), list_all_datasets());
+  check_named("mixing weights", options.text("weights"), topology::list_weights());
+  partitions::check_partition_spec(options.text("skew"));
+  one_of(options, "optimizer", {"sgd", "adam", "adamw"});
+  one_of(options, "momentum-kind", {"nesterov", "heavy_ball"});
+  one_of(options, "device", {"host", "cuda", "cpu", "gpu"});  // the last two are only for the message
+  one_of(options, "precision", {"fp32", "3xtf32", "tf32"});
+  if (!options.text("init").starts_with("file:"))
+    one_of(options, "init", {"published", "fan-in", "pytorch", "file:PATH"});
+  one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
+  one_of(options, "running-stats", {"local", "mixed", "frozen"});
+  one_of(options, "eval-point", {"after_mixing", "before_mixing"});
+  one_of(options, "all-reduce", {"fixed_order", "library"});
+}
+
+void check_count(const Options& options, const std::string& name, int64_t most) {
+  const int64_t value = options.integer(name);
+  REQUIRE(value >= 1 && value <= most, "--{} must be from 1 to {}, not {}", name, most, value);
+}
+
+void check_ranges(const Options& options) {
+  check_count(options, "workers", topology::kMostWorkers);
+  check_count(options, "batch", 1 << 20);
+  check_count(options, "eval-samples", int64_t{1} << 40);
+  check_count(options, "eval-workers", std::numeric_limits<int>::max());
+  if (options.integer("eval-gossip") != 0) check_count(options, "eval-gossip", 1'000'000);
+  for (const char* name : {"seed", "eval-full", "holdout"})
+    REQUIRE(options.integer(name) >= 0, "--{} must be at least 0, not {}", name, options.text(name));
+  for (const char* name : {"momentum", "drop"})
+    REQUIRE(options.number(name) >= 0 && options.number(name) < 1, "--{} must be in [0, 1), not {}", name,
+            options.text(name));
+  REQUIRE(options.number("weight-decay") >= 0, "--weight-decay must be at least 0, not {}",
+          options.text("weight-decay"));
+  REQUIRE(options.text("clip-norm") == "none" || options.number("clip-norm") > 0,
+          "--clip-norm must be positive or none, not {}", options.text("clip-norm"));
+  REQUIRE(options.text("stop-at") == "none" || options.number("stop-at") > 0, "--stop-at must be positive, not {}",
+          options.text("stop-at"));
+}
+
+/// Rejects the options that a PyTorch task decides by itself.
+void check_task(const PythonFile& task, const Options& options) {
+  const std::string dataset = split_argument(options.text("dataset")).name;
+  const auto require = [&](bool is_valid, const char* name, const char* reason) {
+    REQUIRE(is_valid, "--{} {} does not apply to --task {}, {}", name, options.text(name), task.file, reason);
+  };
+  require(options.text("norm") == kOwn, "norm", "which defines its own layers");
+  require(options.is_default("init") || options.text("init").starts_with("file:"), "init",
+          "which initialises its own parameters");
+  require(options.is_default("kernels"), "kernels", "which uses PyTorch's kernels");
+  require(options.text("running-stats") != "frozen", "running-stats", "whose module decides how it normalises");
+  require(options.is_default("pixels") || dataset != kOwn, "pixels", "which has no --dataset");
+  require(dataset != "quadratics" && dataset != "pca" && dataset != "collaboration", "dataset",
+          "which can only be given images");
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  const char* const sharing = algorithm.entry.shares_samples;
+  require(!algorithm.entry.sends_samples && !(sharing && algorithm.parameters.number(sharing) > 0), "algorithm",
+          "whose samples and activations cannot be sent");
+}
+
+// --- Combinations ---
+
+/// Lists the algorithms whose entry sets this field, separated by commas.
+template <class Field>
+std::string algorithms_with(Field AlgorithmEntry::* field) {
+  std::vector<std::string> names;
+  for (const AlgorithmEntry& entry : algorithm_table())
+    if (entry.*field) names.push_back(entry.name);
+  return fmt::format("{}", fmt::join(names, ", "));
+}
+
+void check_model_and_dataset(const Settings& settings) {
+  const Options& options = settings.options;
+  const std::string dataset = split_argument(options.text("dataset")).name;
+  const bool is_pca = options.text("model") == "pca";
+  const bool has_functions = dataset == "quadratics" || (settings.is_quadratics && dataset == "file");
+  REQUIRE(settings.is_quadratics == has_functions,
+          "--model {} does not match --dataset {}: quadratics must be both or neither", options.text("model"),
+          options.text("dataset"));
+  REQUIRE(is_pca == (dataset == "pca"), "--model {} does not match --dataset {}: pca must be both or neither",
+          options.text("model"), options.text("dataset"));
+  if (options.text("dataset") == kOwn) {
+    const std::string option = option_that_needs_images(settings);
+    REQUIRE(option.empty(), "{} needs the suite's images, but --task {} has no --dataset", option, settings.task->file);
+  }
+}
+
+/// Throws if an option has a value that the algorithm's registration rejects.
+void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) {
+  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.below}) {
+    if (!entry) continue;
+    for (const Rejection& rejection : entry->rejects) {
+      const std::string name = rejection.option.substr(0, rejection.option.find('=')), value = options.text(name);
+      const std::string reason = options.is_default(name) ? "" : reason_to_reject(algorithm, name, value);
+      REQUIRE(reason.empty(), "{} does not support --{} {}: {}", algorithm.parameters.spelling(), name, value, reason);
+    }
+  }
+}
+
+/// Returns a warning if training may diverge with the codec.
+std::string check_codec(const Settings& settings, const AlgorithmEntry& algorithm) {
+  const std::string objection = check_codec_of(algorithm, settings.hyper.codec);
+  REQUIRE(objection.empty() || settings.options.flag("as-published"), "{}. Pass --as-published to run it anyway",
+          objection);
+  return objection;
+}
+
+/// Returns a warning if training may diverge with the mixing weights.
+std::string check_graph(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  const Options& options = settings.options;
+  REQUIRE(options.is_default("weights") || !algorithm.entry.has_own_weights,
+          "--weights {}: {} does not use the topology's mixing weights", options.text("weights"), algorithm.entry.name);
+  if (settings.located.at("topology").empty()) return "";  // its file is only named
+  return check_topology_of(algorithm, settings.topology);
+}
+
+void check_device(const Settings& settings) {
+  if (!settings.on_device) return;
+  REQUIRE(!settings.algorithm_file, "--device cuda: an algorithm in Python runs on the host only");
+  REQUIRE(!settings.is_quadratics, "--device cuda computes in float32; quadratics are in double and stay on the host");
+}
+
+/// Throws if the run's products would not have the precision of --precision.
+void check_precision(const Settings& settings) {
+  const Options& options = settings.options;
+  const std::string &precision = options.text("precision"), &kernels = options.text("kernels");
+  if (precision == "fp32") return;
+  REQUIRE(settings.on_device, "--precision {} requires --device cuda; the host supports fp32", precision);
+  REQUIRE(settings.has_images, "--precision {} applies to layers; {} has none", precision, options.text("model"));
+  REQUIRE(kernels != "ref", "--precision {} does not apply to --kernels ref, which computes on the host", precision);
+  REQUIRE(precision == "tf32" || !(settings.task || settings.kernels.vendor),
+          "--precision {} is not available in {}; use fp32 or tf32", precision, settings.task ? "PyTorch" : "cuDNN");
+  for (const auto& pinned : settings.kernels.ideas) {
+    const std::vector<std::string>& ideas = device::operations().at(pinned.first).ideas;
+    REQUIRE(std::find(ideas.begin(), ideas.end(), precision) == ideas.end(),
+            "--precision {} and --kernels {} both choose the version of {}", precision, kernels, pinned.first);
+  }
+}
+
+/// Rejects the options that need images or layers.
+void check_without_images(const Settings& settings, const AlgorithmEntry& algorithm) {
+  const Options& options = settings.options;
+  const std::string& model = options.text("model");
+  REQUIRE(options.text("init") != "pytorch", "--init pytorch initialises layers; {} has none", model);
+  REQUIRE(options.text("norm") == "none", "--norm {} normalises layers; {} has none", options.text("norm"), model);
+  REQUIRE(options.text("pixels") == "standard", "--pixels {} scales images; {} has none", options.text("pixels"),
+          model);
+  REQUIRE(!algorithm.sends_samples, "{} works on images; {} has none", algorithm.name, model);
+  REQUIRE(!settings.augmentation.any(), "--augment {} changes images; {} has none", options.text("augment"), model);
+  REQUIRE(options.text("skew") == "iid", "--skew {} splits images; {} has none", options.text("skew"), model);
+}
+
+void check_quadratics(const Settings& settings) {
+  const Options& options = settings.options;
+  REQUIRE(options.is_default("batch"), "each worker of quadratics has one function, so omit --batch {}",
+          options.text("batch"));
+  REQUIRE(options.is_default("eval-samples") || options.integer("eval-samples") >= settings.workers,
+          "quadratics are evaluated on all {} functions, so omit --eval-samples {}", settings.workers,
+          options.text("eval-samples"));
+  REQUIRE(settings.holdout == 0, "--holdout {} takes samples from training; every function of quadratics is needed",
+          settings.holdout);
+}
+
+/// Throws where neither groups nor labels tell which test samples are like a worker's.
+void check_own_test_samples(const Options& options, const Settings& settings) {
+  const std::string &skew = options.text("skew"), &dataset = options.text("dataset");
+  REQUIRE(settings.has_images, "--eval-own deals test samples by group or label; {} has neither",
+          options.text("model"));
+  REQUIRE(!skew.starts_with("similar"),
+          "--eval-own adds nothing to --skew {}, which scores each worker on its own samples", skew);
+  REQUIRE(!dataset.starts_with("collaboration"),
+          "--eval-own adds nothing to --dataset {}, which scores each worker on its own samples", dataset);
+  REQUIRE(!partitions::FeatureSkew(skew, settings.workers, 0).any(),
+          "--eval-own does not apply to --skew {}, which changes no test image", skew);
+}
+
+void check_gossip_after_training(const Settings& settings, const AlgorithmEntry& algorithm) {
+  const Options& options = settings.options;
+  REQUIRE(settings.has_images, "--eval-gossip {} records an accuracy; {} has none", settings.eval_gossip,
+          options.text("model"));
+  REQUIRE(algorithm.runs_on != no_edges, "--eval-gossip {} needs links; {} has none", settings.eval_gossip,
+          algorithm.name);
+  REQUIRE(settings.topology.has_weights(), "--eval-gossip {} needs mixing weights; {} has none", settings.eval_gossip,
+          options.text("topology"));
+  const int64_t edges = settings.topology.graph(0).edge_count();
+  REQUIRE(edges <= topology::kMostEdges, "--eval-gossip {} needs a graph of at most {} edges; {} of {} workers has {}",
+          settings.eval_gossip, topology::kMostEdges, options.text("topology"), settings.workers, edges);
+}
+
+void check_evaluation(const Settings& settings, const AlgorithmEntry& algorithm) {
+  const Options& options = settings.options;
+  REQUIRE(!settings.eval_seconds || settings.eval_full <= 1,
+          "--eval-full {} needs to know the last evaluations in advance, which --eval-every {} does not; use 0 or 1",
+          settings.eval_full, options.text("eval-every"));
+  REQUIRE(options.text("eval-point") != "before_mixing" || algorithm.before_mixing,
+          "--eval-point before_mixing: {} keeps no model between a local step and mixing; {} do", algorithm.name,
+          algorithms_with(&AlgorithmEntry::before_mixing));
+  if (settings.eval_gossip > 0) check_gossip_after_training(settings, algorithm);
+  if (settings.eval_own) check_own_test_samples(options, settings);
+  REQUIRE(!settings.stop_at || settings.is_quadratics,
+          "--stop-at {} is for quadratics, whose optimum is known, not for {}", options.text("stop-at"),
+          options.text("model"));
+}
+
+void check_message_loss(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  const Options& options = settings.options;
+  REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
+          "--drop {}: {} has no rule for lost messages; these algorithms have one: {}", options.text("drop"),
+          algorithm.entry.name, algorithms_with(&AlgorithmEntry::tolerates_message_loss));
+}
+
+/// Whether every edge has its reverse, with the same mixing weight.
+bool is_undirected(const topology::Topology& topology) {
+  if (topology.name == "complete") return true;  // without building its edges
+  if (!std::ranges::all_of(topology.graphs, &topology::Graph::is_symmetric)) return false;
+  if (!topology.has_weights()) return true;
+  for (int phase = 0; phase < topology.period; ++phase)
+    for (int lane = 0; lane < topology.lanes; ++lane)
+      if (!topology::has_symmetric_weights(topology.mixing(phase, lane))) return false;
+  return true;
+}
+
+/// Checks who takes part: --absence, and the `fraction` of a federated algorithm.
+void check_participation(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  const std::string& absence = settings.options.text("absence");
+  const bool samples = algorithm.parameters.has("fraction") && algorithm.parameters.number("fraction") < 1;
+  REQUIRE(!samples || !algorithm.below, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
+          algorithm.parameters.spelling());
+  REQUIRE(!settings.hyper.has_partial_rounds || settings.options.text("all-reduce") != "library",
+          "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
+  if (absence == "none") return;
+  REQUIRE(algorithm.entry.tolerates_absence,
+          "--absence {}: {} has no rule for absent workers; these algorithms have one: {}", absence,
+          algorithm.entry.name, algorithms_with(&AlgorithmEntry::tolerates_absence));
+  REQUIRE(is_undirected(settings.topology),
+          "--absence {} keeps the mean model only on undirected graphs with symmetric weights, which {} is not",
+          absence, settings.topology.name);
+}
+
+void check_mean_route(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  const Options& options = settings.options;
+  REQUIRE(options.is_default("mean-route") || takes_exact_means(settings),
+          "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
+          settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
+  REQUIRE(!settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::hub,
+          "--mean-route {} needs all workers in every round; rounds of some go through a hub",
+          options.text("mean-route"));
+}
+
+void check_network(const Options& options) {
+  const std::string& name = options.text("network");
+  if (name == "none") return;
+  for (const char* option : {"latency", "bandwidth"})
+    REQUIRE(options.is_default(option), "--{} {} does not apply to --network {}, which has its own", option,
+            options.text(option), name);
+}
+
+/// Returns a warning if the bits depend on the ranks.
+std::string check_all_reduce(const Options& options, const ChosenAlgorithm& algorithm) {
+  if (options.text("all-reduce") != "library") return "";
+  const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
+  REQUIRE(averaging.uses_all_reduce, "--all-reduce library: {} does not average by all-reduce; {} do", averaging.name,
+          algorithms_with(&AlgorithmEntry::uses_all_reduce));
+  REQUIRE(options.text("codec") == "none", "--all-reduce library cannot sum the messages of --codec {}",
+          options.text("codec"));
+  return "--all-reduce library does not give the same bits on other rank counts";
+}
+
+}  // namespace
+
+void check_typed_options(const Options& options, const std::string& data) {
+  const std::optional<PythonFile> task = parse_python_file(options.text("model"));
+  REQUIRE(task || options.text("dataset") != kOwn, "--dataset {} requires --task", kOwn);
+  if (task) check_task(*task, options);
+  REQUIRE(!std::filesystem::is_regular_file(data),
+          "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
+  check_names(options);
+  check_ranges(options);
+  REQUIRE(options.text("optimizer") == "sgd" || options.is_default("momentum-kind"),
+          "--momentum-kind {} requires --optimizer sgd", options.text("momentum-kind"));
+}
+
+std::string check_combinations(const Settings& settings) {
+  const Options& options = settings.options;
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  check_model_and_dataset(settings);
+  check_rejections(options, algorithm);
+  const std::string of_codec = check_codec(settings, algorithm.entry);
+  const std::string of_graph = check_graph(settings, algorithm);
+  check_device(settings);
+  check_precision(settings);
+  exchange::require_transport(options.text("exchange"), settings.on_device);
+  if (!settings.has_images) check_without_images(settings, algorithm.entry);
+  if (settings.is_quadratics) check_quadratics(settings);
+  check_evaluation(settings, algorithm.entry);
+  check_message_loss(settings, algorithm);
+  check_participation(settings, algorithm);
+  check_mean_route(settings, algorithm);
+  check_network(options);
+  const std::string of_all_reduce = check_all_reduce(options, algorithm);
+
+  std::vector<std::string> warnings = {of_graph, of_codec, of_all_reduce};
+  std::erase(warnings, "");
+  return fmt::format("{}", fmt::join(warnings, "; "));
+}
+
+}  // namespace skewbench::train

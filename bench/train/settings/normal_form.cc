@@ -1,0 +1,110 @@
+#include "bench/train/settings/normal_form.h"
+
+#include <filesystem>
+
+#include "bench/train/algorithms/algorithm.h"
+#include "bench/train/models/models.h"
+#include "bench/train/tasks/pca.h"
+#include "bench/train/tasks/quadratics.h"
+#include "comm/topology/families.h"
+#include "partitions/value_name.h"
+
+namespace skewbench::train {
+namespace {
+
+void reset_option(Options& options, const char* name) { options.set(name, Options().text(name)); }
+
+/// quadratics and pca are both dataset and model. Either option is enough if the other has its default.
+void pair_dataset_and_model(Options& options) {
+  for (const char* both : {"quadratics", "pca"}) {
+    if (split_argument(options.text("dataset")).name == both && options.is_default("model")) options.set("model", both);
+    if (split_argument(options.text("model")).name == both && options.is_default("dataset"))
+      options.set("dataset", both);
+  }
+}
+
+void replace_synonyms(Options& options) {
+  if (options.text("device") == "cuda" && options.text("kernels") == "hand") options.set("kernels", "auto");
+  if (options.text("exchange") == "neighbors") options.set("exchange", "neighbours");
+  if (options.text("topology") == "base:2") options.set("topology", "base");
+  options.set("topology", topology::with_explicit_seed(options.text("topology")));
+  if (options.text("norm") == "group:2") options.set("norm", "group");
+}
+
+/// If `option` names a Python file, makes it do so by content, and returns the name with the file's path.
+std::optional<PythonFile> locate_python_file(const char* option, Options& options, const std::string& data,
+                                             bool is_only_named) {
+  std::optional<PythonFile> name = parse_python_file(options.text(option));
+  if (!name) return {};
+  const partitions::NamedValue file =
+      partitions::name_by_content("file:" + name->file + name->digits, data, is_only_named);
+  options.set(option, std::filesystem::path(split_argument(file.name).argument).filename().string() + name->arguments);
+  if (!file.located.empty()) name->file = split_argument(file.located).argument;
+  return name;
+}
+
+void name_files_by_content(NormalForm& form, const std::string& data, bool is_only_named) {
+  form.task = locate_python_file("model", form.options, data, is_only_named);
+  for (const char* name : {"dataset", "topology", "skew", "init", "network", "absence"}) {
+    const partitions::NamedValue value = partitions::name_by_content(form.options.text(name), data, is_only_named);
+    form.options.set(name, value.name);
+    form.located[name] = value.located;
+  }
+  form.algorithm_file = locate_python_file("algorithm", form.options, data, is_only_named);
+}
+
+/// Sorts the parameters of the dataset, and omits those that have their default.
+void spell_dataset(Options& options) {
+  const auto [dataset, parameters, has_parameters] = split_argument(options.text("dataset"));
+  if (dataset == "quadratics")
+    options.set("dataset", Parameters(dataset, quadratics_parameters(), parameters).spelling());
+  if (dataset == "pca") options.set("dataset", Parameters(dataset, pca_parameters(), parameters).spelling());
+}
+
+/// Does the same for the algorithm and the codec.
+void spell_algorithm_and_codec(Options& options) {
+  options.set("algorithm", find_algorithm(options.text("algorithm")).parameters.spelling());
+  options.set("codec", codec::Choice(options.text("codec")).spelling());
+}
+
+bool model_has_norms(const std::string& model) {
+  return model != "quadratics" && model != "pca" && find_model(model).has_norms;
+}
+
+void drop_options_without_effect(Options& options) {
+  if (options.text("model") == "quadratics" && options.text("batch") == "1") reset_option(options, "batch");
+  if (options.is_default("norm") && !model_has_norms(options.text("model"))) options.set("norm", "none");
+  if (options.number("momentum") == 0) reset_option(options, "momentum-kind");
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  const std::string objection = check_codec_of(algorithm.entry, codec::Choice(options.text("codec")));
+  if (objection.empty()) options.set("as-published", "false");
+}
+
+/// Replaces the ring for algorithms that use only a part of it. RelaySum runs on a spanning tree. That of a ring is a
+/// chain; other graphs have several kinds, so there the user must choose.
+void substitute_for_ring(NormalForm& form) {
+  if (form.options.text("topology") != "ring") return;
+  const ChosenAlgorithm algorithm = find_algorithm(form.options.text("algorithm"));
+  if (algorithm.entry.runs_on != trees && algorithm.entry.runs_on != no_edges) return;
+  const std::string part = algorithm.entry.runs_on == trees ? "chain" : "none";
+  form.options.set("topology", part);
+  form.located["topology"] = part;
+  form.choices.push_back(
+      fmt::format("Chosen: --topology {}, the part of the ring that {} uses.", part, algorithm.entry.name));
+}
+
+}  // namespace
+
+NormalForm normal_form_of(Options options, const std::string& data, bool is_only_named) {
+  NormalForm form{std::move(options)};
+  pair_dataset_and_model(form.options);
+  spell_dataset(form.options);
+  replace_synonyms(form.options);
+  name_files_by_content(form, data, is_only_named);
+  spell_algorithm_and_codec(form.options);
+  drop_options_without_effect(form.options);
+  substitute_for_ring(form);
+  return form;
+}
+
+}  // namespace skewbench::train

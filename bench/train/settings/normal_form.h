@@ -1,0 +1,25 @@
+// Rewrites options so that each case has exactly one string.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "bench/train/settings/options.h"
+#include "bench/train/settings/python_file.h"
+
+namespace skewbench::train {
+
+/// Options without synonyms, whose files are named by their content.
+struct NormalForm {
+  Options options;
+  std::map<std::string, std::string> located{};        ///< the options that may name a file, with its path
+  std::optional<PythonFile> task{}, algorithm_file{};  ///< with their paths
+  std::vector<std::string> choices{};                  ///< sentences for the log
+};
+
+/// Takes the arguments of check_options(). Throws for a value that cannot be parsed, and for a missing file.
+NormalForm normal_form_of(Options options, const std::string& data, bool is_only_named);
+
+}  // namespace skewbench::train
