@@ -16,12 +16,13 @@ namespace skewbench::train {
 class CaseRunner {
  public:
   virtual ~CaseRunner() = default;
-  virtual bool begin_step() = 0;  ///< Collective. Prepares the next step, or returns false if the run is over.
+  /// Collective. Prepares the next step, or returns false if the run is over.
+  virtual bool begin_step() = 0;
   virtual Algorithm& algorithm() = 0;
-  virtual void
-  end_step() = 0;  ///< Collective. Checks for divergence, evaluates and writes a checkpoint, each when due.
-  virtual const std::string& verdict()
-      const = 0;  ///< PASSED, DIVERGED, or STOPPED (on request). Empty until the run is over.
+  /// Collective. Checks for divergence, evaluates and writes a checkpoint, each when due.
+  virtual void end_step() = 0;
+  /// PASSED, DIVERGED, or STOPPED (on request). Empty until the run is over.
+  virtual const std::string& verdict() const = 0;
 };
 
 /// Collective. Starts a case that writes `out` (NAME.h5), or resumes it from its checkpoint. The arguments must outlive it.

@@ -1,0 +1,114 @@
+#include "bench/train/run/loaded_case.h"
+
+#include <fmt/ranges.h>
+
+#include "bench/train/results/build_hash.h"
+#include "bench/train/results/topology_facts.h"
+#include "bench/train/results/user_sources.h"
+#include "bench/train/tasks/python_task.h"
+#include "kernels/device/device.h"
+#include "partitions/data_warnings.h"
+
+namespace skewbench::train {
+namespace {
+
+std::string joined_warnings(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform) {
+  std::vector<std::string> warnings = partitions::data_warnings(dataset);
+  if (!settings.warning.empty()) warnings.push_back(settings.warning);
+  if (!platform.warning.empty()) warnings.push_back(platform.warning);
+  return fmt::format("{}", fmt::join(warnings, "; "));
+}
+
+template <class T>
+std::shared_ptr<Task<T>> task_of(const CaseData& data) {
+  if constexpr (std::is_same_v<T, float>)
+    return data.python;
+  else
+    return nullptr;
+}
+
+/// Collective. Each rank calls the user's task() by itself, so their results may differ.
+void require_same_task(const Settings& settings, const exchange::Communicator& communicator, uint64_t checksum,
+                       const char* what) {
+  REQUIRE(exchange::is_same_on_all_ranks(communicator, checksum),
+          "{} gives the ranks different {}; derive all randomness from data.seed", settings.task->file, what);
+}
+
+/// Collective.
+CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
+                           const exchange::Communicator& communicator) {
+  CaseData data;
+  const int local_rank =
+      settings.task ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() : 0;
+  exchange::agree(communicator, [&] {
+    exchange::Placement(settings.workers, communicator.size(), communicator.rank());
+    if (communicator.rank() == 0) require_startable(ResultPaths(out));
+    data = load_case(settings, local_rank);
+  });
+  if (data.python)
+    require_same_task(settings, communicator, std::hash<std::string>()(data_digits(data)), "modules or data");
+  return data;
+}
+
+/// Collective.
+template <class T>
+Platform find_platform(const LoadedCase<T>& run) {
+  const std::string device = run.trainer.queue() ? device::properties().name : "host";
+  TextPairs own = {{"device", device}, {"build", run.build}};
+  const PythonProcess* python = run.data.python ? &run.data.python->process() : run.trainer.algorithm().python();
+  if (python) {
+    own.emplace_back("python", python->python_version);
+    own.emplace_back("pytorch", python->pytorch_version);
+  }
+  return compare_platforms(run.communicator, own);
+}
+
+/// Throws if one step draws more samples than the data or the whole run has.
+template <class T>
+void check_size_of_step(const LoadedCase<T>& run) {
+  const Settings& settings = run.settings;
+  const SampleCount& samples = run.ctx.samples();
+  REQUIRE(settings.hyper.has_partial_rounds || samples.epoch_after(1) <= 1,
+          "{} workers with batches of {} need {} samples per step, but the training set has {}; lower --batch or "
+          "--workers",
+          settings.workers, settings.hyper.batch, settings.hyper.batch * settings.workers,
+          run.data.dataset.train.count);
+  REQUIRE(run.trainer.planned_steps() >= 1, "--epochs {} is less than one step; an epoch has {:g}",
+          settings.epochs.count, samples.steps_in(1));
+}
+
+}  // namespace
+
+std::string data_digits(const CaseData& data) {
+  return content_digits(data.dataset) + (data.python ? data.python->digits() : "");
+}
+
+template <class T>
+LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_path, const exchange::Communicator& ranks)
+    : settings(checked), communicator(ranks), out(result_path), data(load_on_all_ranks(settings, out, communicator)),
+      cores(harness::count_cores(communicator.handle(), settings.threads)),
+      build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
+      trainer(settings, data.dataset, data.partition, communicator, task_of<T>(data)) {
+  platform = find_platform(*this);
+  warning = joined_warnings(settings, data.dataset, platform);
+  if (data.python) require_same_task(settings, communicator, data.python->initial_checksum(), "initial parameters");
+  if (settings.preflight) {
+    const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));
+    preflight_report = preflight(settings, data.dataset, platform, out, ctx.exchange(), message_bytes);
+  }
+  exchange::agree(communicator, [&] {
+    check_size_of_step(*this);
+    if (communicator.rank() == 0) topology_texts = describe_topology(settings.topology);
+  });
+}
+
+template <class T>
+std::string LoadedCase<T>::user_sources(const std::string& earlier) const {
+  PythonProcess* of_task = data.python ? &data.python->process() : nullptr;
+  return gather_user_sources(communicator, {of_task, trainer.algorithm().python()}, earlier);
+}
+
+template struct LoadedCase<float>;
+template struct LoadedCase<double>;
+
+}  // namespace skewbench::train

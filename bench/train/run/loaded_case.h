@@ -1,0 +1,39 @@
+// A case that is ready for its first step: its data, its trainer, and the facts that the log and the result report.
+#pragma once
+
+#include <string>
+
+#include "bench/harness/environment.h"
+#include "bench/train/results/result_file.h"
+#include "bench/train/run/preflight.h"
+#include "bench/train/run/trainer.h"
+#include "bench/train/tasks/make_task.h"
+
+namespace skewbench::train {
+
+template <class T>
+struct LoadedCase {
+  /// Collective. If the case cannot run, all ranks throw. The references must outlive this object.
+  LoadedCase(const Settings& checked, const std::string& result_path, const exchange::Communicator& ranks);
+
+  /// Collective. Returns gather_user_sources() for the task and the algorithm.
+  std::string user_sources(const std::string& earlier = "") const;
+
+  const Settings& settings;
+  const exchange::Communicator& communicator;
+  const std::string out;  ///< NAME.h5
+  const CaseData data;
+  const harness::Cores cores;
+  const std::string build;  ///< the hash of the program's sources
+  Trainer<T> trainer;
+  Context<T>& ctx = trainer.context();
+  Platform platform;
+  std::string warning;  ///< about the data, the options and the platform, in one line
+  std::string preflight_report;
+  TextPairs topology_texts;  ///< on rank 0
+};
+
+/// Identifies what a run depends on besides its case string and the program.
+std::string data_digits(const CaseData& data);
+
+}  // namespace skewbench::train

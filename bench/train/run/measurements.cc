@@ -1,0 +1,109 @@
+#include "bench/train/run/measurements.h"
+
+#include <cmath>
+#include <limits>
+
+namespace skewbench::train {
+
+template <class T>
+Measurements<T>::Measurements(const LoadedCase<T>& run, const Timers& timers)
+    : settings_(run.settings), communicator_(run.communicator), ctx_(run.ctx), timers_(timers) {
+  exchange::agree(communicator_, [&] {
+    evaluator_ = std::make_unique<Evaluator<T>>(ctx_, run.data.dataset, settings_.eval_samples, settings_.eval_workers,
+                                                settings_.evaluated);
+    evaluator_->check_sample_counts(/*full=*/false);
+    if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
+    if (settings_.eval_own) own_scores_.emplace(settings_, run.data, ctx_);
+    if (settings_.eval_gossip > 0) add_gossip_column();
+  });
+}
+
+template <class T>
+void Measurements<T>::add_gossip_column() {
+  REQUIRE(ctx_.task().has_classes(), "--eval-gossip {} records an accuracy; {} has none", settings_.eval_gossip,
+          settings_.options.text("model"));
+  ctx_.record(
+      "accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
+      [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
+}
+
+template <class T>
+EvaluationRow Measurements<T>::take_row(int64_t step, bool full, bool is_last) {
+  EvaluationRow row;
+  row.step = step;
+  row.epoch = ctx_.samples().epoch_after(step);
+  row.full = full;
+  row.train_loss = mean_training_loss();
+  row.samples = ctx_.feed().samples_drawn();
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.samples, 1, MPI_INT64_T, MPI_SUM, communicator_.handle()));
+  score_models(row);
+  if (is_last && settings_.eval_gossip > 0)
+    after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
+  count_costs(row);
+  for (const auto& recorded : ctx_.recorded()) row.recorded.push_back(ctx_.collect(recorded.of));
+  return row;
+}
+
+template <class T>
+void Measurements<T>::skip_row(bool full, bool is_last) {
+  mean_training_loss();                     // starts the next row's sums
+  if (is_last) evaluator_->evaluate(full);  // a row does not say who is at chance level
+}
+
+template <class T>
+void Measurements<T>::score_models(EvaluationRow& row) {
+  const bool at_start = row.step == 0;
+  EvaluationNumbers numbers = evaluator_->evaluate(row.full, at_start);
+  row.evaluated_samples = numbers.evaluated_samples;
+  row.loss = std::move(numbers.loss);
+  row.accuracy = std::move(numbers.accuracy);
+  row.accuracy_top5 = std::move(numbers.accuracy_top5);
+  row.loss_of_average = numbers.loss_of_average;
+  row.accuracy_of_average = numbers.accuracy_of_average;
+  row.accuracy_by_class = std::move(numbers.accuracy_by_class);
+  row.consensus_distance = numbers.consensus_distance;
+  further_scores_ = evaluator_->describe_metrics();
+  if (!own_scores_) return;
+  if (!further_scores_.empty()) further_scores_ += ", ";
+  further_scores_ += own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models());
+}
+
+template <class T>
+void Measurements<T>::count_costs(EvaluationRow& row) {
+  row.payload_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
+  row.wire_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
+  timers_.gather_into(row);
+}
+
+template <class T>
+double Measurements<T>::mean_training_loss() {
+  double sum = 0, count = 0;
+  for (const double loss : ctx_.take_losses()) sum += loss;
+  for (const double batches : ctx_.take_counted_batches()) count += batches;
+  return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
+}
+
+template <class T>
+std::string Measurements<T>::first_divergence() const {
+  const int64_t workers = settings_.workers, none = std::numeric_limits<int64_t>::max();
+  const auto mine = ctx_.diverged();
+  int64_t first = mine ? mine->step * workers + mine->worker : none;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &first, 1, MPI_INT64_T, MPI_MIN, communicator_.handle()));
+  if (first == none) return "";
+  return fmt::format("the training loss of worker {} is not finite in step {}", first % workers, first / workers + 1);
+}
+
+template <class T>
+std::string Measurements<T>::why_not_finite(const EvaluationRow& row) const {
+  for (std::size_t k = 0; k < row.loss.size(); ++k)
+    if (!std::isfinite(row.loss[k]))
+      return fmt::format("the test loss of worker {} is not finite after step {}", evaluator_->evaluated_workers()[k],
+                         row.step);
+  if (std::isfinite(row.consensus_distance)) return "";
+  return fmt::format("a model that is not evaluated is not finite after step {}", row.step);
+}
+
+template class Measurements<float>;
+template class Measurements<double>;
+
+}  // namespace skewbench::train

@@ -1,0 +1,55 @@
+// Measures a run: the scores and costs in a row of its result, and whether it has diverged.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "bench/train/run/evaluation.h"
+#include "bench/train/run/loaded_case.h"
+#include "bench/train/run/own_scores.h"
+#include "bench/train/run/timers.h"
+
+namespace skewbench::train {
+
+template <class T>
+class Measurements {
+ public:
+  /// Collective. If the case cannot be evaluated, all ranks throw. The references must outlive this object.
+  Measurements(const LoadedCase<T>& run, const Timers& timers);
+  Measurements(const Measurements&) = delete;  // a recorded column refers to it
+
+  /// Collective. Evaluates the models after `step`, on the whole test set if `full`.
+  EvaluationRow take_row(int64_t step, bool full, bool is_last);
+  /// Collective. Replaces take_row() if an earlier attempt has written the row.
+  void skip_row(bool full, bool is_last);
+
+  /// Collective. Describes the first non-finite training loss of any worker. Empty if there is none.
+  std::string first_divergence() const;
+  /// Describes a model or a loss of the row that is not finite. Empty if there is none.
+  std::string why_not_finite(const EvaluationRow& row) const;
+
+  /// For the log: the task's metrics and the scores of --eval-own in the latest row. May be empty.
+  const std::string& further_scores() const { return further_scores_; }
+  /// For the log: which test samples are a worker's own. Empty without --eval-own.
+  std::string describe_own_samples() const { return own_scores_ ? own_scores_->description() : ""; }
+
+  Evaluator<T>& evaluator() { return *evaluator_; }
+
+ private:
+  void add_gossip_column();
+  void score_models(EvaluationRow& row);
+  void count_costs(EvaluationRow& row);
+  double mean_training_loss();
+
+  const Settings& settings_;
+  const exchange::Communicator& communicator_;
+  Context<T>& ctx_;
+  const Timers& timers_;
+  std::unique_ptr<Evaluator<T>> evaluator_;
+  std::optional<OwnScores<T>> own_scores_;
+  std::vector<double> after_gossip_;  // [worker]; empty before the last step
+  std::string further_scores_;
+};
+
+}  // namespace skewbench::train

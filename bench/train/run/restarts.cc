@@ -1,0 +1,54 @@
+#include "bench/train/run/restarts.h"
+
+#include <algorithm>
+
+#include "bench/train/step/agreed_error.h"
+#include "kernels/base/partial_file.h"
+#include "kernels/products/dnnl_version.h"
+
+namespace skewbench::train {
+
+Restarts::Restarts(const std::string& out, Checkpoints::Identity identity, const CheckpointRules& rules,
+                   const StateTable& state, const exchange::Communicator& communicator)
+    : state_(state), communicator_(communicator), checkpoints_(out, std::move(identity), rules, communicator),
+      past_(checkpoints_.read(state)) {}
+
+const EvaluationRow* Restarts::row_of(int64_t step) const {
+  const auto row = std::ranges::find(past_.rows, step, &EvaluationRow::step);
+  return row == past_.rows.end() ? nullptr : &*row;
+}
+
+void Restarts::announce(Progress& progress) const {
+  for (const std::string& warning : checkpoints_.warnings()) progress.say("WARNING: " + warning);
+  if (past_.costs.step > 0)
+    progress.say(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
+}
+
+void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& progress) {
+  Past past = past_;
+  past.costs.step = step;
+  timers.gather_into(past.costs);
+  if (!past.history.empty()) past.history += ", ";
+  past.history += fmt::format("{} ranks on {} with {} to step {}", communicator_.size(), host_name(),
+                              dnnl_support::instruction_set(), step);
+  const double start = MPI_Wtime();
+  const std::string error = checkpoints_.write(state_, std::move(past));
+  if (!error.empty() && is_end)
+    throw AgreedError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
+  if (!error.empty())
+    progress.say(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
+  else if (is_end)
+    progress.say(
+        fmt::format("stopped on request after step {}, with a checkpoint within {:.2g} s; repeat the command to resume",
+                    step, MPI_Wtime() - start));
+}
+
+void Restarts::remove_checkpoints() {
+  agreed([&] {
+    exchange::agree(communicator_, [&] {
+      if (communicator_.rank() == 0) checkpoints_.remove_all();
+    });
+  });
+}
+
+}  // namespace skewbench::train

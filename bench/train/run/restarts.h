@@ -1,0 +1,38 @@
+// Resumes a run from its checkpoint, and saves it for the next attempt. results/checkpoint.h has the files.
+#pragma once
+
+#include "bench/train/results/checkpoint.h"
+#include "bench/train/results/progress.h"
+#include "bench/train/run/timers.h"
+
+namespace skewbench::train {
+
+class Restarts {
+ public:
+  /// Collective. Loads the latest checkpoint of `out` into `state`, if there is one. All of the state must be declared
+  /// by now. The state and the communicator must outlive this object.
+  Restarts(const std::string& out, Checkpoints::Identity identity, const CheckpointRules& rules,
+           const StateTable& state, const exchange::Communicator& communicator);
+
+  /// Returns where this attempt began, and the rows of all attempts up to now.
+  const Past& past() const { return past_; }
+  void add_row(EvaluationRow row) { past_.rows.push_back(std::move(row)); }
+  /// Returns the row of a step, or null. An attempt that was killed may have left rows from after its checkpoint.
+  const EvaluationRow* row_of(int64_t step) const;
+
+  /// Says which checkpoint was loaded, and which were not.
+  void announce(Progress& progress) const;
+
+  Checkpoints::Demand demand(int64_t step) { return checkpoints_.demand(step); }  ///< collective
+  /// Collective. Writes a checkpoint. A failure is an error if the run ends here, and otherwise a warning.
+  void save(int64_t step, bool is_end, const Timers& timers, Progress& progress);
+  void remove_checkpoints();  ///< collective
+
+ private:
+  const StateTable& state_;
+  const exchange::Communicator& communicator_;
+  Checkpoints checkpoints_;
+  Past past_;
+};
+
+}  // namespace skewbench::train

@@ -1,0 +1,31 @@
+#include "bench/train/run/timers.h"
+
+namespace skewbench::train {
+namespace {
+
+/// Pairs each phase timer with its column in a row.
+constexpr std::pair<double exchange::PhaseSeconds::*, std::vector<double> EvaluationRow::*> kPhases[] = {
+    {&exchange::PhaseSeconds::compute, &EvaluationRow::seconds_compute},
+    {&exchange::PhaseSeconds::exchange, &EvaluationRow::seconds_exchange},
+    {&exchange::PhaseSeconds::wait, &EvaluationRow::seconds_wait},
+    {&exchange::PhaseSeconds::mix, &EvaluationRow::seconds_mix},
+    {&exchange::PhaseSeconds::evaluation, &EvaluationRow::seconds_evaluation}};
+
+}  // namespace
+
+void Timers::gather_into(EvaluationRow& row) const {
+  for (const auto& [phase, column] : kPhases) {
+    (row.*column).resize(static_cast<std::size_t>(communicator_.size()));
+    MPI_CALL(
+        MPI_Allgather(&(seconds_.*phase), 1, MPI_DOUBLE, (row.*column).data(), 1, MPI_DOUBLE, communicator_.handle()));
+  }
+  row.seconds_total = MPI_Wtime() - start_;
+}
+
+void Timers::restore(const EvaluationRow& row) {
+  for (const auto& [phase, column] : kPhases)
+    seconds_.*phase = (row.*column)[static_cast<std::size_t>(communicator_.rank())];
+  start_ = MPI_Wtime() - row.seconds_total;
+}
+
+}  // namespace skewbench::train

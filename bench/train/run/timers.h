@@ -1,0 +1,25 @@
+// The real seconds of a run, in total and by phase. They go on counting after a restart.
+#pragma once
+
+#include "bench/train/results/result_file.h"
+#include "bench/train/step/context.h"
+
+namespace skewbench::train {
+
+class Timers {
+ public:
+  /// The references must outlive this object.
+  Timers(exchange::PhaseSeconds& seconds, const exchange::Communicator& communicator)
+      : seconds_(seconds), communicator_(communicator) {}
+
+  void start() { start_ = MPI_Wtime(); }
+  void gather_into(EvaluationRow& row) const;  ///< Collective. Fills in the row's seconds.
+  void restore(const EvaluationRow& row);      ///< Goes on from the row's seconds.
+
+ private:
+  exchange::PhaseSeconds& seconds_;
+  const exchange::Communicator& communicator_;
+  double start_ = 0;
+};
+
+}  // namespace skewbench::train
