@@ -103,4 +103,9 @@ NamedValue name_by_content(const std::string& value, const std::string& folder, 
   return {fmt::format("file:{}@{}", path.filename().string(), digits), "file:" + path.string()};
 }
 
+std::string path_of_file(const std::string& value, const std::string& folder) {
+  const std::string typed = split_argument(value).argument;
+  return find_file(typed.substr(0, name_length(typed)), folder).string();
+}
+
 }  // namespace skewbench::partitions

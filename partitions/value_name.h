@@ -26,4 +26,7 @@ struct NamedValue {
 /// With `is_only_named`, a name with a checksum is accepted without accessing the file, and `located` is empty.
 NamedValue name_by_content(const std::string& value, const std::string& folder, bool is_only_named = false);
 
+/// Finds the file of `file:PATH` in the same way, without reading it.
+std::string path_of_file(const std::string& value, const std::string& folder);
+
 }  // namespace skewbench::partitions

@@ -92,11 +92,11 @@ int run(int argc, char** argv) {
   const exchange::Communicator communicator;
   try {
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
+    settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     if (!line.time_on.empty()) {
       fmt::print("{}", agreed([&] { return time_on_networks(settings, line.time_on, communicator); }));
       return 0;
     }
-    settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     settings.variant = line.variant;
     settings.save_model = line.save_model;
     settings.preflight = line.preflight;

@@ -164,6 +164,11 @@ class Training(TaskTest):
         }
         self.assert_like_our_network("feed", {**options, "skew": "rotation:90", "eval-gossip": "1"}, ranks=2)
 
+    def test_the_default_batch_runs_on_few_samples(self):
+        options = {name: value for name, value in OWN.items() if name not in ("batch", "workers")}
+        log = self.run_train(options | {"skew": "iid"}, 1, self.folder / "few.h5")
+        self.assertIn("NOTE: one step draws 512 samples, which is 6.1 epochs", log)
+
     def test_indices_with_a_holdout(self):
         self.assert_like_our_network("indices", {"holdout": "20", "pixels": "0..255-mean", "lr": "1e-6"})
 

@@ -63,18 +63,23 @@ Platform find_platform(const LoadedCase<T>& run) {
   return compare_platforms(run.communicator, own);
 }
 
-/// Throws if one step draws more samples than the data or the whole run has.
+/// Throws if one step draws more samples than the data or the whole run has. The default batch cannot give way to a
+/// task's data, because the case is named before the task runs. So that gets a note for the log instead.
 template <class T>
-void check_size_of_step(const LoadedCase<T>& run) {
+std::string check_size_of_step(const LoadedCase<T>& run) {
   const Settings& settings = run.settings;
   const SampleCount& samples = run.ctx.samples();
-  REQUIRE(settings.hyper.has_partial_rounds || samples.epoch_after(1) <= 1,
+  const bool fits_data = settings.hyper.has_partial_rounds || samples.epoch_after(1) <= 1;
+  if (fits_data && !run.trainer.is_shorter_than_a_step()) return "";
+  if (settings.task && settings.options.is_default("batch"))
+    return fmt::format("one step draws {} samples, which is {:.3g} epochs; a smaller --batch gives more steps",
+                       samples.after(1), samples.epoch_after(1));
+  REQUIRE(fits_data,
           "{} workers with batches of {} need {} samples per step, but the training set has {}; lower --batch or "
           "--workers",
           settings.workers, settings.hyper.batch, settings.hyper.batch * settings.workers,
           run.data.dataset.train.count);
-  REQUIRE(run.trainer.planned_steps() >= 1, "--epochs {} is less than one step; an epoch has {:g}",
-          settings.epochs.count, samples.steps_in(1));
+  fail("--epochs {} is less than one step; an epoch has {:g}", settings.epochs.count, samples.steps_in(1));
 }
 
 }  // namespace
@@ -97,7 +102,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
     preflight_report = preflight(settings, data.dataset, platform, out, ctx.exchange(), message_bytes);
   }
   exchange::agree(communicator, [&] {
-    check_size_of_step(*this);
+    note = check_size_of_step(*this);
     if (communicator.rank() == 0) topology_texts = describe_topology(settings.topology);
   });
 }

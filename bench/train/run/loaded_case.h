@@ -29,6 +29,7 @@ struct LoadedCase {
   Context<T>& ctx = trainer.context();
   Platform platform;
   std::string warning;  ///< about the data, the options and the platform, in one line
+  std::string note;     ///< about a batch that is large for the data; usually empty
   std::string preflight_report;
   TextPairs topology_texts;  ///< on rank 0
 };

@@ -61,6 +61,7 @@ void log_opening(Progress& progress, const LoadedCase<T>& run, const std::string
   if (!settings.initial_model.empty())
     progress.say("all workers start from the averaged model of " + settings.initial_model);
   if (!run.warning.empty()) progress.say("WARNING: " + run.warning);
+  if (!run.note.empty()) progress.say("NOTE: " + run.note);
   if (run.data.python)
     for (const std::string& note : run.data.python->notes()) progress.say("NOTE: " + note);
   if (const std::string note = run.trainer.algorithm().note(); !note.empty()) progress.say("NOTE: " + note);

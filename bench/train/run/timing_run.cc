@@ -1,5 +1,6 @@
 #include "bench/train/run/timing_run.h"
 
+#include "bench/train/results/progress.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"
@@ -36,14 +37,18 @@ struct Stretch {
   std::vector<exchange::VirtualClock::Event> events{};
 };
 
-std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& trainer) {
+std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& trainer, Progress& progress) {
   Context<float>& ctx = trainer.context();
   std::vector<Stretch> stretches;
   int64_t step = 0;
+  progress.begin(step, trainer.planned_steps(), /*counts_steps=*/true, progress.seconds());
   for (const int64_t last_step : trainer.evaluation_steps()) {
     Stretch& stretch = stretches.emplace_back(Stretch{last_step});
     ctx.clock().record_into(&stretch.events);
-    for (; step < last_step; ++step) trainer.step(ctx.samples().epoch_after(step));
+    for (; step < last_step; ++step) {
+      trainer.step(ctx.samples().epoch_after(step));
+      progress.step(step + 1);
+    }
     ctx.clock().record_into(nullptr);
     REQUIRE(ctx.exchange().has_fixed_lengths(),
             "--time-on needs messages of fixed sizes, which {} does not have; train it with --network",
@@ -55,18 +60,16 @@ std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& 
   return stretches;
 }
 
-}  // namespace
-
-std::string time_on_networks(const Settings& settings, const std::vector<std::string>& networks,
-                             const exchange::Communicator& communicator) {
+/// Throws unless one run without gradients gives the times on all networks.
+void check_can_be_timed(const Settings& settings, const exchange::Communicator& communicator) {
   REQUIRE(communicator.size() == 1, "--time-on runs on one rank, not on {}", communicator.size());
   REQUIRE(
       !settings.task && !settings.algorithm_file && !settings.stream && !settings.is_quadratics && !settings.on_device,
       "--time-on takes a built-in network and algorithm, on the host and without --stream; train this case with "
       "--network");
   for (const char* option : {"latency", "bandwidth", "network"})
-    REQUIRE(settings.options.text(option) == Options().text(option),
-            "the networks of --time-on have their own links, so omit --{} {}", option, settings.options.text(option));
+    REQUIRE(settings.options.is_default(option), "the networks of --time-on have their own links, so omit --{} {}",
+            option, settings.options.text(option));
   REQUIRE(!settings.eval_seconds,
           "--time-on needs the same evaluations on all networks, so give --eval-every in epochs or steps, not as {}",
           settings.options.text("eval-every"));
@@ -78,6 +81,16 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
           "--time-on does not apply to gossip with --absence {}; train it with --network",
           settings.options.text("absence"));
+}
+
+}  // namespace
+
+std::string time_on_networks(const Settings& settings, const std::vector<std::string>& networks,
+                             const exchange::Communicator& communicator) {
+  check_can_be_timed(settings, communicator);
+  Progress progress(stderr, /*is_active=*/true);
+  const ProgressTicker ticker(progress);
+  for (const std::string& choice : settings.choices) progress.say(choice);
   std::vector<exchange::Speeds> speeds;
   for (const std::string& name : networks) {
     const std::string located =
@@ -88,9 +101,10 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   const CaseData data = load_case(settings);
   const auto task = std::make_shared<ZeroGradients>(*make_task<float>(settings, data.dataset));
   Trainer<float> trainer(settings, data.dataset, data.partition, communicator, task);
-  REQUIRE(trainer.planned_steps() >= 1, "--epochs {} is less than one step", settings.epochs.count);
-  const std::vector<Stretch> stretches = record_stretches(settings, trainer);
+  REQUIRE(!trainer.is_shorter_than_a_step(), "--epochs {} is less than one step", settings.epochs.count);
+  const std::vector<Stretch> stretches = record_stretches(settings, trainer, progress);
 
+  progress.evaluating();
   std::string table = "network,mean_route,step,virtual_seconds,payload_bytes\n";
   for (std::size_t k = 0; k < networks.size(); ++k) {
     StateTable state(0, settings.workers);

@@ -28,7 +28,9 @@ class Trainer {
   double steps_in(const Duration& duration) const {
     return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count);
   }
-  int64_t planned_steps() const { return std::llround(steps_in(settings_.epochs)); }  ///< of --epochs
+  /// Those of --epochs, and at least one.
+  int64_t planned_steps() const { return std::max<int64_t>(1, std::llround(steps_in(settings_.epochs))); }
+  bool is_shorter_than_a_step() const { return std::llround(steps_in(settings_.epochs)) < 1; }
 
   /// Returns the steps after which the models are evaluated, ascending. With an interval in virtual seconds, only the last is known.
   std::vector<int64_t> evaluation_steps() const;

@@ -230,10 +230,10 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   std::set<std::string> named;
   for (const auto& [name, value] : given) {
     if (value == "true" && std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
+    named.insert(name);
     if (!line.options.all().contains(name)) continue;
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
     line.options.set(name, value);
-    named.insert(name);
   }
   if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"]);
   for (const char* name : {"cuda-graph", "cuda-streams"})

@@ -1,11 +1,25 @@
 """The driver's simulated networks: --network, --mean-route and --time-on."""
 
 import csv
+import os
+import select
+import subprocess
 
 import h5py
 
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.helpers import ALL_REDUCE, SMALL, TRAIN, RunTest, TrainTest, contents, small, words
+from skewbench.jobs.tests.train.helpers import (
+    ALL_REDUCE,
+    ENDLESS,
+    SECONDS,
+    SMALL,
+    TRAIN,
+    RunTest,
+    TrainTest,
+    contents,
+    small,
+    words,
+)
 
 RELAY = ("algorithm", "relaysgd"), ("topology", "double_binary_trees")
 EDGE = ("network", "edge")
@@ -47,6 +61,19 @@ class Times(RunTest):
             real = self.result(1, *method, EDGE)
             self.assertEqual([float(row["virtual_seconds"]) for row in rows], clocks(real)[1:].max(axis=1).tolist())
             self.assertEqual({row["mean_route"] for row in rows}, {route(real)})
+
+    def test_time_on_shows_its_progress_beside_the_table(self):
+        screen, terminal = os.openpty()
+        self.addCleanup(os.close, screen)
+        line = [TRAIN, *words(ENDLESS), "--time-on", "edge"]
+        with subprocess.Popen(line, env=launch.environment(), stdout=subprocess.PIPE, stderr=terminal) as process:
+            os.close(terminal)
+            shown = b""
+            while b" left" not in shown and select.select([screen], [], [], SECONDS)[0]:
+                shown += os.read(screen, 1000)
+            process.kill()
+            self.assertEqual(process.stdout.read(), b"")
+        self.assertRegex(shown.decode(), r"step \d+ of 4000000, [\d:]+ left")
 
     def test_time_on_finds_a_network_in_the_data_folder(self):
         (self.folder / "pair.csv").write_text("from,to,latency,bandwidth\na,b,1ms,1Gbit/s\n")

@@ -1,0 +1,36 @@
+#include "partitions/outline.h"
+
+#include <map>
+#include <set>
+
+#include "kernels/base/error.h"
+#include "partitions/loaders.h"
+#include "partitions/value_name.h"
+
+namespace skewbench::partitions {
+namespace {
+
+Outline outline_of_file(const std::string& path) {
+  static std::map<std::string, Outline> known;  // a sweep asks for each of its cases
+  if (known.contains(path)) return known[path];
+  const Dataset dataset = load_image_file(path, /*with_images=*/false);
+  const std::set<int64_t> classes(dataset.train.labels.begin(), dataset.train.labels.end());
+  const std::set<int64_t> groups(dataset.train.groups.begin(), dataset.train.groups.end());
+  known[path] = {dataset.shape.dims, dataset.train.count, std::ssize(classes), std::ssize(groups)};
+  return known[path];
+}
+
+}  // namespace
+
+Outline outline_of(const std::string& name, const std::string& folder) {
+  const NameWithArgument parts = split_argument(name);
+  if (parts.name == "synthetic") return outline_of_recipe(parts.has_argument ? parts.argument : kSyntheticRecipe);
+  if (parts.name == "file") return outline_of_file(path_of_file(name, folder));
+  if (name == "fashion_mnist") return {.dims = {28, 28, 1}, .samples = 60'000, .classes = 10};
+  if (name == "cifar10") return {.dims = {32, 32, 3}, .samples = 50'000, .classes = 10};
+  if (name == "cifar100") return {.dims = {32, 32, 3}, .samples = 50'000, .classes = 100};
+  if (name == "ag_news") return {.dims = {1, 4096, 1}, .samples = 120'000, .classes = 4};
+  fail("the sizes of the dataset '{}' are not known", name);
+}
+
+}  // namespace skewbench::partitions
