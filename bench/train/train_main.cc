@@ -80,10 +80,11 @@ int run(int argc, char** argv) {
     REQUIRE(!line.out.empty() || !line.time_on.empty(), "--out FILE.h5 is missing: it names the result file");
     REQUIRE(line.out.empty() || line.time_on.empty(), "--time-on writes no result, so omit --out {}", line.out);
   } catch (const Error& error) {
-    if (is_rank_zero())
+    if (is_rank_zero()) {
       fmt::print(stderr, "train: {}\n", error.what());
-    else
+    } else {
       sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
+    }
     return 1;
   }
 

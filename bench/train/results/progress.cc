@@ -178,7 +178,8 @@ void Progress::say_for_pasting(const std::string& text) {
 void Progress::begin(int64_t step, int64_t steps, bool counts_steps, double now) {
   const std::lock_guard lock(mutex_);
   phase_ = Phase::training;
-  first_step_ = step_ = step;
+  first_step_ = step;
+  step_ = step;
   steps_ = steps;
   counts_steps_ = counts_steps;
   began_ = now;
@@ -243,8 +244,8 @@ void Progress::participation(const RunDescription& run, const EvaluationRow& row
   std::vector<double> staleness = recorded_in(run, row, "staleness");
   std::string line = fmt::format("Shares of the updates: {:.3g} to {:.3g} %", 100 * std::ranges::min(shares),
                                  100 * std::ranges::max(shares));
-  std::erase_if(staleness,
-                [](double value) { return std::isnan(value); });  // workers that have delivered no update yet
+  // A worker that has delivered no update yet has no staleness.
+  std::erase_if(staleness, [](double value) { return std::isnan(value); });
   if (!staleness.empty())
     line += fmt::format("; staleness {:.1f} to {:.1f}", std::ranges::min(staleness), std::ranges::max(staleness));
   say(line + worst_and_best_class(row.accuracy_by_class));

@@ -1,4 +1,5 @@
-// The log of a run: a table with a row for each evaluation, within 80 columns. A terminal shows a progress bar below it.
+// The log of a run: a table with a row for each evaluation, within 80 columns.
+// A terminal shows a progress bar below it.
 #pragma once
 
 #include <chrono>
@@ -31,13 +32,14 @@ class Progress {
   void begin(int64_t step, int64_t steps, bool counts_steps, double now);
   void step(int64_t step);  ///< this step is done
   void evaluating();        ///< until the next step
-  void evaluation(const EvaluationRow& row,
-                  const std::string& metrics = "");  ///< prints its row, and `metrics` below it
-  /// Redraws the bar on a terminal. Elsewhere it prints a line after a silence of five seconds, or of a twentieth of a long run.
+  /// Prints its row, and `metrics` below it.
+  void evaluation(const EvaluationRow& row, const std::string& metrics = "");
+  /// Redraws the bar on a terminal. Elsewhere it prints a line after a silence of five seconds,
+  /// or of a twentieth of a long run.
   void refresh(double now);
 
-  /// Prints the range of the workers' shares of the updates and of their staleness, and the worst and the best class. It prints nothing
-  /// for a run that records no shares.
+  /// Prints the range of the workers' shares of the updates and of their staleness, and the worst and the best class.
+  /// It prints nothing for a run that records no shares.
   void participation(const RunDescription& run, const EvaluationRow& row);
   void result(const EvaluationRow& last);  ///< prints the outcome, bytes and speed of a run that has passed
   void file(const std::string& path);      ///< prints the result's file, and the command that reports it

@@ -120,7 +120,8 @@ TEST(Progress, ExtremeValuesAndLongTextsStayWithin80Columns) {
   row.step = 1'000'000'000;
   row.accuracy_of_average = kNan;
   row.loss = {1.234e300, 1.234e300, 1.234e300};
-  row.loss_of_average = row.consensus_distance = 1.234e-300;
+  row.loss_of_average = 1.234e-300;
+  row.consensus_distance = 1.234e-300;
   row.seconds_total = 999 * 3600;
   std::string words;
   for (int i = 0; i < 50; ++i) words += "metric 0.5, ";

@@ -85,7 +85,8 @@ class TypedCaseRunner : public CaseRunner {
   }
 
  private:
-  /// Collective. Returns how often the virtual time has passed the seconds of --eval-every, or 0 if it has another unit.
+  /// Collective. Returns how often the virtual time has passed the seconds of --eval-every,
+  /// or 0 if it has another unit.
   double elapsed_intervals() {
     if (!settings_.eval_seconds) return 0;
     return std::floor(run_.ctx.clock().latest(run_.communicator) / *settings_.eval_seconds);

@@ -1,4 +1,5 @@
-// Everything around the steps of a case: set-up, evaluations, checkpoints and the result file. The loop is in train_main.cc.
+// Everything around the steps of a case: set-up, evaluations, checkpoints and the result file.
+// The loop is in train_main.cc.
 #pragma once
 
 #include <memory>
@@ -25,7 +26,8 @@ class CaseRunner {
   virtual const std::string& verdict() const = 0;
 };
 
-/// Collective. Starts a case that writes `out` (NAME.h5), or resumes it from its checkpoint. The arguments must outlive it.
+/// Collective. Starts a case that writes `out` (NAME.h5), or resumes it from its checkpoint.
+/// The arguments must outlive it.
 std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::string& out,
                                        const std::string& command_line, const exchange::Communicator& communicator,
                                        Progress& progress, const CheckpointRules& rules = {});

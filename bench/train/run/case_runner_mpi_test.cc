@@ -114,7 +114,8 @@ TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
       if (data.dataset.test.workers[static_cast<std::size_t>(s)] != static_cast<int>(i)) continue;
       const Batch sample{1, data.dataset.test.sample(s, data.dataset.shape),
                          &data.dataset.test.labels[static_cast<std::size_t>(s)]};
-      correct += static_cast<double>(task->evaluate(outcome.x[k].data(), sample).correct), ++count;
+      correct += static_cast<double>(task->evaluate(outcome.x[k].data(), sample).correct);
+      ++count;
     }
     EXPECT_GT(count, 0);
     EXPECT_EQ(outcome.full.accuracy[i], correct / count);

@@ -17,7 +17,8 @@ namespace skewbench::train {
 
 namespace {
 
-// The ranks evaluate the mean model in blocks, round robin. A fixed block size keeps the sums independent of the rank count.
+// The ranks evaluate the mean model in blocks, round robin.
+// A fixed block size keeps the sums independent of the rank count.
 constexpr int64_t kBlock = 500;
 
 std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
@@ -34,7 +35,8 @@ void join_ranks(const exchange::Communicator& communicator, std::vector<Evaluati
                          MPI_BOR, communicator.handle()));
 }
 
-/// Divides each class's hits by its samples. All are NaN unless the hits add up to `correct`, which shows that the task has counted them.
+/// Divides each class's hits by its samples. All are NaN unless the hits add up to `correct`,
+/// which shows that the task has counted them.
 std::vector<double> accuracy_by_class(std::vector<double> hits, const Batch& samples, double correct) {
   if (hits.empty() || std::accumulate(hits.begin(), hits.end(), 0.0) != correct)
     return std::vector<double>(hits.size(), std::nan(""));

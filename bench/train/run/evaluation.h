@@ -14,19 +14,19 @@ namespace skewbench::train {
 
 struct EvaluationNumbers {
   int64_t evaluated_samples = 0;
-  std::vector<double> loss, accuracy,
-      accuracy_top5;  ///< per evaluated worker; accuracies are NaN for a task without classes
+  /// Per evaluated worker; accuracies are NaN for a task without classes.
+  std::vector<double> loss, accuracy, accuracy_top5;
   double loss_of_average = 0, accuracy_of_average = 0;
-  std::vector<double>
-      accuracy_by_class;  ///< of the averaged model; NaN for a class without samples, and if the task cannot tell
+  /// Of the averaged model; NaN for a class without samples, and if the task cannot tell.
+  std::vector<double> accuracy_by_class;
   std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
   std::array<double, kMaxMetrics> metrics_of_average{};
   std::vector<int> workers_at_chance;
   double consensus_distance = 0;  ///< sqrt(1/n sum_i |x_i - mean|^2) over the trainable parameters
 };
 
-/// Returns the steps after which the models are evaluated, in ascending order: every `interval` > 0 steps (may be a fraction), at most once
-/// per step, and after the last step.
+/// Returns the steps after which the models are evaluated, in ascending order:
+/// every `interval` > 0 steps (may be a fraction), at most once per step, and after the last step.
 std::vector<int64_t> evaluation_steps(double interval, int64_t steps);
 /// The same every so many `epochs`, if the steps draw unequal numbers of samples.
 std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs, int64_t steps);
@@ -34,8 +34,8 @@ std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs,
 template <class T>
 class Evaluator {
  public:
-  /// `samples` is the size of the class-balanced test subset. If there are more than `workers` workers, the seed selects that many.
-  /// `models` names the state vectors to evaluate. The references must outlive the evaluator.
+  /// `samples` is the size of the class-balanced test subset. If there are more than `workers` workers, the seed
+  /// selects that many. `models` names the state vectors to evaluate. The references must outlive the evaluator.
   Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers,
             const std::string& models = "x");
 
@@ -52,16 +52,17 @@ class Evaluator {
   /// Collective. Returns the mean of models(), as evaluate() scores it. It is valid until the next evaluation.
   const T* average_model();
 
-  /// Collective. Evaluates on the whole test set if `full`, otherwise on the subset. All ranks get the same result, and no bytes are
-  /// counted. If test samples are assigned to workers, each worker is evaluated on its own. `at_start` skips the averaging, because all
-  /// models are equal before the first step.
+  /// Collective. Evaluates on the whole test set if `full`, otherwise on the subset. All ranks get the same result,
+  /// and no bytes are counted. If test samples are assigned to workers, each worker is evaluated on its own.
+  /// `at_start` skips the averaging, because all models are equal before the first step.
   EvaluationNumbers evaluate(bool full, bool at_start = false);
 
-  /// Collective. Each worker's accuracy after `rounds` of gossip averaging from the topology's first phase on; NaN for workers that are
-  /// not evaluated. It works on copies of the models, loses no message and counts no byte.
+  /// Collective. Each worker's accuracy after `rounds` of gossip averaging from the topology's first phase on;
+  /// NaN for workers that are not evaluated. It works on copies of the models, loses no message and counts no byte.
   std::vector<double> accuracy_after_gossip(int64_t rounds, bool full);
 
-  /// Returns the task's metrics at the last evaluate(), for the log: the workers' mean, and the averaged model's value. May be empty.
+  /// Returns the task's metrics at the last evaluate(), for the log: the workers' mean, and the averaged model's value.
+  /// May be empty.
   std::string describe_metrics() const;
 
   /// Returns a warning if workers were at chance level in the last evaluate(). Otherwise it is empty.

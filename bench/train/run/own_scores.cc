@@ -21,7 +21,10 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
   samples_ = partitions::deal_alike(data.partition, kinds(train), kinds(test), settings.hyper.seed);
 
   int64_t dealt = 0, without = 0;
-  for (const std::vector<int64_t>& own : samples_) dealt += std::ssize(own), without += own.empty();
+  for (const std::vector<int64_t>& own : samples_) {
+    dealt += std::ssize(own);
+    without += own.empty();
+  }
   for (const std::vector<int64_t>& own : samples_) {
     const std::string reason = ctx.task().why_no_evaluation_of(std::ssize(own));
     REQUIRE(reason.empty(), "--eval-own: {}", reason);

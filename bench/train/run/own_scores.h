@@ -13,7 +13,8 @@ namespace skewbench::train {
 template <class T>
 class OwnScores {
  public:
-  /// Deals the test samples, and adds the columns recorded/own_*. Throws if no worker gets one. The references must outlive this object.
+  /// Deals the test samples, and adds the columns recorded/own_*. Throws if no worker gets one.
+  /// The references must outlive this object.
   OwnScores(const Settings& settings, const CaseData& data, Context<T>& ctx);
   OwnScores(const OwnScores&) = delete;  // the columns refer to it
 

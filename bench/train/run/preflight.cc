@@ -74,8 +74,8 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
   return free;
 }
 
-/// Times rounds on the case's graph for about a second, using a separate exchange. A ring stands in for a complete graph whose edges the
-/// algorithm does not use.
+/// Times rounds on the case's graph for about a second, using a separate exchange.
+/// A ring stands in for a complete graph whose edges the algorithm does not use.
 std::string time_rounds(const Settings& settings, const exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
   const exchange::Placement& placement = training.placement();
@@ -149,8 +149,8 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
   REQUIRE(platform.warning.empty(),
           "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, training.state().bytes(), communicator);
-  if (exchange::has_nccl() && settings.on_device &&
-      settings.options.text("exchange") == "auto") {  // auto would fall back silently
+  // --exchange auto would fall back silently.
+  if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {
     const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());
     REQUIRE(obstacle.empty(), "{}", obstacle);
   }

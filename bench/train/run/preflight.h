@@ -1,4 +1,5 @@
-// --preflight: checks before a long job that all ranks match and the disk has room, and measures the exchange bandwidth.
+// --preflight: checks before a long job that all ranks match and the disk has room,
+// and measures the exchange bandwidth.
 #pragma once
 
 #include <string>
@@ -13,20 +14,21 @@ namespace skewbench::train {
 
 /// The facts that decide the bits of a result besides its case and data, over all ranks.
 struct Platform {
-  std::vector<std::pair<std::string, std::string>>
-      facts;            ///< entries of `environment`; a value that differs lists its ranks
+  /// Entries of `environment`; a value that differs lists its ranks.
+  std::vector<std::pair<std::string, std::string>> facts;
   std::string warning;  ///< a sentence that names the differences, or empty
 };
 
-/// Collective. Compares the compiler, oneDNN, its instruction set, and the (name, value) pairs of `more`, which have the same names on all
-/// ranks.
+/// Collective. Compares the compiler, oneDNN, its instruction set, and the (name, value) pairs of `more`,
+/// which have the same names on all ranks.
 Platform compare_platforms(const exchange::Communicator& communicator,
                            std::vector<std::pair<std::string, std::string>> more);
 
-/// Collective; takes one to two seconds. Throws on every rank if a rank's program, data or platform differs from rank 0's, if ranks share a
-/// GPU under NCCL, or if the result and two checkpoints do not fit on the disk (quotas count only if the file system reports them). Returns
-/// a one-line report that includes the bandwidth on the case's graph with messages of `message_bytes`. The measurement uses a separate
-/// exchange, so it changes neither results nor byte counts.
+/// Collective; takes one to two seconds. Throws on every rank if a rank's program,
+/// data or platform differs from rank 0's, if ranks share a GPU under NCCL,
+/// or if the result and two checkpoints do not fit on the disk (quotas count only if the file system reports them).
+/// Returns a one-line report that includes the bandwidth on the case's graph with messages of `message_bytes`.
+/// The measurement uses a separate exchange, so it changes neither results nor byte counts.
 std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform,
                       const std::string& out, exchange::Exchange& training, int64_t message_bytes);
 

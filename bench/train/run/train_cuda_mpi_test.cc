@@ -1,5 +1,5 @@
-// Trains small networks for three steps on a device. Results must be bit-identical across rank counts and transports. They must equal the
-// host's with the reference kernels, and be close to the host's with the device kernels.
+// Trains small networks for three steps on a device. Results must be bit-identical across rank counts and transports.
+// They must equal the host's with the reference kernels, and be close to the host's with the device kernels.
 // ranks: 1 2 3
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>
@@ -32,7 +32,8 @@ std::string case_of(const std::string& model, const std::string& algorithm, cons
   return "train:" + model + "/" + algorithm + "/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1" + options;
 }
 
-// Only the gradients are computed on the host. Updates, mixing, messages and averages on the device must not change a bit.
+// Only the gradients are computed on the host. Updates, mixing, messages and averages on the device must not
+// change a bit.
 TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
   NEEDS_DEVICE();
   const exchange::Communicator& world = *exchange::test_communicator();
@@ -80,8 +81,8 @@ TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {
   const std::string text = case_of("synthetic:6x6x1,3,60,20/logistic/none", "none/n5/iid/no_communication",
                                    "/clip-norm=0.01/device=cuda/momentum=0/weight-decay=0");
   const Outcome got = train(parse_case(text), *exchange::test_communicator(), {.steps = 2, .evaluate = false});
-  for (std::size_t k = 0; k < got.x.size(); ++k)
-    EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);  // rates 0, 0.05
+  // The rates are 0 and 0.05.
+  for (std::size_t k = 0; k < got.x.size(); ++k) EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);
 }
 
 TEST(TrainCuda, CodecsMatchTheHost) {
@@ -113,7 +114,8 @@ TEST(TrainCuda, TheSameBitsOnAnyNumberOfRanks) {
 TEST(TrainCuda, IsCloseToTheHost) {
   NEEDS_DEVICE();
   const exchange::Communicator& world = *exchange::test_communicator();
-  // A device sums QG-Adam's norm in a different order. Adam divides by gradients, so both runs use the host's gradients.
+  // A device sums QG-Adam's norm in a different order.
+  // Adam divides by gradients, so both runs use the host's gradients.
   const std::array<const char*, 3> cases[] = {
       {"synthetic:6x6x1,3,60,20/mlp/none", "d_psgd", ""},
       {"synthetic:6x6x1,3,60,20/mlp/none", "qg_dsgdm_n", "/kernels=ref/optimizer=adam"},

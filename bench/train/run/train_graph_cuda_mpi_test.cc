@@ -1,5 +1,5 @@
-// CUDA graphs and several streams must save launches without changing a bit. The emulator interleaves the streams at random, so a missing
-// wait or shared scratch memory changes the result.
+// CUDA graphs and several streams must save launches without changing a bit.
+// The emulator interleaves the streams at random, so a missing wait or shared scratch memory changes the result.
 // ranks: 2
 // environment: SKEWBENCH_CUDA_CHECKS=0 SKEWBENCH_CUDA_ORDER=random:1
 #include <gtest/gtest.h>
@@ -93,7 +93,8 @@ void expect_graphs_to_follow_every_change(const device::Choice& choice) {
     net.finish();
     OnDevice graph(c, net, choice, true), plain(c, net, choice, false);
     for (OnDevice* on : {&graph, &plain}) on->network.set_micro_batch(4);
-    // Larger batches move the buffers. Those of 5 and 6 have two micro-batches, of which the first differs only in the loss's divisor.
+    // Larger batches move the buffers. Those of 5 and 6 have two micro-batches, of which the first differs only in
+    // the loss's divisor.
     const OnDevice::Call calls[] = {{},
                                     {.parameters = 1},
                                     {.gradient = 1},
@@ -117,7 +118,8 @@ void expect_streams_to_keep_the_bits(const std::string& model, const std::string
   Settings settings = parse_case("train:synthetic:" + model + "/" + algorithm +
                                  "/batch=2/device=cuda/eval-samples=2/lr=0.1/lr-schedule=warmup:2");
   const auto run = [&](int streams, bool graph) {
-    settings.cuda_streams = streams, settings.cuda_graph = graph;
+    settings.cuda_streams = streams;
+    settings.cuda_graph = graph;
     return train(settings, *exchange::test_communicator(), {.steps = 4, .evaluate = false});
   };
   const Outcome want = run(1, false), got = run(3, true);
@@ -130,8 +132,8 @@ TEST(GraphCuda, FollowsEveryChange) {
   expect_graphs_to_follow_every_change({});
 }
 
-// The reference waits for each gradient and passes the optimiser's options as kernel arguments. The emulator runs work as late as it may,
-// so the graphs read the wrong batch and rate if the host reuses a staging buffer too early.
+// The reference waits for each gradient and passes the optimiser's options as kernel arguments. The emulator runs work
+// as late as it may, so the graphs read the wrong batch and rate if the host reuses a staging buffer too early.
 TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
   NEEDS_DEVICE();
   const Case c{"logistic", "none", {8, 8, 3}};
@@ -139,7 +141,8 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
     OnDevice on(c, architecture_of(c), {}, uses_graphs);
     const sgd::DeviceLayout layout(on.network.layout());
     Buffer<float> moments(on.network.memory(), 4 * on.size);
-    on.run({.n = 5, .worker = 2}), on.run({.n = 9, .worker = 2});  // from here on, only staging buffers grow
+    on.run({.n = 5, .worker = 2});
+    on.run({.n = 9, .worker = 2});  // from here on, only staging buffers grow
     std::vector<double> losses(48);
     std::vector<device::Event> ends(losses.size());
     for (uint32_t i = 0; i < losses.size(); ++i) {
@@ -155,7 +158,8 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
       if (uses_graphs) {
         EXPECT_TRUE(on.network.enqueue_step(batch, gradient, update, losses[i]));
       } else {
-        on.network.enqueue_gradient(x, batch, gradient, losses[i]), on.network.settle();
+        on.network.enqueue_gradient(x, batch, gradient, losses[i]);
+        on.network.settle();
         device::run(on.network.memory(), update);
       }
       ends[i].record(on.queue.stream());
@@ -203,7 +207,10 @@ void expect_one_operation_per_worker(const std::string& algorithm) {
   const device::Queue::Counts before = queue.counts();
   std::map<device::Stream, int> launches;
   std::vector<uint64_t> operations;  // so far, after each graph launch
-  ctx.task().between_layers = [&] { ++launches[queue.stream()], operations.push_back(cuda_on_cpu::stream_operations); };
+  ctx.task().between_layers = [&] {
+    ++launches[queue.stream()];
+    operations.push_back(cuda_on_cpu::stream_operations);
+  };
   trainer.step(3);
   EXPECT_EQ(std::ssize(launches), kCudaStreams);
   EXPECT_EQ(queue.counts().captures, before.captures);

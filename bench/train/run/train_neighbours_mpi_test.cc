@@ -1,5 +1,5 @@
-// Training sends a graph's messages between hosts with MPI's neighbour collectives. MPI's profiling interface counts the calls, and makes
-// every two ranks a host of their own.
+// Training sends a graph's messages between hosts with MPI's neighbour collectives.
+// MPI's profiling interface counts the calls, and makes every two ranks a host of their own.
 // ranks: 3 5
 #include <gtest/gtest.h>
 

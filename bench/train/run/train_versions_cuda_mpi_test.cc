@@ -1,4 +1,5 @@
-// Trains one step with each kernel version of each operation, and compares it with the host's. The ranks divide up the versions.
+// Trains one step with each kernel version of each operation, and compares it with the host's.
+// The ranks divide up the versions.
 // ranks: 2
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>

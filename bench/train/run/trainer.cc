@@ -12,9 +12,9 @@
 namespace skewbench::train {
 namespace {
 
-/// Collective. Selects a GPU by the host-local rank (modulo the GPU count) and returns a queue with the chosen kernel versions, or null for
-/// --device host. If any rank cannot use its device or the requested library, all ranks throw the same error. Later errors from CUDA, NCCL
-/// and cuDNN include the rank and the case.
+/// Collective. Selects a GPU by the host-local rank (modulo the GPU count) and returns a queue with the chosen kernel
+/// versions, or null for --device host. If any rank cannot use its device or the requested library, all ranks throw
+/// the same error. Later errors from CUDA, NCCL and cuDNN include the rank and the case.
 std::unique_ptr<device::Queue> open_device(const Settings& settings, const exchange::Communicator& communicator) {
   if (!settings.on_device) return nullptr;
   error_context() =
@@ -41,8 +41,8 @@ std::unique_ptr<Arena> open_arena(const Settings& settings, const exchange::Comm
   return arena;
 }
 
-/// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory. The rest is left for
-/// what is allocated later: messages, workspaces, graphs and evaluations.
+/// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory.
+/// The rest is left for what is allocated later: messages, workspaces, graphs and evaluations.
 void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int ranks_on_host) {
   if (bytes_per_stream == 0) return;
   const int64_t budget = device::free_bytes() / 4 / ceil_div(ranks_on_host, device::count());
@@ -157,8 +157,8 @@ void Trainer<T>::record_samples() {
       });
 }
 
-/// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour, not in the past.
-/// Without any edges, it returns at the time of the latest worker.
+/// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour,
+/// not in the past. Without any edges, it returns at the time of the latest worker.
 template <class T>
 void Trainer<T>::set_clocks_of_returning_workers() {
   const int64_t step = ctx_->step();

@@ -1,4 +1,5 @@
-// Trainer builds and owns the objects that a training step uses: device, state, exchange, task, data feed and algorithm.
+// Trainer builds and owns the objects that a training step uses: device, state, exchange, task,
+// data feed and algorithm.
 #pragma once
 
 #include <memory>
@@ -12,17 +13,22 @@ namespace skewbench::train {
 template <class T>
 class Trainer {
  public:
-  /// Collective. If one rank fails, all ranks throw. The settings, dataset and communicator must outlive the trainer. `task` overrides the
-  /// task in the settings, for --task, tests and runs that share a task. A task that owns its memory() must outlive the trainer too.
+  /// Collective. If one rank fails, all ranks throw. The settings, dataset and communicator must outlive the trainer.
+  /// `task` overrides the task in the settings, for --task, tests and runs that share a task.
+  /// A task that owns its memory() must outlive the trainer too.
   Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
   /// Refuses a temporary communicator, which would be freed before the first step.
   Trainer(const Settings&, const partitions::Dataset&, const partitions::Partition&, const exchange::Communicator&&,
           std::shared_ptr<Task<T>> = nullptr) = delete;
 
-  /// Advances the step counter and sets the learning rate for `epoch`. Call algorithm().step() next, or step() to do both.
+  /// Advances the step counter and sets the learning rate for `epoch`.
+  /// Call algorithm().step() next, or step() to do both.
   void begin_step(double epoch);
-  void step(double epoch) { begin_step(epoch), algorithm_->step(); }
+  void step(double epoch) {
+    begin_step(epoch);
+    algorithm_->step();
+  }
 
   /// Not rounded.
   double steps_in(const Duration& duration) const {
@@ -32,13 +38,16 @@ class Trainer {
   int64_t planned_steps() const { return std::max<int64_t>(1, std::llround(steps_in(settings_.epochs))); }
   bool is_shorter_than_a_step() const { return std::llround(steps_in(settings_.epochs)) < 1; }
 
-  /// Returns the steps after which the models are evaluated, ascending. With an interval in virtual seconds, only the last is known.
+  /// Returns the steps after which the models are evaluated, ascending.
+  /// With an interval in virtual seconds, only the last is known.
   std::vector<int64_t> evaluation_steps() const;
 
-  /// Collective. Returns what the result of a run that has ended after `steps` should warn of. Some entries may be empty.
+  /// Collective. Returns what the result of a run that has ended after `steps` should warn of.
+  /// Some entries may be empty.
   std::vector<std::string> closing_warnings(int64_t steps);
 
-  /// Returns the route by which the exact mean of the models travels on that clock, such as "hub:3". Empty if the run takes none.
+  /// Returns the route by which the exact mean of the models travels on that clock, such as "hub:3".
+  /// Empty if the run takes none.
   std::string mean_route(exchange::VirtualClock& clock) const;
 
   Context<T>& context() { return *ctx_; }

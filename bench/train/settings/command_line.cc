@@ -18,11 +18,10 @@ namespace skewbench::train {
 namespace {
 
 /// A case stores this option as its model.
-const Option kTask = {
-    "task", "",
-    "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset defaults to own. With "
-    "--case, it says where the file is. See bench/python/README.md.",
-    kCommon};
+const Option kTask = {"task", "",
+                      "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset "
+                      "defaults to own. With --case, it says where the file is. See bench/python/README.md.",
+                      kCommon};
 
 const OptionGroup kExecution = {
     "Execution (not part of the case)",
@@ -138,7 +137,8 @@ std::string help_text(bool all) {
   return text;
 }
 
-/// Returns one line per name: kind, name and description, separated by tabs. Sweep files may set the options listed here.
+/// Returns one line per name: kind, name and description, separated by tabs.
+/// Sweep files may set the options listed here.
 std::string list_text() {
   std::string text;
   const auto add = [&](const char* kind, const auto& table) {
@@ -175,8 +175,8 @@ std::string list_text() {
 
 /// Returns the configuration that a result file would store, as lines of name, tab and value.
 std::string config_text(const Settings& settings) {
-  static std::map<std::pair<std::string, std::string>, std::string>
-      builds;  // cached, because a sweep has thousands of cases
+  // Cached, because a sweep has thousands of cases.
+  static std::map<std::pair<std::string, std::string>, std::string> builds;
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);

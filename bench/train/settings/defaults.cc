@@ -327,8 +327,8 @@ const Alias* find_method(const std::string& name) {
   return nullptr;
 }
 
-/// Sets the options that give a method from the literature, and counts them as named. Does nothing, and returns false, if the user has
-/// named one of them with another value.
+/// Sets the options that give a method from the literature, and counts them as named.
+/// Does nothing, and returns false, if the user has named one of them with another value.
 bool choose_method(const Alias& method, Options& options, std::set<std::string>& named) {
   const std::vector<std::string> words = split_at(' ', "--algorithm " + method.options);
   std::map<std::string, std::string> values;

@@ -54,8 +54,7 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
     } else {
       fail(
           "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR, "
-          "inverse:EPOCHS "
-          "and cosine, not '{}'",
+          "inverse:EPOCHS and cosine, not '{}'",
           part);
     }
   }

@@ -1,10 +1,12 @@
 // The learning rate schedule: `constant`, or a comma-separated list of these parts:
 //   warmup:EPOCHS        rises linearly from 0 to the base rate, step by step
-//   ramp:EPOCHS          the same, one step ahead, so that it starts above 0: (k + 1) / K of the base rate in step k of K
+//   ramp:EPOCHS          the same, one step ahead, so that it starts above 0:
+//                        (k + 1) / K of the base rate in step k of K
 //   decay:EPOCH:FACTOR   multiplies by FACTOR from that epoch on
 //   inverse:EPOCHS       divides by 1 + epoch / EPOCHS; gives gamma / k in step k if EPOCHS is the length of one step
-//   cosine               multiplies by (1 + cos(pi (k - W) / (K - W))) / 2 in step k >= W of a run of K steps, W of which warm up. This is
-//                        PyTorch's CosineAnnealingLR with T_max = K, and Hugging Face's get_cosine_schedule_with_warmup
+//   cosine               multiplies by (1 + cos(pi (k - W) / (K - W))) / 2 in step k >= W of a run of K steps,
+//                        W of which warm up. This is PyTorch's CosineAnnealingLR with T_max = K,
+//                        and Hugging Face's get_cosine_schedule_with_warmup
 // Each of these times may be given in steps instead: decay:5900steps:0.1 lowers the rate once 5,900 steps are done.
 #pragma once
 
@@ -30,10 +32,12 @@ class LearningRate {
   /// Throws if the rate is not positive or the schedule is malformed.
   LearningRate(double base, const std::string& schedule);
 
-  /// Returns the rate of a step, where epoch = step / steps_per_epoch. The first step of a warm-up has rate 0, as in epfml/relaysgd, which
-  /// evaluates its schedule before the step. Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
+  /// Returns the rate of a step, where epoch = step / steps_per_epoch.
+  /// The first step of a warm-up has rate 0, as in epfml/relaysgd, which evaluates its schedule before the step.
+  /// Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
   double at(double epoch, int64_t step = 0, double epochs_per_step = 0, int64_t steps = 0) const;
-  /// The same for a run whose steps may draw unequal numbers of samples. The cosine then follows the samples instead of the steps.
+  /// The same for a run whose steps may draw unequal numbers of samples.
+  /// The cosine then follows the samples instead of the steps.
   double at(double epoch, int64_t step, const SampleCount& samples, int64_t steps) const;
 
  private:

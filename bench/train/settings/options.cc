@@ -19,17 +19,15 @@ const std::vector<OptionGroup>& case_options() {
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
          "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch "
-         "(biases too) | "
-         "file:RESULT.h5 (every worker starts from the averaged model that --save-model has stored there)."},
+         "(biases too) | file:RESULT.h5 (every worker starts from the averaged model that --save-model has stored "
+         "there)."},
         {"pixels", "standard",
          "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean "
-         "training image) | "
-         "relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of torchvision's "
-         "networks)."},
+         "training image) | relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of "
+         "torchvision's networks)."},
         {"augment", "none",
          "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the "
-         "image, and mirrors). "
-         "Determined by seed, worker, sample and pass."},
+         "image, and mirrors). Determined by seed, worker, sample and pass."},
         {"running-stats", "local",
          "Batch norm's running statistics: local | mixed (exchanged like parameters) | frozen."}}},
       {"Communication",
@@ -51,12 +49,10 @@ const std::vector<OptionGroup>& case_options() {
          "this."},
         {"absence", "none",
          "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) "
-         "| FILE.csv (with "
-         "the columns worker,from,until)."},
+         "| FILE.csv (with the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
          "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is "
-         "nccl). library does not "
-         "give the same bits on other rank counts, and the result carries a warning."},
+         "nccl). library does not give the same bits on other rank counts, and the result carries a warning."},
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
        {{"epochs", "3", "Length of the run. May be a fraction, or steps: 11800steps.", kCommon},
@@ -64,10 +60,8 @@ const std::vector<OptionGroup>& case_options() {
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
          "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that "
-         "starts above 0), "
-         "decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 from the end of "
-         "the warm-up to the end "
-         "of the run). Times may be steps: decay:5900steps:0.1."},
+         "starts above 0), decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 "
+         "from the end of the warm-up to the end of the run). Times may be steps: decay:5900steps:0.1."},
         {"optimizer", "sgd", "Local optimiser: sgd | adam | adamw (beta1 is --momentum, beta2 is 0.999)."},
         {"momentum", "0.9", "Momentum of the local optimiser, or 0 for none."},
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
@@ -82,12 +76,10 @@ const std::vector<OptionGroup>& case_options() {
         {"device", "host", "Compute device: host (or cpu) | cuda (or gpu).", kCommon},
         {"kernels", "auto",
          "Kernel versions: auto (the device's defaults) | ref (reference loops on the host, accumulating in double). "
-         "On cuda also hand "
-         "(same as auto) | vendor (cuDNN where available) | hand:OPERATION=VERSION,..."},
+         "On cuda also hand (same as auto) | vendor (cuDNN where available) | hand:OPERATION=VERSION,..."},
         {"precision", "fp32",
          "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) "
-         "| 3xtf32 (three tf32 "
-         "products, close to fp32; not for cuDNN or --task)."}}},
+         "| 3xtf32 (three tf32 products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1", "Epochs between evaluations. May be a fraction, steps (50steps) or virtual seconds (30s)."},
         {"eval-samples", "2000", "Size of the class-balanced test subset for intermediate evaluations."},
@@ -99,8 +91,7 @@ const std::vector<OptionGroup>& case_options() {
          "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
         {"eval-own", "false",
          "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share "
-         "with its mix of "
-         "labels."},
+         "with its mix of labels."},
         {"holdout", "0",
          "Size of a class-balanced validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
@@ -115,16 +106,13 @@ const std::vector<OptionGroup>& case_options() {
          "Way of an exact mean: fastest | ring | tree | hub | hub:WORKER. Changes virtual times only."},
         {"latency", "0.0001",
          "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by "
-         "sender and "
-         "receiver."},
+         "sender and receiver."},
         {"bandwidth", "125000000",
          "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n "
-         "values have the latter on "
-         "the diagonal."},
+         "values have the latter on the diagonal."},
         {"stream", "none",
          "Samples that arrive at each worker per second, from 8 to 1024. Workers wait for their batches. Takes the "
-         "forms of --sample-time, "
-         "or the ScaDLES paper's uniform38, uniform300, normal64 or normal256."}}},
+         "forms of --sample-time, or the ScaDLES paper's uniform38, uniform300, normal64 or normal256."}}},
   };
   return table;
 }

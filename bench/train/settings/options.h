@@ -1,5 +1,5 @@
-// The options that define a case. The command line, the help, the case string and the result file's `config` group all read this table.
-// Defaults are defined nowhere else.
+// The options that define a case. The command line, the help, the case string and the result file's `config` group all
+// read this table. Defaults are defined nowhere else.
 #pragma once
 
 #include <map>
@@ -22,7 +22,8 @@ struct OptionGroup {
 };
 const std::vector<OptionGroup>& case_options();
 
-/// The value of every option, initially its default. Values are normalised: 1e-1 becomes 0.1, and FedAvg becomes fedavg.
+/// The value of every option, initially its default. Values are normalised: 1e-1 becomes 0.1,
+/// and FedAvg becomes fedavg.
 class Options {
  public:
   Options();

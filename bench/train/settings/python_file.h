@@ -1,4 +1,5 @@
-// The value of --task, or of --algorithm in Python: FILE.py[@DIGITS][:KEY=VALUE,...]. A case stores a task as its model.
+// The value of --task, or of --algorithm in Python: FILE.py[@DIGITS][:KEY=VALUE,...].
+// A case stores a task as its model.
 #pragma once
 
 #include <optional>

@@ -58,8 +58,9 @@ void pin(const std::string& wanted, device::Choice& choice) {
   if (!is_known) fail_unknown("operation of --kernels", name, known);
 }
 
-/// Parses "auto", "ref", and on a device "hand", "vendor" or "hand:conv2d_forward=register_tiles,group_norm=two_pass". A key is an
-/// operation, or a prefix that selects several. Throws for unknown operations and versions, and lists the known ones.
+/// Parses "auto", "ref", and on a device "hand", "vendor" or "hand:conv2d_forward=register_tiles,group_norm=two_pass".
+/// A key is an operation, or a prefix that selects several. Throws for unknown operations and versions,
+/// and lists the known ones.
 device::Choice parse_kernels(const std::string& text, bool on_device) {
   const auto [name, versions, has_versions] = split_argument(text);
   const std::vector<std::string> of_host = {"auto", "ref"}, of_device = {"auto", "ref", "hand", "vendor"};

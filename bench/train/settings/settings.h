@@ -14,7 +14,8 @@
 
 namespace skewbench::train {
 
-/// Chosen by reasoning, not measured: with the streams for messages, four stay within the 8 hardware queues that CUDA uses by default.
+/// Chosen by reasoning, not measured: with the streams for messages, four stay within the 8 hardware queues that CUDA
+/// uses by default.
 inline constexpr int kCudaStreams = 4;
 
 struct Settings {
@@ -58,9 +59,9 @@ struct Settings {
   std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
 };
 
-/// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it is loaded. Files in
-/// options are looked up in the folder `data` and hashed; only an edge list is also parsed. With `is_only_named`, a file whose hash is
-/// already given may be missing. Such settings identify a case but cannot be run.
+/// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it
+/// is loaded. Files in options are looked up in the folder `data` and hashed; only an edge list is also parsed. With
+/// `is_only_named`, a file whose hash is already given may be missing. Such settings identify a case but cannot be run.
 Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
 
 /// Returns the `config` group of a result: every option, and `task` if there is one.

@@ -50,14 +50,14 @@ TEST(CaseString, AllOptionsTogetherSortedByKey) {
   EXPECT_EQ(from_case_string(text), options);
   const std::string segments = "train:not-dataset/not-model/not-norm/not-topology/n12/not-skew/not-algorithm/seed12/";
   ASSERT_TRUE(text.starts_with(segments)) << text;
-  std::string last, rest = text.substr(segments.size()) + "/";
-  std::size_t keys = 0;
-  for (std::size_t slash; (slash = rest.find('/')) != std::string::npos; rest = rest.substr(slash + 1), ++keys) {
-    const std::string key = rest.substr(0, rest.find('='));
+  std::string last;
+  const std::vector<std::string> pairs = split_at('/', text.substr(segments.size()));
+  for (const std::string& pair : pairs) {
+    const std::string key = pair.substr(0, pair.find('='));
     EXPECT_LT(last, key);
     last = key;
   }
-  EXPECT_EQ(keys, kDefaults.all().size() - 8);
+  EXPECT_EQ(pairs.size(), kDefaults.all().size() - 8);
 }
 
 TEST(CaseString, ValuesMayContainColonsAndResembleSegments) {
