@@ -68,10 +68,13 @@ std::vector<std::string> split_at(char separator, const std::string& text) {
   return parts;
 }
 
+void require_no_slash(const std::string& name, const std::string& value) {
+  REQUIRE(value.find('/') == std::string::npos,
+          "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH", name, value);
+}
+
 std::string to_case_string(const Options& options) {
-  for (const auto& [name, value] : options.all())
-    REQUIRE(value.find('/') == std::string::npos,
-            "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH", name, value);
+  for (const auto& [name, value] : options.all()) require_no_slash(name, value);
   std::vector<std::string> parts;
   for (const Segment& segment : kSegments) parts.push_back(segment.mark + options.text(segment.option));
   const Options defaults;

@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
@@ -28,6 +29,8 @@ void check_named(const char* kind, const std::string& name, const std::vector<Na
 }
 
 void check_names(const Options& options) {
+  for (const char* name : {"dataset", "skew", "init"})
+    if (!options.text(name).starts_with("file:")) require_no_slash(name, options.text(name));
   if (!parse_python_file(options.text("model"))) check_named("model", options.text("model"), list_all_models());
   check_named("dataset", options.text("dataset"), list_all_datasets());
   check_named("mixing weights", options.text("weights"), topology::list_weights());

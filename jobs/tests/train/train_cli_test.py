@@ -260,6 +260,8 @@ class SpellingsAndDefaults(TrainTest):
     def test_a_default_gives_way_to_what_is_named(self):
         graph = self.folder / "Path.txt"
         graph.write_text("0 1\n1 2  # 7 8\n")
+        star = self.folder / "star.txt"
+        star.write_text("0 1\n0 2\n")
         for named, chosen in [
             ("--algorithm fedavg", "--topology complete"),
             ("--algorithm fedbuff", "--topology star"),
@@ -287,7 +289,7 @@ class SpellingsAndDefaults(TrainTest):
             ("--dataset cifar100 --skew classes:2", "--workers 50"),
             ("--skew label-mod --topology torus", "--workers 9"),
             ("--codec ternary --topology torus --as-published", "--algorithm choco"),
-            ("--codec ternary --topology binary_tree --workers 3", "--algorithm central_sgd"),
+            (f"--codec ternary --topology file:{star}", "--algorithm central_sgd"),
         ]:
             self.assertEqual(self.case(named), self.case(f"{named} {chosen}"))
 
