@@ -85,8 +85,7 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
   shape.assign(images.dims.begin() + 1, images.dims.end());
   REQUIRE(shape[0] > 4 || shape[1] <= 4 || shape[2] <= 4,
           "{} has the shape [{}], which looks like channels first: write images.transpose(0, 2, 3, 1) for [samples, "
-          "height, width, "
-          "channels], or swap height and width if there really are {} channels",
+          "height, width, channels], or swap height and width if there really are {} channels",
           images.name, fmt::join(images.dims, ", "), shape[2]);
   const Array labels = open_array(file, path, part + "/labels", {"samples"});
   REQUIRE(labels.dims[0] == images.dims[0], "{} has {} labels for {} images", labels.name, labels.dims[0],

@@ -240,8 +240,7 @@ std::string Choice::objection() const {
   if (is_contractive_) return "";
   return fmt::format(
       "codec {} is not contractive, so its accumulated error can grow and training can diverge; use sign, top_k, "
-      "random_k or "
-      "qsgd:estimate=contractive",
+      "random_k or qsgd:estimate=contractive",
       spelling());
 }
 

@@ -74,8 +74,7 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
     if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // only the first process prints the error
     fail(
         "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI, not the one this program "
-        "was "
-        "built with; use that MPI's own mpirun",
+        "was built with; use that MPI's own mpirun",
         launched, name);
   }
   const int ranks_here = Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size();

@@ -48,8 +48,7 @@ TEST(Watchdog, TimeoutReportsThePendingEdge) {
   };
   EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode),
               "watchdog_test: rank 1, step 412: worker 4 waits for worker 3 \\(edge 3 -> 4, 1048576 bytes missing\\), "
-              "for 0.* s: "
-              "timed out\n$");
+              "for 0.* s: timed out\n$");
 }
 
 TEST(Watchdog, TimesOutInAnMpiCall) {

@@ -89,8 +89,7 @@ const Registered<GradientTracking> gradient_tracking{
      .own_topology = "ring",
      .parameters = {{"form", "relaysgd", "relaysgd | qg | momentum",
                      "what is tracked: whole updates, gradients before momentum is applied, or the momentum (Momentum "
-                     "Tracking, Takezawa "
-                     "et al. 2023)"}},
+                     "Tracking, Takezawa et al. 2023)"}},
      .rejects = {{"optimizer", kOwnMomentum, "form=momentum"}, {"momentum-kind", kOwnMomentum, "form=momentum"}},
      .tolerates_message_loss = true}};
 

@@ -31,8 +31,7 @@ double SampleCount::steps_in(double epochs) const {
     const int64_t drawn = after(steps);
     REQUIRE(steps < kMostIdleSteps || drawn > after(steps - kMostIdleSteps),
             "no worker takes part in the {} steps from step {} on, so the run stays at epoch {:.3g} of {:g}; --absence "
-            "must leave a worker "
-            "present for a whole round",
+            "must leave a worker present for a whole round",
             kMostIdleSteps, steps - kMostIdleSteps, epoch_after(steps), epochs);
   }
   const auto reached =

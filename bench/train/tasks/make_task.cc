@@ -22,8 +22,7 @@ namespace {
 
 constexpr const char* kQuadraticsSentence =
     "one quadratic function per worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random, or from an HDF5 file with A, "
-    "b, x0 (--dataset "
-    "file:PATH --model quadratics)";
+    "b, x0 (--dataset file:PATH --model quadratics)";
 
 constexpr const char* kPcaSentence =
     "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - "

@@ -155,8 +155,7 @@ TEST(PtxParser, JumpTables) {
 TEST(PtxParser, VariablesAndTheirInitialValues) {
   const Module module = parse(
       ".global .align 4 .u32 counter;\n.const .align 8 .b8 table[2][3] = {1, 2, 255};\n.global .align 8 .u64 "
-      "pointers[3] = "
-      "{generic(counter), 0, counter+4};\n"
+      "pointers[3] = {generic(counter), 0, counter+4};\n"
       ".global .f32 real = 0f3FC00000;\n.extern .shared .align 16 .b8 dynamic[];\n.shared .align 4 .b8 fixed[64];\n",
       "k.ptx");
   const auto& v = module.variables;
