@@ -189,6 +189,7 @@ def test_a_built_in_network_comes_out_as_pytorch_would_hold_it(method, tmp_path)
     with pytest.raises(skewbench.Error, match="only the averaged model"):
         skewbench.load(first, 0)
     assert "holds no model" in refusal(*network, f"--init=file:{second}", f"--out={third}")
-    assert "with --norm batch, not group" in refusal(*case, "--model=lenet5", f"--init=file:{first}", f"--out={third}")
-    standard_pixels = [option for option in network if option != "--pixels=0..1"]
+    group_norm = [*case, "--model=lenet5", "--norm=group"]
+    assert "with --norm batch, not group" in refusal(*group_norm, f"--init=file:{first}", f"--out={third}")
+    standard_pixels = [option.replace("--pixels=0..1", "--pixels=standard") for option in network]
     assert "with --pixels 0..1, not standard" in refusal(*standard_pixels, f"--init=file:{first}", f"--out={third}")
