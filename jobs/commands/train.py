@@ -63,14 +63,18 @@ def free_folder(run_name: str) -> Path:
     return folder
 
 
+def workers_of(case: str) -> int:
+    """Returns the number of workers in a case string."""
+    return int(re.findall(r"/n(\d+)/", case)[0])
+
+
 def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
     """Chooses the launch line."""
     program = driver()
     threads = int(launch.option_value(options, "--threads") or 1)
     on_device = "device=cuda" in case.split("/")
     if ranks is None:
-        workers = int(re.findall(r"/n(\d+)/", case)[0])
-        ranks = min(launch.default_ranks(on_device, threads), workers)
+        ranks = min(launch.default_ranks(on_device, threads), workers_of(case))
     fills_machine = ranks * threads >= launch.cores()
     command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
     return Launch(command, on_device)
@@ -153,7 +157,7 @@ def _with_found_example(word: str) -> str:
     "--ranks",
     type=POSITIVE,
     metavar="N",
-    help="MPI processes. Results do not depend on it. [one per core or GPU, at most one per worker]",
+    help="MPI processes. A case gives the same result on any number. [one per core or GPU, at most one per worker]",
 )
 @click.option("--dry-run", is_flag=True, help="Check the options and print the launch line.")
 def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
@@ -171,6 +175,11 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
 
     training = None if dry_run else Training()
     case = case_of(options)
+    names_workers = launch.option_value(options, "--workers") or launch.option_value(options, "--case")
+    if ranks and ranks > workers_of(case) and not names_workers:
+        click.echo(f"Chosen: --workers {ranks}, one for each rank.", err=True)
+        options = [*options, "--workers", str(ranks)]
+        case = case_of(options)
     folder = None
     if launch.option_value(options, "--time-on"):
         ranks = ranks or 1

@@ -257,7 +257,7 @@ class LocalRounds : public Algorithm {
   }
 
   const int64_t epochs_ = ctx.parameters().count("epochs");
-  const int wanted_ = std::max(1, static_cast<int>(std::lround(ctx.parameters().number("fraction") * ctx.workers())));
+  const int wanted_ = wanted_members(ctx.parameters().number("fraction"), ctx.workers());
   const std::string last_ = ctx.parameters().word("last"), why_not_one_ = ctx.task().why_no_batch_of_one();
   std::vector<double> shares_;  // p_i of all workers
   LocalStep<T> local_{ctx};

@@ -18,6 +18,11 @@ struct Round {
   bool has(int worker) const { return std::ranges::binary_search(members, worker); }
 };
 
+/// Returns how many workers a round wants: that fraction of them, rounded, and at least one.
+inline int wanted_members(double fraction, int workers) {
+  return std::max(1, static_cast<int>(std::lround(fraction * workers)));
+}
+
 /// Returns `wanted` of the workers that miss no step of the round, drawn uniformly without replacement;
 /// or all of those, if they are not more. Without absence it takes time in proportion to `wanted`,
 /// however many workers there are.

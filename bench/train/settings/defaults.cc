@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/algorithms/participation.h"
 #include "bench/train/models/models.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/settings.h"
@@ -244,9 +245,13 @@ Fit fit_topology(const Wishes& wishes) {
   return {};
 }
 
-/// Returns how many workers draw a batch in the first step, or 0 if rounds decide that.
+/// Returns how many workers draw a batch in the first step, or 0 if only the run can tell.
 int64_t workers_in_first_step(const Settings& settings) {
-  if (settings.hyper.has_partial_rounds) return 0;
+  if (settings.hyper.has_partial_rounds) {
+    const Parameters& rounds = settings.hyper.algorithm;
+    if (settings.hyper.absence.any() || rounds.count("epochs") > 0) return 0;
+    return wanted_members(rounds.number("fraction"), settings.workers);
+  }
   if (const int64_t busy = busy_workers(settings.options); busy > 0) return busy;
   if (!settings.hyper.absence.any()) return settings.workers;
   int64_t present = 0;
@@ -264,7 +269,10 @@ Fit fit_batch(const Wishes& wishes) {
   const double in_run = epochs.is_steps ? in_data : epochs.count * in_data;
   const double most_workers = std::min(in_data, 2 * in_run) / options.number("batch");
   if (options.number("workers") <= most_workers) return {};
-  const auto drawing = static_cast<double>(workers_in_first_step(check_options(options, wishes.data)));
+  const Settings settings = check_options(options, wishes.data);
+  const auto drawing = static_cast<double>(workers_in_first_step(settings));
+  const bool rounds_to_a_step = epochs.is_steps || drawing * options.number("batch") <= 2 * in_run;
+  if (settings.hyper.has_partial_rounds && rounds_to_a_step) return {};  // such rounds may repeat samples
   if (drawing == 0 || drawing <= most_workers) return {};
   const double shared = std::min(in_data, in_run);
   const int64_t batch = std::max<int64_t>(1, static_cast<int64_t>(shared / drawing));

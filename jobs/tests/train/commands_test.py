@@ -152,3 +152,11 @@ def test_an_example_task_is_found_from_any_folder(cli):
 )
 def test_a_wrong_command_gets_the_nearest_one(cli, word, advice):
     assert f"Did you mean `skewbench {advice}`?" in cli(word, code=2).stderr
+
+
+def test_the_default_number_of_workers_gives_way_to_more_ranks(cli):
+    done = cli("train", "--ranks", "17", "--dry-run")
+    assert "Chosen: --workers 17" in done.stderr
+    assert "--workers 17" in done.stdout
+    assert "--workers" not in cli("train", "--ranks", "16", "--dry-run").stdout
+    assert "--workers 17" not in cli("train", "--ranks", "17", "--workers", "4", "--dry-run").stdout

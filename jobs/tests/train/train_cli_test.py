@@ -282,6 +282,8 @@ class SpellingsAndDefaults(TrainTest):
             ("--workers 2000 --dataset cifar10 --holdout 10000", "--batch 20"),
             ("--dataset pca:samples=100", "--batch 6"),
             ("--epochs 0.001", "--batch 3"),
+            ("--epochs 0.001 --algorithm fedavg:fraction=0.5", "--batch 7"),
+            ("--epochs 0.003 --algorithm fedavg:fraction=0.5", "--batch 32"),
             ("--dataset synthetic:4x4x1,2,10,4", "--model mlp --workers 10 --batch 1"),
             ("--topology random_regular:20", "--workers 40"),
             ("--algorithm fedbuff:busy=20", "--workers 20"),

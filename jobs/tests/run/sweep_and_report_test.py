@@ -1,0 +1,35 @@
+"""A sweep from its file to its report, with the real driver. sweep_test.py tries the details on a fake one."""
+
+import h5py
+
+SWEEP = """
+name = "small"
+reason = "to try the whole way"
+
+[defaults]
+dataset = "synthetic:8x8x1,4,160,40"
+model = "mlp"
+epochs = "6steps"
+
+[[grid]]
+skew = ["iid", "label:100"]
+workers = [4, 8]
+"""
+
+
+def test_a_sweep_runs_once_and_its_report_has_the_accuracies(cli, tmp_path):
+    (tmp_path / "small.toml").write_text(SWEEP)
+    log = cli("sweep", "run", "small.toml").stdout
+    assert "small: 4 PASSED" in log
+    assert "Chosen: batch 20 for 2 of the cases" in log
+    assert "4 with a result, 0 to run" in cli("sweep", "run", "small.toml").stdout
+
+    table = cli("report", "small.toml").stdout
+    (page,) = tmp_path.rglob("*.html")
+    results = list(tmp_path.glob("results/runs/small/*.h5"))
+    assert len(results) == 4
+    for result in results:
+        with h5py.File(result) as file:
+            accuracy = f"{100 * file['accuracy'][-1].mean():.1f}"
+        assert accuracy in table
+        assert accuracy in page.read_text(encoding="utf-8")
