@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import faulthandler
+import gc
 import io
 import os
 import platform
@@ -38,12 +39,16 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3  # from malloc.h
 
 def configure_pytorch(threads: int, device: str, precision: str) -> types.ModuleType:
     """Imports and returns PyTorch. Raises Error if it is missing, or cannot use the device."""
+    gc.disable()  # the import makes many objects and little garbage
     try:
         import torch
     except ImportError as error:
         raise Error(
             f"{sys.executable} cannot import PyTorch ({error}); install it there, or run `make python` in a clone"
         ) from None
+    finally:
+        gc.freeze()
+        gc.enable()
     torch.set_num_threads(threads)
     # By default, PyTorch allows TF32 in convolutions but not in matrix products.
     torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
