@@ -22,6 +22,8 @@ endif
 # The clone's own Python, which must not see the packages of another.
 override PYTHON := $(BUILD)/venv/bin/python
 unexport PYTHONPATH
+# pip compiles nothing, so without the cache each start of Python would compile its libraries again.
+unexport PYTHONDONTWRITEBYTECODE
 export SKEWBENCH_BUILD := $(call absolute,$(BUILD))
 SKEWBENCH := $(BUILD)/bin/skewbench
 
@@ -35,9 +37,11 @@ endif
 
 include jobs/setup/build.mk
 
+HEARTBEAT = jobs/setup/heartbeat.sh
+
 # $(call set_up,PARTS): the recipe that installs what is missing. The target can do without PARTS.
 set_up = DEPS=$(call quote,$(DEPS)) DATA=$(call quote,$(DATA)) MPICXX='$(MPICXX)' CXX='$(CXX)' NVCC='$(NVCC)' OPTIONAL='$(1)' \
-  PYTHONPATH=$(call quote,$(PYTHONPATH)) jobs/setup/install.sh $(BUILD)
+  PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) jobs/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
 ask_launch = $$(PYTHONPATH=bench/python python3 -Bc 'import os; from skewbench.jobs.run import launch; print($(1))' 2>/dev/null || nproc)
@@ -45,9 +49,9 @@ CORES = $(call ask_launch,launch.cores())
 CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
 
 # Targets compile in a second make, which sees the packages that set-up has installed. It uses every CPU, unless -j was given.
-PARALLEL_MAKE = $(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
+PARALLEL_MAKE = $(HEARTBEAT) $(MAKE) --no-print-directory HEARTBEAT= $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
 
-.PHONY: help run test test-full test-gpu setup deps build python install uninstall bundle format lint docs clean
+.PHONY: help run test test-more test-full test-gpu setup deps build python install uninstall bundle format lint docs clean
 
 ## Start
 help: ## list these targets
@@ -58,8 +62,8 @@ help: ## list these targets
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)
 SET_DATA   = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 run: ## set up, build, train a first sweep, time communication
-	$(call set_up,gtest benchmark tools)
-	+$(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=) $(SKEWBENCH) $(addprefix $(BUILD)/bin/,train comm_bench topology partition)
+	$(call set_up,gtest benchmark tools) --system
+	+$(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=) venv $(SKEWBENCH) $(addprefix $(BUILD)/bin/,train comm_bench topology partition)
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
@@ -70,14 +74,24 @@ run: ## set up, build, train a first sweep, time communication
 ## Test
 RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY))) \
   $(if $(SANITIZE),--timeout 1800)
-test: ready-to-test ## set up, build, run the tests; ONLY=REGEX chooses some
-	$(RUN_TESTS)
+# $(call build_tests,OPTIONS): builds what the tests need that these options choose. Under -n, Python must not start.
+IS_DRY_RUN  = $(findstring n,$(firstword -$(MAKEFLAGS)))
+build_tests = chosen=$(if $(IS_DRY_RUN),,$$($(RUN_TESTS) $(1) --targets | sed '/\//s|^|$(BUILD)/|')); \
+  $(PARALLEL_MAKE) $${chosen:-try-pytorch programs tests}
+
+test: ## set up, build, test every part; ONLY=REGEX chooses tests
+	$(call set_up,$(if $(ONLY),,tools)) development
+	+$(call build_tests,$(if $(ONLY),,--part basic))
+	$(RUN_TESTS) $(if $(ONLY),,--part basic)
+
+test-more: ready-to-test ## run the slower tests, also with PyTorch (600 MB)
+	$(RUN_TESTS) $(if $(ONLY),,--part more)
 
 # One test compares two MPI libraries, if a second is installed. Another unpacks the bundle.
 OTHER_MPICXX = $(shell command -v mpicxx.$(if $(findstring mpich,$(MPICXX)),openmpi,mpich))
 OTHER_BUILD  = $(BUILD)-other-mpi
 OTHER_DRIVER = $(PARALLEL_MAKE) NVCC= BUILD=$(OTHER_BUILD) MPICXX=$(notdir $(OTHER_MPICXX)) $(OTHER_BUILD)/bin/train
-test-full: ready-to-test ## the same, with the long tests
+test-full: ready-to-test ## run all of these, and the longest tests
 	+$(if $(and $(findstring mpi,$(or $(ONLY),mpi)),$(OTHER_MPICXX)),$(OTHER_DRIVER))
 	+$(if $(and $(findstring undle,$(or $(ONLY),bundle)),$(CAN_BUNDLE)),$(MAKE) --no-print-directory bundle)
 	$(RUN_TESTS) --full
@@ -86,7 +100,7 @@ test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(if $(NVCC),,echo 'test-gpu: there is no nvcc, so there are no CUDA kernels to test' >&2; exit 1)
 	$(call set_up,benchmark fashion_mnist tools)
 	$(REPORT_MISSING_LIBRARIES)
-	+$(PARALLEL_MAKE) programs $(GPU_TESTS)
+	+$(PARALLEL_MAKE) programs $(GPU_TEST_LINKS)
 	$(SKEWBENCH) bench gpu --phases train,tests,sanitizer $(OPTIONS)
 
 ## Build and install
@@ -95,14 +109,14 @@ setup: ## install missing packages, make the Python environment
 	echo 'setup: ready, $(if $(NVCC),with $(NVCC),without CUDA: there is no nvcc)'
 
 deps: ## build the libraries without root, into DEPS=.deps
-	CXX='$(CXX)' jobs/setup/deps.sh $(call quote,$(or $(if $(filter command,$(origin PREFIX)),$(call absolute,$(PREFIX))),$(DEPS),.deps))
+	CXX='$(CXX)' $(HEARTBEAT) jobs/setup/deps.sh $(call quote,$(or $(if $(filter command,$(origin PREFIX)),$(call absolute,$(PREFIX))),$(DEPS),.deps))
 
 build: ## build all programs into build/bin, with CUDA if possible
 	$(call set_up,gtest fashion_mnist python tools)
 	+$(PARALLEL_MAKE) programs
 
 python: venv ## add PyTorch to the clone, for `skewbench train --task`
-	$(PYTHON) -m skewbench.jobs.setup.python_setup
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.setup.python_setup
 	echo 'python: ready; $(BUILD)/bin/python has PyTorch and skewbench'
 
 INSTALL_TO = $(call quote,$(call absolute,$(DESTDIR))$(call absolute,$(PREFIX)))
@@ -115,12 +129,12 @@ uninstall: ## remove it from PREFIX; both take DESTDIR
 # The bundle runs on other processors. It has a build folder of its own, unless BUILD was compiled for the same ones.
 BUNDLE_MARCH = $(patsubst native,x86-64-v3,$(MARCH))
 BUNDLE_BUILD = $(BUILD)$(if $(filter -march=$(BUNDLE_MARCH),$(shell cat $(BUILD)/stamps/compile 2>/dev/null)),,-$(BUNDLE_MARCH))
-BUNDLED      = $(patsubst $(BUILD)/%,$(BUNDLE_BUILD)/%,$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS))
+BUNDLED      = $(patsubst $(BUILD)/%,$(BUNDLE_BUILD)/%,$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TEST_PROGRAMS) $(TEST_LINKS) $(GPU_TEST_LINKS))
 CAN_BUNDLE   = $(if $(SANITIZE),,$(and $(filter x86_64,$(shell uname -m)),$(findstring Open MPI,$(shell $(MPICXX) --showme:version 2>&1))))
 bundle: bundle-setup ## pack programs, tests and libraries for a bare machine
 	$(if $(CAN_BUNDLE),,$(error make bundle needs x86-64, no SANITIZE and Open MPI; name its compiler with MPICXX=mpicxx.openmpi))
 	+$(PARALLEL_MAKE) BUILD=$(BUNDLE_BUILD) MARCH=$(BUNDLE_MARCH) $(BUNDLED)
-	CXX='$(CXX)' SKEWBENCH_BUILD=$(BUNDLE_BUILD) $(PYTHON) -m skewbench.jobs.bundle.pack \
+	CXX='$(CXX)' SKEWBENCH_BUILD=$(BUNDLE_BUILD) $(HEARTBEAT) $(PYTHON) -m skewbench.jobs.bundle.pack \
 	  --out $(BUILD)/skewbench.tar.xz --toolkit '$(CUDA_HOME)' $(BUNDLED)
 
 ## Develop
@@ -130,10 +144,10 @@ format: tools ## format the C++, CUDA and Python sources
 	$(PYTHON) -m ruff format --quiet
 
 lint: tools ## check the repository's rules and formatting
-	$(PYTHON) -m skewbench.jobs.dev.lint
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.lint
 
 docs: venv $(SKEWBENCH) ## regenerate the tables in the pages; CHECK=1 only compares
-	$(PYTHON) -m skewbench.jobs.dev.docs $(if $(CHECK),--check)
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.docs $(if $(CHECK),--check)
 
 clean: ## remove the build folder
 	rm -rf $(BUILD)
@@ -148,13 +162,13 @@ answers: build
 # Compares ten runs with those of REVISION, bit for bit.
 same-bits: build
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
-	$(PYTHON) -m skewbench.jobs.dev.same_bits $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.same_bits $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
 
 # --- Steps of other targets, and of jobs/setup/pip_build.py ---
-.PHONY: programs tests venv tools ready-to-test bundle-setup missing in-parallel
+.PHONY: programs tests venv tools ready-to-test try-pytorch bundle-setup missing in-parallel
 
 programs: $(PROGRAMS) $(SKEWBENCH)
-tests: $(TEST_PROGRAMS)
+tests: $(TEST_LINKS)
 
 $(SKEWBENCH): jobs/setup/start.sh
 	install -D $< $@
@@ -165,11 +179,11 @@ venv:
 tools:
 	$(call set_up,all_but_python) development
 
-# If ONLY chooses nothing but C++ tests, only their programs are built. Under -n, Python must not start.
-CHOSEN_TESTS = $(if $(findstring n,$(firstword -$(MAKEFLAGS))),,$(if $(ONLY),$$($(RUN_TESTS) --targets | sed 's|^|$(BUILD)/|')))
 ready-to-test: setup
-	$(PYTHON) -m skewbench.jobs.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
-	+chosen=$(CHOSEN_TESTS); $(PARALLEL_MAKE) $${chosen:-programs tests}
+	+$(call build_tests)
+
+try-pytorch:
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
 
 bundle-setup:
 	$(call set_up,fashion_mnist tools)

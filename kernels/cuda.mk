@@ -48,17 +48,16 @@ $(BUILD)/obj/%.cu.o: %.cu $(BUILD)/stamps/toolkit
 include kernels/cuda_on_cpu/rules.mk
 
 # Kernel tests, the driver and two benchmarks are linked twice: for a GPU, and with translated kernels for the CPU.
-GPU_TESTS := $(patsubst %.cc,$(BUILD)/gpu/tests/%,$(CUDA_TESTS))
-$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(BUILD)/gpu/tests/$(patsubst %.cc,%,$(test)),$(test),cuda)))
+GPU_TEST_PROGRAMS := $(call test_programs,$(BUILD)/gpu/tests,$(CUDA_TESTS),cuda)
+GPU_TEST_LINKS    := $(CUDA_TESTS:%.cc=$(BUILD)/gpu/tests/%)
 
 KERNELS_ON_CPU := $(call translated,$(CU_SOURCES))
-$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(ON_CPU)/tests/$(patsubst %.cc,%,$(test)),$(test),cuda)))
 $(eval $(call program,$(ON_CPU)/bin/train,bench/train/train_main.cc,cuda))
 $(eval $(call program,$(ON_CPU)/bin/bench_kernels,bench/kernels/bench_kernels_main.cc,cuda))
 $(eval $(call program,$(ON_CPU)/bin/bench_train,bench/train/speed/bench_train_main.cc,cuda))
-PROGRAMS_ON_CPU := $(ON_CPU)/bin/train $(ON_CPU)/bin/bench_train $(ON_CPU)/bin/bench_kernels $(patsubst %.cc,$(ON_CPU)/tests/%,$(CUDA_TESTS))
+PROGRAMS_ON_CPU := $(ON_CPU)/bin/train $(ON_CPU)/bin/bench_train $(ON_CPU)/bin/bench_kernels $(call test_programs,$(ON_CPU)/tests,$(CUDA_TESTS),cuda)
 $(PROGRAMS_ON_CPU): $(KERNELS_ON_CPU)
-tests: $(PROGRAMS_ON_CPU)
+tests: $(PROGRAMS_ON_CPU) $(CUDA_TESTS:%.cc=$(ON_CPU)/tests/%)
 
 # Replacements for NVIDIA's libraries are linked last, after all their callers.
 STAND_INS := $(BUILD)/lib/libnccl_on_mpi.a $(CUDA_ON_CPU)

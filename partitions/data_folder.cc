@@ -106,7 +106,6 @@ fs::path find_dataset(const DatasetLayout& layout, const std::string& data) {
     searched.push_back(data.empty() && !fs::exists(folder, ignored) ? folder.string()
                                                                     : folder_with_entries(folder, layout.name));
   }
-  // jobs/run/queue.py parses this message.
   fail("{} of {} is missing in {}: specify its folder with --data, or {}", layout.file, layout.name,
        fmt::join(searched, ", "), layout.advice);
 }

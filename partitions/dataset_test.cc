@@ -12,8 +12,7 @@
 #include "kernels/testing/test_arrays.h"
 #include "partitions/loaders.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::dataset_test {
 
 std::string big_endian(uint32_t value) {
   return {static_cast<char>(value >> 24), static_cast<char>(value >> 16), static_cast<char>(value >> 8),
@@ -380,5 +379,4 @@ TEST(HoldOut, KeepsEverySampleAndLabelInExactlyOneSet) {
   EXPECT_THROW(hold_out(again, 39, 1), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::dataset_test

@@ -4,8 +4,7 @@
 
 #include <cmath>
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::feature_skew_test {
 
 using Image = std::vector<uint8_t>;
 
@@ -52,5 +51,4 @@ TEST(Others, ChangeNothing) {
   EXPECT_TRUE(FeatureSkew("rotation:-90", 5, 1).any());
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::feature_skew_test

@@ -5,8 +5,7 @@
 #include <algorithm>
 #include <sstream>
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::histogram_view_test {
 
 // Returns the width of UTF-8 text by counting all but the continuation bytes.
 int64_t columns(const std::string& line) {
@@ -62,5 +61,4 @@ TEST(HistogramSvg, HasABarForEveryCountAndEscapesItsTitle) {
   EXPECT_EQ(occurrences(histogram_svg(make_histogram(3, 100), ""), ">class "), 20);
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::histogram_view_test

@@ -8,8 +8,7 @@
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::mapped_file_test {
 
 // 40 samples of 1,000 bytes at an offset that is not page-aligned.
 constexpr int64_t kOffset = 5000, kCount = 40, kBytes = 1000;
@@ -47,5 +46,4 @@ TEST(MappedSamples, DetectChangesToTheFile) {
               "sample 9 of images of x cannot be read: the file was truncated while in use, or the disk failed");
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::mapped_file_test

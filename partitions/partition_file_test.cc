@@ -12,8 +12,7 @@
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::partition_file_test {
 
 PartitionFile make_file() {
   std::vector<int32_t> labels(101);
@@ -169,5 +168,4 @@ TEST(PartitionFile, RejectsAnotherVersion) {
   EXPECT_EQ(refusal([&] { read_partition_file(path); }), path + " has schema version 2, expected 1");
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::partition_file_test

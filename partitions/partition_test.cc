@@ -12,8 +12,7 @@
 #include "kernels/testing/test_arrays.h"
 #include "partitions/dataset.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::partition_test {
 
 // Returns shuffled labels. If `is_balanced`, class sizes differ by at most one.
 // Otherwise class c is c + 1 times as likely as class 0.
@@ -392,5 +391,4 @@ TEST(BalancedSubset, CompensatesForSmallClasses) {
   EXPECT_NE(refusal([&] { balanced_subset(labels, 3, 0, 1); }), "");
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::partition_test

@@ -11,8 +11,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::sampler_test {
 
 std::vector<int64_t> some_shard(int64_t size) {
   std::vector<int64_t> shard(static_cast<std::size_t>(size));
@@ -187,5 +186,4 @@ TEST(DrawChanges, DefaultIsIdentityAndInvalidSettingsThrow) {
   EXPECT_NE(refusal([&] { draw_changes({SampleType::f32, {2}}, {}, {true, 0}, 1, 0, one, one); }), "");
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::sampler_test

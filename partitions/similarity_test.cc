@@ -6,8 +6,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::partitions {
-namespace {
+namespace skewbench::partitions::similarity_test {
 
 Partition split(const Dataset& data, int workers, uint64_t seed = 1) {
   return make_partition("similar:1", data.train.labels, data.classes, workers, seed, "", &data);
@@ -59,5 +58,4 @@ TEST(Similar, RejectsReplicationAndFloatSamples) {
             "skew 'similar' needs uint8 samples, but those of synthetic:4x4x1,2,16,10 are floats");
 }
 
-}  // namespace
-}  // namespace skewbench::partitions
+}  // namespace skewbench::partitions::similarity_test

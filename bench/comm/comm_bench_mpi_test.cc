@@ -12,8 +12,7 @@
 #include "bench/comm/links.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
-namespace skewbench::bench_comm {
-namespace {
+namespace skewbench::bench_comm::comm_bench_mpi_test {
 
 const exchange::Communicator& all() { return *exchange::test_communicator(); }
 
@@ -255,5 +254,4 @@ TEST(Measure, StaleDataAreFound) {
   EXPECT_NE(row.reason.find("round 6"), std::string::npos) << row.reason;
 }
 
-}  // namespace
-}  // namespace skewbench::bench_comm
+}  // namespace skewbench::bench_comm::comm_bench_mpi_test

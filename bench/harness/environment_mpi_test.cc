@@ -12,8 +12,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/partial_file.h"
 
-namespace skewbench::harness {
-namespace {
+namespace skewbench::harness::environment_mpi_test {
 
 TEST(Environment, CoresAreTheUnionOfWhatTheRanksMayUse) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
@@ -102,5 +101,4 @@ TEST(Environment, HasTheKeysOfTheSchemaAndNoEmptyValue) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::harness
+}  // namespace skewbench::harness::environment_mpi_test

@@ -11,8 +11,7 @@
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"
 
-namespace skewbench::harness {
-namespace {
+namespace skewbench::harness::harness_test {
 
 TEST(Spread, Percentiles) {
   std::vector<double> samples(100);
@@ -71,5 +70,4 @@ TEST(Results, EveryFormatHasTheColumns) {
   EXPECT_THROW(Results("/proc/no/such/folder/x", {}), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::harness
+}  // namespace skewbench::harness::harness_test

@@ -5,8 +5,7 @@
 #include "kernels/elementwise/elementwise.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::bench_kernels {
-namespace {
+namespace skewbench::bench_kernels::counting_cuda_test {
 
 std::vector<LaunchCount> counts_of_relu(std::size_t version, int64_t count) {
   const test_arrays::DeviceArray<float> x(test_arrays::normals<float>(count, 1));
@@ -91,5 +90,4 @@ TEST(CountingCuda, CountsResetBetweenCalls) {
   EXPECT_TRUE(count_launches([] {}).empty());
 }
 
-}  // namespace
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::bench_kernels::counting_cuda_test

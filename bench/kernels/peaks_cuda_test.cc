@@ -7,8 +7,7 @@
 #include "bench/kernels/timer.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::bench_kernels {
-namespace {
+namespace skewbench::bench_kernels::peaks_cuda_test {
 
 using test_arrays::DeviceArray;
 
@@ -88,5 +87,4 @@ TEST(PeaksCuda, ResultsAreCorrectBeforeAndAfterTiming) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::bench_kernels::peaks_cuda_test

@@ -8,8 +8,7 @@
 
 #include "bench/kernels/arena.h"
 
-namespace skewbench::bench_kernels {
-namespace {
+namespace skewbench::bench_kernels::row_test {
 
 TEST(Row, TheRooflineIsTheLargerBound) {
   Row row;
@@ -144,5 +143,4 @@ TEST(Check, ColdCopiesExceedTheCacheTwiceAndAreEqual) {
       256 + 512);
 }
 
-}  // namespace
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::bench_kernels::row_test

@@ -9,8 +9,7 @@
 #include "bench/train/speed/clock.h"
 #include "kernels/base/error.h"
 
-namespace skewbench::bench_kernels {
-namespace {
+namespace skewbench::bench_kernels::runner_test {
 
 constexpr int64_t kCount = 64;
 
@@ -191,5 +190,4 @@ TEST(Operations, EveryContestantOfLeNetIsRight) {
   EXPECT_GT(rows, 20);
 }
 
-}  // namespace
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::bench_kernels::runner_test

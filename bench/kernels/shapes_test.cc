@@ -6,8 +6,7 @@
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::bench_kernels {
-namespace {
+namespace skewbench::bench_kernels::shapes_test {
 
 std::string refusal(const std::string& text) {
   return skewbench::refusal([&] { parse_shapes(text, "shapes/net.txt"); });
@@ -51,5 +50,4 @@ TEST(Shapes, CommittedFilesParse) {
     EXPECT_GT(layers[network], 5) << network;
 }
 
-}  // namespace
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::bench_kernels::shapes_test

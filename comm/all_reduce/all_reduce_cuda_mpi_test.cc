@@ -9,8 +9,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::all_reduce {
-namespace {
+namespace skewbench::all_reduce::all_reduce_cuda_mpi_test {
 
 void expect_same_bits(exchange::Transport& transport, Method method) {
   const Memory memory = transport.memory();
@@ -54,5 +53,4 @@ TEST_P(AllReduceCuda, MatchesTheReferenceBitwise) {
   expect_same_bits(*transport, {Method::library});
 }
 
-}  // namespace
-}  // namespace skewbench::all_reduce
+}  // namespace skewbench::all_reduce::all_reduce_cuda_mpi_test

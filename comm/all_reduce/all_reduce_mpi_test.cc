@@ -10,8 +10,7 @@
 #include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/base/compare.h"
 
-namespace skewbench::all_reduce {
-namespace {
+namespace skewbench::all_reduce::all_reduce_mpi_test {
 
 template <class T>
 void expect_same_bits(Method method, const std::string& transport_name) {
@@ -168,5 +167,4 @@ TEST(AllReduce, TheLedgerHasOneEntryPerWorker) {
     EXPECT_EQ(meter.ledger.sent_by(i).payload, 4 * elements[std::min(i, 2)] + 99 * 8) << "worker " << i;
 }
 
-}  // namespace
-}  // namespace skewbench::all_reduce
+}  // namespace skewbench::all_reduce::all_reduce_mpi_test

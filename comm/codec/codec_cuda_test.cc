@@ -4,8 +4,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::codec {
-namespace {
+namespace skewbench::codec::codec_cuda_test {
 
 TEST(CodecCuda, MatchesTheHost) {
   NEEDS_DEVICE();
@@ -53,5 +52,4 @@ TEST(CodecCuda, MatchesTheHost) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::codec
+}  // namespace skewbench::codec::codec_cuda_test

@@ -7,8 +7,7 @@
 #include "kernels/quantize/ternary.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::codec {
-namespace {
+namespace skewbench::codec::codec_test {
 
 /// Three tensors with gaps between them, and a running statistic. 16-element steps: offsets 0, 1104, 1136, 1152.
 Layout example() {
@@ -334,5 +333,4 @@ TEST(CodecChoice, ContractiveEstimatesReduceTheError) {
   EXPECT_LT(error("random_k"), 1);
 }
 
-}  // namespace
-}  // namespace skewbench::codec
+}  // namespace skewbench::codec::codec_test

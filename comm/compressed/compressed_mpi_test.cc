@@ -8,8 +8,7 @@
 #include "comm/exchange/testing/scheme_vectors.h"
 #include "comm/exchange/testing/test_world.h"
 
-namespace skewbench::compressed {
-namespace {
+namespace skewbench::compressed::compressed_mpi_test {
 
 constexpr uint64_t kSeed = 3;
 
@@ -101,5 +100,4 @@ TEST(Compressed, CountsEncodedBytes) {
     EXPECT_EQ(shared.meter.ledger.sent_by(i).payload, 2 * 4 * (4 + 2 * 21 + 2 + 16) + 5 * 4 * 2);
 }
 
-}  // namespace
-}  // namespace skewbench::compressed
+}  // namespace skewbench::compressed::compressed_mpi_test

@@ -7,8 +7,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::exchange_cuda_mpi_test {
 
 const TestTopology kCases[] = {{"ring", 8},
                                {"star", 5},
@@ -40,5 +39,4 @@ TEST_P(ExchangeCuda, EveryMessageArrivesOnItsEdgeAndCountsAsOnTheHost) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::exchange_cuda_mpi_test

@@ -14,8 +14,7 @@
 #include "comm/exchange/testing/exchange_cases.h"
 #include "kernels/base/compare.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::exchange_mpi_test {
 
 const std::vector<TestTopology> kCases = {{"ring", 8},         {"ring", 13},
                                           {"star", 9},         {"complete", 8},
@@ -332,5 +331,4 @@ TEST(Placement, EveryWorkerIsOnOneRankAndTheInverseAgrees) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::exchange_mpi_test

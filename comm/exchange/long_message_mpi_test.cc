@@ -5,8 +5,7 @@
 
 #include "comm/exchange/testing/test_world.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::long_message_mpi_test {
 
 TEST(Exchange, AMessageAboveTwoGibibytes) {
   if (test_communicator()->size() == 1) GTEST_SKIP() << "needs two ranks and 9 GB; make test-full runs it";
@@ -29,5 +28,4 @@ TEST(Exchange, AMessageAboveTwoGibibytes) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::long_message_mpi_test

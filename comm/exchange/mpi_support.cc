@@ -78,7 +78,9 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
         launched, name);
   }
   const int ranks_here = Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size();
-  if (ranks_here <= sysconf(_SC_NPROCESSORS_ONLN)) polls_before_yielding = 1 << 14;
+  const char* const yield_when_idle = std::getenv("OMPI_MCA_mpi_yield_when_idle");
+  const bool is_told_to_yield = yield_when_idle && std::atoi(yield_when_idle) == 1;
+  if (ranks_here <= sysconf(_SC_NPROCESSORS_ONLN) && !is_told_to_yield) polls_before_yielding = 1 << 14;
   try {
     if (!wants_heartbeats(Communicator()) || size == 1) return;
   } catch (const Error&) {

@@ -1,4 +1,5 @@
 // Attaches to NVTX as a profiler does, and checks that phases arrive as nested ranges.
+// own program: it must attach before the first range
 #include <gtest/gtest.h>
 
 #include <string>

@@ -3,8 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::phase_timer_test {
 
 double length_of(const PhaseSpan& span) { return span.end - span.start; }
 
@@ -46,5 +45,4 @@ TEST(Timeline, KeepsTheFirstSpansWhileTheMeterGoesOn) {
   EXPECT_GT(meter.seconds.mix, 0);
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::phase_timer_test

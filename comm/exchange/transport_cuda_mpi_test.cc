@@ -6,8 +6,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::transport_cuda_mpi_test {
 
 class TransportCuda : public testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(Device, TransportCuda, testing::ValuesIn(transport_names(/*on_device=*/true)));
@@ -105,5 +104,4 @@ TEST_F(Overlap, NcclHoldsTheQueueOnlyOnceTheMessagesAreAwaited) {
   EXPECT_EQ(last_of(memory, to.data()), 7);
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::transport_cuda_mpi_test

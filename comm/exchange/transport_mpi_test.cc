@@ -1,5 +1,6 @@
 // Tests the host transports and their error handling.
 // ranks: 1 2 3 5
+// own program: it replaces a function of MPI
 #include "comm/exchange/transport.h"
 
 #include "comm/exchange/testing/mpi_test_main.h"

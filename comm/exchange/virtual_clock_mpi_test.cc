@@ -9,8 +9,7 @@
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/test_world.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::virtual_clock_mpi_test {
 
 constexpr int kWorkers = 5;
 constexpr uint64_t kSeed = 4;
@@ -96,5 +95,4 @@ TEST(VirtualClock, ACollectiveStartsWithTheLastWorker) {
   EXPECT_EQ(world.times(), std::vector(kWorkers, 20 + seconds));
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::virtual_clock_mpi_test

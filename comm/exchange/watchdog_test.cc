@@ -16,8 +16,7 @@
 #include "comm/exchange/progress_beacon.h"
 #include "kernels/device/host_wait.h"
 
-namespace skewbench::exchange {
-namespace {
+namespace skewbench::exchange::watchdog_test {
 
 constexpr int kSigtermExitCode = 128 + SIGTERM;
 
@@ -196,5 +195,4 @@ TEST(Watchdog, DestructorRestoresSigterm) {
   EXPECT_EXIT(end(), testing::KilledBySignal(SIGTERM), "^$");
 }
 
-}  // namespace
-}  // namespace skewbench::exchange
+}  // namespace skewbench::exchange::watchdog_test

@@ -7,8 +7,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::gossip {
-namespace {
+namespace skewbench::gossip::gossip_cuda_mpi_test {
 
 const exchange::TestTopology kCases[] = {
     {"ring", 7}, {"star", 5}, {"double_binary_trees", 6}, {"exponential_one_peer", 8}};
@@ -37,5 +36,4 @@ TEST(GossipCuda, MatchesTheReferenceBitwise) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::gossip
+}  // namespace skewbench::gossip::gossip_cuda_mpi_test

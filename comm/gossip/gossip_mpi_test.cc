@@ -13,8 +13,7 @@
 #include "comm/exchange/testing/test_world.h"
 #include "kernels/base/compare.h"
 
-namespace skewbench::gossip {
-namespace {
+namespace skewbench::gossip::gossip_mpi_test {
 
 const exchange::TestTopology kCases[] = {{"ring", 16},          {"ring", 9},
                                          {"chain", 11},         {"star", 10},
@@ -149,5 +148,4 @@ TEST(GossipReference, KeepsTheMeanAndContractsByTheSpectralRate) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::gossip
+}  // namespace skewbench::gossip::gossip_mpi_test

@@ -7,8 +7,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::relaysum {
-namespace {
+namespace skewbench::relaysum::relaysum_cuda_mpi_test {
 
 const exchange::TestTopology kTrees[] = {{"chain", 5}, {"binary_tree", 7}, {"double_binary_trees", 6}};
 
@@ -38,5 +37,4 @@ TEST(RelaySumCuda, MatchesTheReferenceBitwise) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::relaysum
+}  // namespace skewbench::relaysum::relaysum_cuda_mpi_test

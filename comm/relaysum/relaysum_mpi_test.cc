@@ -13,8 +13,7 @@
 #include "comm/exchange/testing/test_world.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::relaysum {
-namespace {
+namespace skewbench::relaysum::relaysum_mpi_test {
 
 const exchange::TestTopology kTrees[] = {{"chain", 8},
                                          {"chain", 13},
@@ -130,5 +129,4 @@ TEST(RelaySum, RejectsCycles) {
   EXPECT_THROW(require_trees(topology::make_topology("exponential_one_peer", 8)), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::relaysum
+}  // namespace skewbench::relaysum::relaysum_mpi_test

@@ -11,8 +11,7 @@
 #include "comm/topology/topology_cases.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::topology {
-namespace {
+namespace skewbench::topology::mixing_weights_test {
 
 constexpr double kPi = std::numbers::pi;
 
@@ -290,5 +289,4 @@ TEST(Spectrum, ScalesToLargeGraphs) {
   EXPECT_LE(unresolved.multiplications, 200'000'000);
 }
 
-}  // namespace
-}  // namespace skewbench::topology
+}  // namespace skewbench::topology::mixing_weights_test

@@ -13,8 +13,7 @@
 #include "comm/topology/timing.h"
 #include "comm/topology/topology_cases.h"
 
-namespace skewbench::topology {
-namespace {
+namespace skewbench::topology::plan_test {
 
 constexpr Link kLink{25e-6, 10e9};
 constexpr double kBytes = 40e6;
@@ -128,5 +127,4 @@ TEST(Plan, TheTableNeedsItsLinks) {
   EXPECT_REJECTED(print_plans("rnig", options), "did you mean 'ring'");
 }
 
-}  // namespace
-}  // namespace skewbench::topology
+}  // namespace skewbench::topology::plan_test

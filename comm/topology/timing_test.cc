@@ -7,8 +7,7 @@
 
 #include "comm/topology/topology_cases.h"
 
-namespace skewbench::topology {
-namespace {
+namespace skewbench::topology::timing_test {
 
 using Kind = Route::Kind;
 
@@ -114,5 +113,4 @@ TEST(Network, AWrongFileGetsASentence) {
   EXPECT_REJECTED(make_network("gaya", 2), "did you mean 'gaia'");
 }
 
-}  // namespace
-}  // namespace skewbench::topology
+}  // namespace skewbench::topology::timing_test

@@ -11,8 +11,7 @@
 
 #include "comm/topology/topology_cases.h"
 
-namespace skewbench::topology {
-namespace {
+namespace skewbench::topology::topology_test {
 
 /// Floyd-Warshall distances. The value `workers` means unreachable.
 std::vector<std::vector<int>> distances(const Graph& graph) {
@@ -411,5 +410,4 @@ TEST(Graph, ACompleteGraphIsDescribedWithoutListingItsEdges) {
   EXPECT_REJECTED(make_topology("complete", 5, "edge:0.3"), "at most 0.25");
 }
 
-}  // namespace
-}  // namespace skewbench::topology
+}  // namespace skewbench::topology::topology_test

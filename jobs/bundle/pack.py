@@ -124,6 +124,11 @@ class Bundle:
         self.loaded.append(stripped)
         self.wrap(name, f'start_program "$root/libexec/{name}"')
 
+    def add_link(self, source: Path, name: str) -> None:
+        """Adds a relative link to another program of the bundle, and the script that starts it."""
+        self.place(f"libexec/{name}").symlink_to(source.readlink())
+        self.wrap(name, f'start_program "$root/libexec/{name}"')
+
     def add_mpi(self) -> list[Path]:
         """Adds mpirun and the components for one host. Returns their originals."""
         mpirun = find_program(launch.find_launcher(BUILD / "bin/train").command[0]).resolve()
@@ -242,7 +247,11 @@ def cuda_requirement(toolkit: str) -> str:
 def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
     """Puts everything into the bundle's folder."""
     for program in programs:
-        bundle.add_program(program, str(program.absolute().relative_to(BUILD)))
+        name = str(program.absolute().relative_to(BUILD))
+        if program.is_symlink():
+            bundle.add_link(program, name)
+        else:
+            bundle.add_program(program, name)
     bundle.add_libraries(programs + bundle.add_mpi())
     bundle.write_probes()
     layout.copy_sources(SOURCES, bundle.root)
@@ -263,6 +272,7 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
 @click.option("--toolkit", default="", help="The folder of the CUDA toolkit, for its version and licence.")
 def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
     """Pack PROGRAMS of the build folder for a machine without packages."""
+    print(f"bundle: packing {out}", flush=True)
     launch.catch_signals()
     os.environ["LC_ALL"] = "C"  # we parse what the tools print
     tar = "tar -c --sort=name --owner=0 --group=0 --mode=a+rX -f archive".split()

@@ -117,6 +117,7 @@ def update_pages(root: Path, pages: list[Path], check: bool) -> list[str]:
 def main(pages: tuple[Path, ...], check: bool) -> None:
     """Regenerate the generated blocks of PAGES, or of all pages."""
     chosen = list(pages) or [ROOT / path for path in repository.files(ROOT, ".md")]
+    click.echo("docs: running the commands of the pages")
     problems = update_pages(ROOT, chosen, check)
     click.echo("\n".join([*problems, f"{len(chosen)} pages, {len(problems)} problems"]))
     sys.exit(1 if problems else 0)

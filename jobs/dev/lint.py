@@ -140,6 +140,7 @@ def check_types(root: Path, folder: Path) -> list[str]:
 @click.command()
 def main() -> None:
     """Check the formatting, the types and the rules of the repository."""
+    click.echo("lint: checking rules, formatting and types")
     violations = check_rules(ROOT) + check_with_tool(ROOT, "ruff") + check_with_tool(ROOT, "clang-format")
     violations += check_types(ROOT, BUILD / "mypy")
     click.echo("\n".join([*violations, f"{len(violations)} violations"]))

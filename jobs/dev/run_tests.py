@@ -20,12 +20,16 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.jobs.dev import gtest_programs
+from skewbench.jobs.dev import gtest_programs, slower_tests
 from skewbench.jobs.dev.tally import Tally, count_gtest, count_pytest
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT
 
 PYTHON_FOLDERS = ("bench/python", "jobs", "analysis", "partitions")
+SILENT_SECONDS = 5
+# A rank that spins while it waits may keep the core from the rank that it waits for, if another program is running.
+# NumPy's threads spin at each start of Python.
+SHARED_CORES = {"OMPI_MCA_mpi_yield_when_idle": "1", "OPENBLAS_NUM_THREADS": "1"}
 
 
 @dataclass
@@ -34,7 +38,7 @@ class Invocation:
 
     name: str
     command: list[str] = field(default_factory=list)
-    ranks: int = 1
+    cores: int = 1  # that it needs for itself
     environment: dict[str, str] = field(default_factory=dict)
     program: Path | None = None  # of GoogleTest
     skip: str = ""
@@ -55,19 +59,21 @@ def parse_only(only: str) -> re.Pattern:
         return re.compile(re.escape(only))
 
 
-def on_each_rank_count(single: Invocation, rank_counts: list[int], full: bool) -> Iterator[Invocation]:
+def on_each_rank_count(single: Invocation, program: Path, rank_counts: list[int], full: bool) -> Iterator[Invocation]:
     """Yields the invocations of an MPI test."""
     if not rank_counts:
         yield replace(single, problem='has no line "// ranks: 1 2 3"')
         return
     try:
-        launcher = launch.find_launcher(single.program)
+        launcher = launch.find_launcher(program)
     except Error as error:
         yield replace(single, problem=str(error))
         return
     for ranks in rank_counts:
         name = f"{single.name} on {ranks} rank{'s' if ranks > 1 else ''}"
-        invocation = replace(single, name=name, command=launcher.start(single.command, ranks, bind=False), ranks=ranks)
+        invocation = replace(single, name=name, command=launcher.start(single.command, ranks, bind=False))
+        if launcher.kind != launch.OPENMPI:  # with Open MPI, the ranks of a test sleep while they wait
+            invocation.cores = ranks
         if launcher.kind == launch.MPICH and ranks > launch.cores() and not full:
             invocation.skip = "MPICH busy-waits, so more ranks than cores take minutes; `make test-full` runs them"
         yield invocation
@@ -80,7 +86,7 @@ def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> li
     path = program.path(BUILD)
     invocations = [Invocation(program.name, [str(path)], environment=program.environment(full), program=path)]
     if program.uses_mpi:
-        invocations = list(on_each_rank_count(invocations[0], program.ranks(full), full))
+        invocations = list(on_each_rank_count(invocations[0], path, program.ranks(full), full))
     if not program.runs_cuda:
         return invocations
     ordered = []
@@ -127,11 +133,16 @@ def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
                 yield Invocation(name, [sys.executable, *arguments])
 
 
-def programs_to_build(invocations: list[Invocation]) -> list[str]:
-    """Returns the test programs, relative to BUILD. The list is empty if a Python test may need any program."""
-    if any(each.is_pytest for each in invocations):
+def targets_of(invocations: list[Invocation]) -> list[str]:
+    """Returns what make must build: test programs relative to BUILD, and the Makefile's target "programs".
+
+    The list is empty if one of the slower Python tests is among them, since these may need everything.
+    """
+    python_files = [each.name for each in invocations if each.is_pytest]
+    if any(map(slower_tests.includes, python_files)):
         return []
-    return sorted({str(each.program.relative_to(BUILD)) for each in invocations if each.program})
+    test_programs = sorted({str(each.program.relative_to(BUILD)) for each in invocations if each.program})
+    return ["programs", *test_programs] if python_files else test_programs
 
 
 class RunningTest:
@@ -152,7 +163,7 @@ class RunningTest:
             self.process = subprocess.Popen(
                 command,
                 cwd=root,
-                env={**launch.environment(), **variables},
+                env={**SHARED_CORES, **launch.environment(), **variables},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
@@ -164,7 +175,7 @@ class RunningTest:
         return time.monotonic() - self.started
 
     def finish(self) -> Tally:
-        """Ends the process and whatever it left running, then counts and prints its tests."""
+        """Ends the process and whatever it left running, and counts its tests. Prints the output of a failure."""
         timed_out = self.process.poll() is None
         seconds = self.seconds
         launch.end(self.process)
@@ -177,18 +188,33 @@ class RunningTest:
             tally.problem = f"still running after {seconds:.0f} s, killed"
         if tally.failures and output:
             click.echo(f"\n----- output of {self.invocation.name}\n{output.rstrip()}\n-----")
-        show(self.invocation.name, tally, seconds)
         return tally
 
 
-def show(name: str, tally: Tally, seconds: float = 0.0) -> None:
-    """Prints the line of one invocation, and its skipped tests."""
-    counts = {"passed": tally.passed, "failed": tally.failures, "skipped": len(tally.skips)}
-    summary = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
-    verdict = "FAIL" if tally.failures else "ok"
-    click.echo(f"{verdict:<6}{name:<60} {summary:<22} {seconds:6.1f} s  {tally.problem}".rstrip())
-    for skip in tally.skips:
-        click.echo(f"      SKIPPED {skip}")
+class Progress:
+    """Collects the counts of `total` invocations by name, and prints a line for each."""
+
+    def __init__(self, total: int) -> None:
+        self.total = total
+        self.tallies: dict[str, Tally] = {}
+        self.last_line = time.monotonic()
+
+    def add(self, name: str, tally: Tally, seconds: float = 0.0) -> None:
+        """Notes the end of an invocation."""
+        self.tallies[name] = tally
+        verdict = "FAIL" if tally.failures else "ok"
+        self._print(f"{len(self.tallies):3}/{self.total} {verdict:<4} {seconds:3.0f} s  {name}  {tally.problem}")
+        for skip in tally.skips:
+            self._print(f"      SKIPPED {skip}")
+
+    def break_silence(self, test: RunningTest) -> None:
+        """Names a test that is still running, if nothing was printed for a while."""
+        if time.monotonic() - self.last_line > SILENT_SECONDS:
+            self._print(f"{'running':>12} {test.seconds:3.0f} s  {test.invocation.name}")
+
+    def _print(self, line: str) -> None:
+        click.echo(line.rstrip())
+        self.last_line = time.monotonic()
 
 
 def tally_without_start(invocation: Invocation) -> Tally | None:
@@ -203,52 +229,57 @@ def tally_without_start(invocation: Invocation) -> Tally | None:
 
 
 def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Tally]:
-    """Runs invocations side by side while their ranks fit the cores. One with more ranks than cores runs alone."""
+    """Runs invocations side by side while they fit the cores. One that needs more cores than there are runs alone."""
     folder = launch.process_folder()  # goes when this process ends, with the files of killed tests
     os.chmod(folder, 0o711)  # under root, tests of permissions switch to another user
-    tallies = {}
-    waiting = deque()
-    for invocation in sorted(invocations, key=lambda each: -each.ranks):
+    progress = Progress(len(invocations))
+    waiting: deque[Invocation] = deque()
+    for invocation in sorted(invocations, key=lambda each: -each.cores):
         tally = tally_without_start(invocation)
         if tally is None:
             waiting.append(invocation)
         else:
-            show(invocation.name, tally)
-            tallies[invocation.name] = tally
+            progress.add(invocation.name, tally)
 
-    running = []
+    running: list[RunningTest] = []
     try:
         while waiting or running:
-            busy_cores = sum(test.invocation.ranks for test in running)
-            if waiting and (not running or busy_cores + waiting[0].ranks <= cores):
+            busy_cores = sum(test.invocation.cores for test in running)
+            if waiting and (not running or busy_cores + waiting[0].cores <= cores):
                 running.append(RunningTest(waiting.popleft(), root, folder))
                 continue
             time.sleep(0.02)
+            progress.break_silence(running[0])
             for test in list(running):
                 if test.process.poll() is not None or test.seconds > timeout:
-                    tallies[test.invocation.name] = test.finish()
+                    progress.add(test.invocation.name, test.finish(), test.seconds)
                     running.remove(test)
     finally:
         for test in running:
             launch.end(test.process)
-    return tallies
+    return progress.tallies
 
 
 @click.command()
 @click.option("--cuda", type=click.Choice(["on_cpu", "none"]), default="none", help="Where CUDA kernels run.")
 @click.option("--full", is_flag=True, help="Include the long tests.")
+@click.option("--part", type=click.Choice(["basic", "more"]), help="Those of `make test`, or the others [both].")
 @click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
 @click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
 @click.option("--timeout", type=float, help="Seconds per program or file [300; 1800 with --full].")
 @click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
-def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None, root: Path) -> None:
+def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, timeout: float | None, root: Path) -> None:
     """Run the C++ and Python tests, and count them."""
     pattern = parse_only(only)
     invocations = list(pytest_invocations(root, pattern))  # the longest start first
     invocations += gtest_invocations(root, pattern, full, cuda)
+    if part == "basic":
+        invocations = [each for each in invocations if not slower_tests.includes(each.name)]
+    elif part == "more":
+        invocations = [each for each in invocations if slower_tests.includes(each.name)]
     if targets:
-        for program in programs_to_build(invocations):
-            click.echo(program)
+        for target in targets_of(invocations):
+            click.echo(target)
         return
 
     os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
@@ -262,6 +293,8 @@ def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None,
     for name, tally in tallies.items():
         if tally.failures:
             click.echo(f"failed: {name}")
+    if part == "basic":
+        click.echo("`make test-more` runs the slower tests, also those that need PyTorch.")
     passed = sum(tally.passed for tally in tallies.values())
     failed = sum(tally.failures for tally in tallies.values())
     skipped = sum(len(tally.skips) for tally in tallies.values())

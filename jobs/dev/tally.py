@@ -64,7 +64,7 @@ def count_gtest(output: str, exit_code: int) -> Tally:
         tally.skips += ["a disabled test: disabled in its source"] * int(disabled[1])
     total = GTEST_TOTAL.search(output)
     tally.problem = _process_problem(tally, total is not None, exit_code)
-    if not tally.problem and int(total[1]) != reported:
+    if total and not tally.problem and int(total[1]) != reported:
         tally.problem = f"ran {total[1]} tests but reported {reported}"
     return tally
 

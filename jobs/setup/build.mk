@@ -2,7 +2,7 @@
 #
 # Sources are found, not listed. The end of a file's name decides its role:
 #   *_main.cc     a program, build/bin/<name without _main>
-#   *_test.cc     a test program; *_mpi_test.cc runs on the ranks that its "// ranks:" line names
+#   *_test.cc     tests, which build/tests/<path without .cc> runs; *_mpi_test.cc runs on the ranks that its "// ranks:" line names
 #   *_ref.cc      a reference in plain loops, built without -march
 #   *.cu, *_cuda.cc, *_cudnn.cc, *_nccl.cc   CUDA code (kernels/cuda.mk), linked ahead of the libraries
 #   *_absent.cc   a fallback, which the linker takes from its library only where that CUDA code is not linked
@@ -21,7 +21,7 @@ endif
 IS_CLANG := $(findstring clang,$(shell $(CXX) --version 2>/dev/null))
 
 # SANITIZE=1: a finding ends the program. Open MPI leaks at start-up, so run with ASAN_OPTIONS=detect_leaks=0.
-SANITIZERS := $(if $(SANITIZE),-fsanitize=address$(comma)undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
+SANITIZERS := $(if $(SANITIZE),-fsanitize=address$(comma)undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -g1)
 
 # -Wno-psabi: functions that take vectors wider than a register are always inlined (kernels/base/lanes.h).
 WARNINGS := -Wall -Wextra -Wshadow -Wno-array-bounds -Wno-psabi $(if $(call is_on,$(WERROR)),-Werror) \
@@ -31,18 +31,22 @@ hdf5_flags = $(shell DEPS=$(call quote,$(DEPS)) CXX='$(CXX)' jobs/setup/hdf5_fla
 DEPS_LIB  := $(if $(DEPS),-L$(call quote,$(DEPS)/lib) -Wl$(comma)-rpath$(comma)$(call quote,$(DEPS)/lib))
 
 # Contraction is off: production code writes std::fma where it wants one, so a reference can match it bit for bit.
-COMMON    := -std=c++20 -g1 -pthread -ffp-contract=off -I. -DOMPI_SKIP_MPICXX -DMPICH_SKIP_MPICXX $(SANITIZERS) \
+COMMON    := -std=c++20 -pthread -ffp-contract=off -I. -DOMPI_SKIP_MPICXX -DMPICH_SKIP_MPICXX $(SANITIZERS) \
   $(if $(DEPS),-isystem $(call quote,$(DEPS)/include)) $(call hdf5_flags,--cflags)
-COMPUTE   := $(if $(SANITIZE),-O1,-O3) -march=$(MARCH) -fno-math-errno -fno-trapping-math -fopenmp-simd -fopenmp
-REFERENCE := -O2
-# Tests, programs and tables spend their time in the libraries. -Og compiles twice as fast as -O3.
-THIN      := -Og -fopenmp
-LIBS      := $(SANITIZERS) $(DEPS_LIB) $(call hdf5_flags,--libs) -lz -lfmt -fopenmp -pthread
+PROCESSOR := -march=$(MARCH) -fno-math-errno -fno-trapping-math -fopenmp-simd -fopenmp
+
+# Each source has one of four levels of optimisation.
+FLAGS_compute   := $(if $(SANITIZE),-O1,-O3) -g1 $(PROCESSOR)
+FLAGS_cold      := -O1 $(PROCESSOR)
+FLAGS_thin      := -Og $(PROCESSOR)
+FLAGS_reference := -O2
+
+LIBS := $(SANITIZERS) $(DEPS_LIB) $(call hdf5_flags,--libs) -lz -lfmt -fopenmp -pthread
 
 # --- Libraries: their folders, and what their programs link ---
 
 # A source belongs to the first library that has its folder.
-LIBRARIES := bench_kernels bench_comm speed train harness comm partitions products kernels
+LIBRARIES := bench_kernels bench_comm speed train harness comm partitions products translator emulator kernels
 FOLDERS_bench_kernels := bench/kernels
 FOLDERS_bench_comm    := bench/comm
 FOLDERS_speed         := bench/train/speed
@@ -51,9 +55,12 @@ FOLDERS_harness       := bench/harness
 FOLDERS_comm          := comm
 FOLDERS_partitions    := partitions
 FOLDERS_products      := kernels/conv2d kernels/linear kernels/products
+FOLDERS_translator    := kernels/cuda_on_cpu/translator
+FOLDERS_emulator      := kernels/cuda_on_cpu
 FOLDERS_kernels       := kernels
 
 USES_kernels       := kernels
+USES_emulator      := translator kernels emulator
 USES_products      := products kernels -ldnnl
 USES_partitions    := partitions kernels
 USES_comm          := comm kernels
@@ -62,7 +69,6 @@ USES_bench_comm    := bench_comm $(USES_harness)
 USES_train         := train harness comm partitions $(USES_products)
 USES_speed         := speed $(USES_train)
 USES_bench_kernels := bench_kernels $(USES_speed) -lbenchmark
-GTEST              := -lgtest_main -lgtest
 
 # --- Sources ---
 
@@ -73,11 +79,19 @@ CUDA_TESTS := $(filter %_cuda_test.cc %_cuda_mpi_test.cc,$(SOURCES))
 TESTS      := $(filter-out $(CUDA_TESTS),$(filter %_test.cc,$(SOURCES)))
 CUDA_CODE  := %.cu %_cuda.cc %_cudnn.cc %_nccl.cc %_on_mpi.cc
 ASKS_FIRST := kernels/base/processor.cc
-PARTS      := $(filter-out %_main.cc %_test.cc $(CUDA_CODE) $(ASKS_FIRST),$(SOURCES))
-THIN_CODE  := %_main.cc %_test.cc %_versions.cc %_absent.cc $(CUDA_CODE) $(filter-out %/peaks.cc,$(filter bench/kernels/%,$(PARTS)))
+EMULATOR   := $(filter kernels/cuda_on_cpu/%.cc,$(FILES))
+PARTS      := $(filter-out %_main.cc %_test.cc $(CUDA_CODE) $(ASKS_FIRST),$(SOURCES) $(EMULATOR))
 
-HEADERS_COMPUTE := $(BUILD)/obj/kernels/base/precompiled.h.gch
-HEADERS_TESTS   := $(BUILD)/obj/kernels/testing/precompiled.h.gch
+# Most code spends its time in the kernels and in the exchange, and compiles much sooner with less optimisation.
+THIN_CODE := %_main.cc %_test.cc %_versions.cc %_absent.cc $(CUDA_CODE) bench/kernels/% \
+  kernels/cuda_on_cpu/translator/% kernels/cuda_on_cpu/runtime/%
+COLD_CODE := bench/train/% bench/harness/% comm/topology/% partitions/%
+# These lie in such folders, but have long loops of their own.
+HOT_CODE  := bench/kernels/peaks.cc bench/train/speed/fma_peak.cc comm/topology/spectrum.cc \
+  $(addprefix bench/train/tasks/,collaboration.cc pca.cc quadratics.cc) $(addprefix partitions/,feature_skew.cc similarity.cc)
+
+HEADERS       := $(BUILD)/obj/kernels/base/precompiled.h.gch
+HEADERS_TESTS := $(BUILD)/obj/kernels/testing/precompiled.h.gch
 
 object     = $(patsubst %.cu,$(BUILD)/obj/%.cu.o,$(patsubst %.cc,$(BUILD)/obj/%.o,$(1)))
 library    = $(patsubst %,$(BUILD)/lib/lib%.a,$(filter-out -l%,$(1)))
@@ -88,8 +102,12 @@ of_libraries = $(foreach source,$(2),$(if $(filter $(1),$(call library_of,$(sour
 
 # The command that compiles a source.
 compiler = $(if $(filter comm/% bench/%,$(1)),$(MPICXX),$(CXX))
-level    = $(if $(filter %_ref.cc,$(1)),REFERENCE,$(if $(filter $(THIN_CODE),$(1)),THIN,COMPUTE))
-compile  = $(call compiler,$(1)) $(COMMON) $(WARNINGS) $($(call level,$(1))) $(if $(filter $(NEEDS_TOOLKIT),$(1)),$(CUDA_INCLUDE))
+level    = $(strip $(if $(filter %_ref.cc,$(1)),reference, \
+  $(if $(filter $(HOT_CODE),$(1)),compute, \
+  $(if $(filter $(THIN_CODE),$(1)),thin, \
+  $(if $(filter $(COLD_CODE),$(1)),cold,compute)))))
+headers  = $(if $(filter %_ref.cc,$(1)),,$(if $(filter %_test.cc,$(1)),$(HEADERS_TESTS),$(HEADERS)))
+compile  = $(call compiler,$(1)) $(COMMON) $(WARNINGS) $(FLAGS_$(call level,$(1))) $(if $(filter $(NEEDS_TOOLKIT),$(1)),$(CUDA_INCLUDE))
 
 # $(eval $(call stamp,NAME,VARIABLE)): $(BUILD)/stamps/NAME changes whenever the variable's value does.
 .PHONY: always
@@ -102,10 +120,34 @@ $(BUILD)/stamps/$(1):
 	printf '%s\n' $$(call quote,$$(strip $$($(2)))) >$$@
 endef
 
+# --- Units ---
+
+# The sources of a unit are compiled together, so that their headers and templates are compiled once. File-local names must differ
+# within a unit. A library has one unit for each level, except that compute kernels stay apart, and that the algorithms have their own.
+# UNITY=0 compiles every source alone.
+UNITED     := bench/% comm/% partitions/% kernels/base/% kernels/device/% kernels/cuda_on_cpu/% %_ref.cc %_versions.cc
+UNIT_PARTS := $(if $(call is_on,$(UNITY)),$(filter $(UNITED),$(filter-out %_absent.cc $(HOT_CODE),$(PARTS))))
+ALONE      := $(filter-out $(UNIT_PARTS),$(PARTS))
+part_unit   = $(if $(filter bench/train/algorithms/%,$(1)),algorithms,$(call library_of,$(1))_$(call level,$(1)))
+
+# The tests of a library are one unit and one program for each kind: with or without MPI, and with or without CUDA.
+# A file with a line "// own program: REASON" stays apart.
+ALL_TESTS   := $(filter %_test.cc,$(FILES))
+TESTS_APART := $(if $(call is_on,$(UNITY)),$(shell grep -l '^// own program:' $(ALL_TESTS) </dev/null),$(ALL_TESTS))
+test_kind = $(if $(filter %_cuda_test.cc %_cuda_mpi_test.cc,$(1)),_cuda)$(if $(filter %_mpi_test.cc,$(1)),_mpi)
+test_unit = $(if $(filter $(TESTS_APART),$(1)),$(subst /,_,$(1:%_test.cc=%)),$(call library_of,$(1))$(call test_kind,$(1)))_tests
+
+unit_of  = $(if $(filter %_test.cc,$(1)),$(call test_unit,$(1)),$(call part_unit,$(1)))
+units_of = $(sort $(foreach source,$(1),$(call unit_of,$(source))))
+$(foreach source,$(UNIT_PARTS) $(ALL_TESTS),$(eval UNIT_$(call unit_of,$(source)) += $(source)))
+
+# --- How programs are declared ---
+
+main_object = $(if $(filter %_test.cc,$(1)),$(BUILD)/units/$(call unit_of,$(1)).o,$(call object,$(1)))
 # $(eval $(call program,PATH,SOURCE[,cuda])): the prerequisites of a program. Algorithms register themselves by static objects, so their
 # library is linked whole.
 define program
-$(1): $(call object,$(2) $(ASKS_FIRST)) $(call library,$(call uses,$(2))) $(BUILD)/stamps/link
+$(1): $(call main_object,$(2)) $(call object,$(ASKS_FIRST)) $(call library,$(call uses,$(2))) $(BUILD)/stamps/link
 $(1): $(if $(3),$(call object,$(call of_libraries,$(call uses,$(2)),$(CUDA_PARTS))) $(BUILD)/stamps/cuda)
 $(1): private MAIN := $(2)
 endef
@@ -115,7 +157,17 @@ define link
 $(say) LINK $@
 mkdir -p $(@D)
 $(call compiler,$(MAIN)) $(filter %.o,$^) $(call whole,$(call library,$(call uses,$(MAIN)))) $(1) \
-  $(filter -l%,$(call uses,$(MAIN))) $(if $(filter %_test.cc,$(MAIN)),$(GTEST)) $(LIBS) -o $@
+  $(filter -l%,$(call uses,$(MAIN))) $(if $(filter %_test.cc,$(MAIN)),-lgtest) $(LIBS) -o $@
+endef
+
+# $(call test_programs,FOLDER,TESTS[,cuda]): declares the programs of these test files, and returns them. Each file gets a link to its
+# program, which runs that file's tests (kernels/testing/test_selection.h).
+test_programs = $(foreach test,$(2),$(eval $(call test_link,$(1)/$(test:.cc=),$(1)/$(call unit_of,$(test))))) \
+  $(foreach unit,$(call units_of,$(2)),$(1)/$(unit) $(eval $(call program,$(1)/$(unit),$(firstword $(UNIT_$(unit))),$(3))))
+define test_link
+$(1): $(2) $(if $(filter $(realpath $(1)),$(realpath $(2))),,always)
+	mkdir -p $$(@D)
+	ln -sfr $$< $$@
 endef
 
 include kernels/cuda.mk
@@ -123,7 +175,7 @@ include kernels/cuda.mk
 # --- Objects ---
 
 # The checksum covers what `native` and $(MPICXX) stand for, which differs between machines and between modules.
-COMPILE_STAMP := $(CXX) $(MPICXX) $(COMMON) $(COMPUTE) $(REFERENCE) $(THIN) \
+COMPILE_STAMP := $(CXX) $(MPICXX) $(COMMON) $(FLAGS_compute) $(FLAGS_cold) $(FLAGS_thin) $(FLAGS_reference) \
   $(shell { $(CXX) -march=$(MARCH) -dM -E -x c++ /dev/null; $(WRAPPER_ENVIRONMENT) $(MPICXX) -show; } 2>/dev/null | cksum)
 $(eval $(call stamp,compile,COMPILE_STAMP))
 $(eval $(call stamp,link,LIBS))
@@ -141,31 +193,22 @@ $(BUILD)/obj/%.h.gch: %.h $(BUILD)/stamps/compile
 	$(say) HEADERS $<
 	mkdir -p $(@D)
 	echo '#include "$<"' >$(basename $@)
-	$(CXX) $(COMMON) $(if $(filter $(HEADERS_TESTS),$@),$(THIN),$(COMPUTE)) -MMD -MP -x c++-header -c $(basename $@) -o $@
-$(call object,$(TESTS) $(CUDA_TESTS)): $(HEADERS_TESTS)
-$(call object,$(filter-out %_ref.cc $(THIN_CODE),$(PARTS))): $(HEADERS_COMPUTE)
-
-# Unity builds: the sources of a unit are compiled together, so that their headers and templates are compiled once. File-local names
-# must differ within a unit. Compute kernels stay apart. UNITY=0 compiles every source alone.
-UNIT_FOLDERS := bench/train/% bench/comm/% bench/harness/% comm/% partitions/% kernels/base/% kernels/device/%
-unit_of = $(strip $(if $(filter %_absent.cc bench/train/speed/%,$(1)),, \
-  $(if $(filter %_ref.cc,$(1)),$(call library_of,$(1))_references, \
-  $(if $(filter %_versions.cc,$(1)),$(call library_of,$(1))_versions, \
-  $(if $(filter $(UNIT_FOLDERS),$(1)),$(subst /,_,$(patsubst %/,%,$(dir $(1)))))))))
-UNITS := $(if $(call is_on,$(UNITY)),$(sort $(foreach source,$(PARTS), \
-  $(foreach unit,$(call unit_of,$(source)),$(unit) $(eval UNIT_$(unit) += $(source))))))
-ALONE := $(filter-out $(foreach unit,$(UNITS),$(UNIT_$(unit))),$(PARTS))
+	$(CXX) $(COMMON) $(if $(filter $(HEADERS_TESTS),$@),$(FLAGS_thin),$(FLAGS_compute)) -MMD -MP -x c++-header -c $(basename $@) -o $@
+$(call object,$(filter-out %_ref.cc %_test.cc $(ASKS_FIRST),$(filter %.cc,$(FILES)))): $(HEADERS)
 
 define unit_rules
 $(call stamp,$(1),UNIT_$(1))
-$(BUILD)/units/$(1).o: $(UNIT_$(1)) $(HEADERS_$(call level,$(UNIT_$(1))))
-$(call library,$(call library_of,$(UNIT_$(1)))): $(BUILD)/units/$(1).o
+$(BUILD)/units/$(1).o: $(UNIT_$(1)) $(call headers,$(UNIT_$(1))) $(if $(filter $(NEEDS_TOOLKIT),$(UNIT_$(1))),$(BUILD)/stamps/toolkit)
 endef
-$(foreach unit,$(UNITS),$(eval $(call unit_rules,$(unit))))
+$(foreach unit,$(call units_of,$(UNIT_PARTS) $(ALL_TESTS)),$(eval $(call unit_rules,$(unit))))
+# After a precompiled header, GCC 12 warns falsely within <regex>.
+$(BUILD)/units/bench_kernels_thin.o $(call object,bench/kernels/runner.cc): private WARNINGS += $(if $(IS_CLANG),,-Wno-maybe-uninitialized)
+# Tests with MPI include a main() of their own.
+test_main = $(if $(filter-out %_mpi_test.cc,$(filter %_test.cc,$(1))),kernels/testing/test_main.h)
 $(BUILD)/units/%.o: $(BUILD)/stamps/% $(BUILD)/stamps/compile
 	$(say) CXX '$(if $(word 2,$(UNIT_$*)),$* ($(words $(UNIT_$*)) files),$(UNIT_$*))'
 	mkdir -p $(@D)
-	printf '#include "%s"\n' $(UNIT_$*) >$(@:.o=.cc)
+	printf '#include "%s"\n' $(UNIT_$*) $(call test_main,$(UNIT_$*)) >$(@:.o=.cc)
 	$(call compile,$(UNIT_$*)) $(if $(IS_CLANG),,-Wno-subobject-linkage) $(precompiled) -MMD -MP -c $(@:.o=.cc) -o $@
 
 # The checksums of the driver's sources, which identify the program behind a result (bench/train/results/build_hash.h).
@@ -185,7 +228,10 @@ $(call library,train): $(BUILD)/obj/driver_sources.o
 
 # --- Libraries and programs ---
 
-$(eval $(call stamp,members,ALONE))
+PART_UNITS := $(call units_of,$(UNIT_PARTS))
+MEMBERS    := $(PART_UNITS) $(ALONE)
+$(eval $(call stamp,members,MEMBERS))
+$(foreach unit,$(PART_UNITS),$(eval $(call library,$(call library_of,$(UNIT_$(unit)))): $(BUILD)/units/$(unit).o))
 $(foreach source,$(ALONE),$(eval $(call library,$(call library_of,$(source))): $(call object,$(source))))
 $(BUILD)/lib/%.a: $(BUILD)/stamps/members
 	mkdir -p $(@D)
@@ -194,10 +240,10 @@ $(BUILD)/lib/%.a: $(BUILD)/stamps/members
 
 program_of     = $(patsubst %_main.cc,$(BUILD)/bin/%,$(notdir $(1)))
 PROGRAMS      := $(call program_of,$(MAINS))
-TEST_PROGRAMS := $(TESTS:%.cc=$(BUILD)/tests/%)
+TEST_PROGRAMS := $(call test_programs,$(BUILD)/tests,$(TESTS))
+TEST_LINKS    := $(TESTS:%.cc=$(BUILD)/tests/%)
 $(foreach main,$(MAINS),$(eval $(call program,$(call program_of,$(main)),$(main),$(filter bench/%,$(main)))))
-$(foreach test,$(TESTS),$(eval $(call program,$(test:%.cc=$(BUILD)/tests/%),$(test))))
-$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS):
+$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TEST_PROGRAMS):
 	$(call link,$(if $(filter %/stamps/cuda,$^),$(CUDA_LIBS)))
 
 # Programs look for datasets in ../share/datasets.

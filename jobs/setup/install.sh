@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes a machine ready to build and run: install.sh BUILD [NAME...]
 # Only lists what is missing, for `pip install .`: install.sh BUILD --missing
-# Only installs the system's packages, for a container's image: install.sh BUILD --system
+# Only installs the system's packages: install.sh BUILD --system
 #
 # Each part is probed by building and starting a tiny program. Missing parts are installed with apt, as root or through sudo without a
 # password. Elsewhere the script says how to get them, and stops. Then it makes the Python environment BUILD/venv from

@@ -6,8 +6,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::augment {
-namespace {
+namespace skewbench::augment::augment_cuda_test {
 
 using namespace test_arrays;
 using Bytes = std::vector<uint8_t>;
@@ -97,5 +96,4 @@ TEST(AugmentCudaCalls, RejectsInvalidArguments) {
   EXPECT_NE(refused(1, {4, 4, 1}, 1, a.data() + 1).find("is not a multiple of 4"), std::string::npos);
 }
 
-}  // namespace
-}  // namespace skewbench::augment
+}  // namespace skewbench::augment::augment_cuda_test

@@ -3,8 +3,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::augment {
-namespace {
+namespace skewbench::augment::augment_test {
 
 using test_arrays::Guarded;
 using Bytes = std::vector<uint8_t>;
@@ -96,5 +95,4 @@ TEST(Augment, RejectsEmptyAndHugeImages) {
             "images of 4096 x 4 pixels cannot be resized to 4 x 4: sides must be 1 to 4095");
 }
 
-}  // namespace
-}  // namespace skewbench::augment
+}  // namespace skewbench::augment::augment_test

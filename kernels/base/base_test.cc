@@ -15,8 +15,7 @@
 #include "kernels/base/random.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench {
-namespace {
+namespace skewbench::base_test {
 
 using Words = std::array<uint32_t, 4>;
 Words words(PhiloxBlock block) { return {block.a, block.b, block.c, block.d}; }
@@ -210,5 +209,4 @@ TEST(Units, NumbersWithAUnit) {
     EXPECT_EQ(quantity_text(value, kSizes), text);
 }
 
-}  // namespace
-}  // namespace skewbench
+}  // namespace skewbench::base_test

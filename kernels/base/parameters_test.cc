@@ -4,8 +4,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench {
-namespace {
+namespace skewbench::parameters_test {
 
 const std::vector<Parameter> kTable = {{"every", "6", "1 ..", "steps"},
                                        {"share", "0.01", "(0, 1]", "of the coordinates"},
@@ -45,5 +44,4 @@ TEST(Parameters, ErrorsNameTheValueAndTheRange) {
   EXPECT_THROW(Parameters("d_psgd", {}, "every=7"), Error);
 }
 
-}  // namespace
-}  // namespace skewbench
+}  // namespace skewbench::parameters_test

@@ -7,8 +7,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench {
-namespace {
+namespace skewbench::spread_values_test {
 
 SpreadValues read(const std::string& text, int workers = 3, uint64_t seed = 1) {
   return {"--latency", text, {0.5, 100}, workers, seed, Purpose::latency};
@@ -54,5 +53,4 @@ TEST(SpreadValues, ErrorsNameTheOptionAndTheValue) {
     EXPECT_THROW(read(text), Error) << text;
 }
 
-}  // namespace
-}  // namespace skewbench
+}  // namespace skewbench::spread_values_test

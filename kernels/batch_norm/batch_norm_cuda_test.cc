@@ -2,8 +2,7 @@
 // means much larger than the spread, and in-place calls.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
-namespace skewbench::batch_norm {
-namespace {
+namespace skewbench::batch_norm::batch_norm_cuda_test {
 
 using namespace cases;
 
@@ -362,5 +361,4 @@ TEST(BatchNormCudnn, BackwardTraining) {
                 [](const auto& version, const Case& at) { return expect_backward(version, at, false); });
 }
 
-}  // namespace
-}  // namespace skewbench::batch_norm
+}  // namespace skewbench::batch_norm::batch_norm_cuda_test

@@ -2,8 +2,7 @@
 // full and partial chunks and registers, and for means much larger than the spread.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
-namespace skewbench::batch_norm {
-namespace {
+namespace skewbench::batch_norm::batch_norm_test {
 
 using namespace cases;
 
@@ -176,5 +175,4 @@ TEST(BatchNormRefusals, MessagesGiveTheReason) {
   EXPECT_EQ(run({1, std::nan("")}, 1), "batch norm: eps=nan must be finite and positive");
 }
 
-}  // namespace
-}  // namespace skewbench::batch_norm
+}  // namespace skewbench::batch_norm::batch_norm_test

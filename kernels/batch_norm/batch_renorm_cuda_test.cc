@@ -3,8 +3,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::batch_norm {
-namespace {
+namespace skewbench::batch_norm::batch_renorm_cuda_test {
 
 using namespace test_arrays;
 
@@ -43,5 +42,4 @@ TEST(BatchRenormCuda, AgainstReference) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::batch_norm
+}  // namespace skewbench::batch_norm::batch_renorm_cuda_test

@@ -5,8 +5,7 @@
 #include "kernels/batch_norm/batch_norm.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::batch_norm {
-namespace {
+namespace skewbench::batch_norm::batch_renorm_test {
 
 using test_arrays::normals;
 using Doubles = AlignedVector<double>;
@@ -75,5 +74,4 @@ TEST(BatchRenormRef, IsBatchNormWithAnotherScaleAndShift) {
   EXPECT_TRUE(test_arrays::gradient_matches(loss, beta, dbeta));
 }
 
-}  // namespace
-}  // namespace skewbench::batch_norm
+}  // namespace skewbench::batch_norm::batch_renorm_test

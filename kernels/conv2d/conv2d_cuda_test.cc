@@ -5,8 +5,7 @@
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/testing/product_tests.h"
 
-namespace skewbench::conv2d {
-namespace {
+namespace skewbench::conv2d::conv2d_cuda_test {
 
 using namespace product_tests;
 
@@ -165,5 +164,4 @@ TEST(Conv2dCuda, RejectsInvalidArguments) {
             "dfilter is 0x0, not a valid float pointer");
 }
 
-}  // namespace
-}  // namespace skewbench::conv2d
+}  // namespace skewbench::conv2d::conv2d_cuda_test

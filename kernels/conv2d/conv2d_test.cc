@@ -4,8 +4,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::conv2d {
-namespace {
+namespace skewbench::conv2d::conv2d_test {
 
 using namespace test_arrays;
 template <class T>
@@ -400,5 +399,4 @@ TEST(Conv2dRefusals, MessagesGiveTheReason) {
             "convolution: batch size -1 must be positive");
 }
 
-}  // namespace
-}  // namespace skewbench::conv2d
+}  // namespace skewbench::conv2d::conv2d_test

@@ -1,5 +1,5 @@
 // Checks the stream, math type and blend factor that cuDNN receives.
-// This program replaces cuDNN's functions, so it needs no GPU.
+// own program: it replaces cuDNN's functions, and so needs no GPU
 #include <deque>
 
 #include "kernels/conv2d/conv2d.h"

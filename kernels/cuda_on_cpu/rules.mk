@@ -3,7 +3,7 @@
 #   $(CUDA_ON_CPU)                   the emulator library, to link last in place of NVIDIA's runtime
 # They need nvcc's object for each .cu file, with the PTX kept in $(BUILD)/cuda/FILE.
 TOOL := kernels/cuda_on_cpu
-CUDA_ON_CPU := $(BUILD)/lib/libcuda_on_cpu.a
+CUDA_ON_CPU := $(call library,emulator)
 PTX_TO_CPP  := $(BUILD)/bin/ptx_to_cpp
 translated   = $(patsubst %.cu,$(ON_CPU)/obj/%.ptx.o,$(1))
 PTX_FLAGS   := -std=c++20 -O2 -march=$(MARCH) -ffp-contract=off -fno-math-errno -fno-trapping-math -fno-strict-aliasing -w -I.
@@ -18,11 +18,7 @@ $(ON_CPU)/obj/%.ptx.o: $(ON_CPU)/obj/%.ptx.cc $(BUILD)/stamps/compile
 .SECONDARY:
 
 # The tool itself. The translator is linked without the kernels, because building them needs it.
-TOOL_SOURCES := $(filter $(TOOL)/%.cc,$(FILES))
-TRANSLATOR   := $(BUILD)/lib/libptx.a
-$(TRANSLATOR): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/translator/%,$(TOOL_SOURCES))))
-$(CUDA_ON_CPU): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/machine/% $(TOOL)/runtime/%,$(TOOL_SOURCES))))
-$(PTX_TO_CPP): $(call object,$(TOOL)/translator/ptx_to_cpp_main.cc) $(TRANSLATOR)
+$(PTX_TO_CPP): $(call object,$(TOOL)/translator/ptx_to_cpp_main.cc) $(call library,translator)
 	$(say) LINK $@
 	mkdir -p $(@D)
 	$(CXX) $^ $(SANITIZERS) $(DEPS_LIB) -lfmt -o $@
@@ -30,16 +26,14 @@ $(PTX_TO_CPP): $(call object,$(TOOL)/translator/ptx_to_cpp_main.cc) $(TRANSLATOR
 # The tool's tests. Their kernels never run on a GPU, so only PTX is generated.
 TOOL_KERNELS := $(filter $(TOOL)/tests/%.cu,$(FILES))
 $(call object,$(TOOL_KERNELS)): private ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80]'
-TOOL_TESTS      := $(filter-out %_cuda_test.cc,$(filter %_test.cc,$(TOOL_SOURCES)))
-TOOL_CUDA_TESTS := $(filter %_cuda_test.cc,$(TOOL_SOURCES))
-$(foreach test,$(TOOL_TESTS),$(eval $(BUILD)/tests/$(patsubst %.cc,%,$(test)): $(call object,$(test))))
-$(foreach test,$(TOOL_CUDA_TESTS),$(eval $(ON_CPU)/tests/$(patsubst %.cc,%,$(test)): $(call object,$(test) $(TOOL_KERNELS)) $(call translated,$(TOOL_KERNELS))))
-TOOL_TEST_PROGRAMS := $(patsubst %.cc,$(BUILD)/tests/%,$(TOOL_TESTS)) $(patsubst %.cc,$(ON_CPU)/tests/%,$(TOOL_CUDA_TESTS))
-$(TOOL_TEST_PROGRAMS): $(call object,kernels/device/device_cuda.cc) $(TRANSLATOR) $(call library,kernels) $(CUDA_ON_CPU)
-	$(say) LINK $@
-	mkdir -p $(@D)
-	$(CXX) $(filter %.o,$^) $(filter %.a,$^) $(GTEST) $(LIBS) -o $@
-tests: $(TOOL_TEST_PROGRAMS)
+TOOL_CUDA_TESTS    := $(filter %_cuda_test.cc,$(EMULATOR))
+TOOL_TESTS         := $(filter-out $(TOOL_CUDA_TESTS),$(filter %_test.cc,$(EMULATOR)))
+TOOL_CUDA_PROGRAMS := $(call test_programs,$(ON_CPU)/tests,$(TOOL_CUDA_TESTS))
+TOOL_PROGRAMS      := $(call test_programs,$(BUILD)/tests,$(TOOL_TESTS))
+$(TOOL_CUDA_PROGRAMS): $(call object,$(TOOL_KERNELS)) $(call translated,$(TOOL_KERNELS))
+$(TOOL_PROGRAMS) $(TOOL_CUDA_PROGRAMS): $(call object,kernels/device/device_cuda.cc)
+	$(call link)
+tests: $(TOOL_TESTS:%.cc=$(BUILD)/tests/%) $(TOOL_CUDA_TESTS:%.cc=$(ON_CPU)/tests/%)
 
 # `make on-cpu CU="FILES" OPTIONS=` builds a user's program. Its .cu files are always recompiled, since OPTIONS may have changed.
 CU_OBJECTS := $(call object,$(filter %.cu,$(abspath $(CU))))
@@ -57,7 +51,3 @@ $(ON_CPU_PROGRAM): $(CU_OBJECTS) $(call translated,$(filter %.cu,$(abspath $(CU)
 	$(CXX) -O2 $(CUDA_INCLUDE) $(filter -I% -D% -std=%,$(OPTIONS)) $(filter-out compile-again,$^) $(filter -l% -L%,$(OPTIONS)) $(DEPS_LIB) -lfmt -lpthread -o $@
 	$(say) PROGRAM $@
 endif
-
-# Only machine/ is worth optimising.
-THIN_CODE += $(filter-out $(TOOL)/machine/%,$(TOOL_SOURCES))
-$(call object,$(TOOL_TESTS) $(TOOL_CUDA_TESTS)): $(HEADERS_TESTS)

@@ -8,8 +8,7 @@
 #include "kernels/device/routines.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench {
-namespace {
+namespace skewbench::memory_cuda_test {
 
 std::vector<int32_t> sequence(int first, int64_t count) {
   std::vector<int32_t> values(static_cast<std::size_t>(count));
@@ -196,5 +195,4 @@ TEST(MemoryCuda, OutOfMemoryReportsTheSizes) {
   EXPECT_NE(sentence.find("not enough device memory: 140737488355328 bytes requested"), std::string::npos) << sentence;
 }
 
-}  // namespace
-}  // namespace skewbench
+}  // namespace skewbench::memory_cuda_test

@@ -8,8 +8,7 @@
 #include <cstdint>
 #include <string>
 
-namespace skewbench {
-namespace {
+namespace skewbench::state_test {
 
 using Owner = StateTable::Owner;
 
@@ -79,5 +78,4 @@ TEST(State, RejectsDuplicatesEmptyArraysAndWrongTypes) {
   EXPECT_EQ(state.arrays().size(), 1u) << "rejected arrays are not added";
 }
 
-}  // namespace
-}  // namespace skewbench
+}  // namespace skewbench::state_test

@@ -4,8 +4,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::elementwise {
-namespace {
+namespace skewbench::elementwise::elementwise_cuda_test {
 
 using namespace test_arrays;
 
@@ -181,5 +180,4 @@ TEST(ElementwiseCuda, RejectsInvalidArguments) {
             "add has no version 'grid'. Known: v1 grid_stride, v2 four_at_once");
 }
 
-}  // namespace
-}  // namespace skewbench::elementwise
+}  // namespace skewbench::elementwise::elementwise_cuda_test

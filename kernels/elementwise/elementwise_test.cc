@@ -11,8 +11,7 @@
 #include "kernels/base/compare.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::elementwise {
-namespace {
+namespace skewbench::elementwise::elementwise_test {
 
 constexpr float kGuard = 12345;
 const float kNan = std::numeric_limits<float>::quiet_NaN();
@@ -139,5 +138,4 @@ TEST(Elementwise, EachMatrixIsTransposed) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::elementwise
+}  // namespace skewbench::elementwise::elementwise_test

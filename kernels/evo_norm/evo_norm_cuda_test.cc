@@ -2,8 +2,7 @@
 // pixel counts near warp and block sizes, means much larger than the spread, and saturated sigmoids.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
-namespace skewbench::evo_norm {
-namespace {
+namespace skewbench::evo_norm::evo_norm_cuda_test {
 
 using namespace cases;
 
@@ -213,5 +212,4 @@ TEST(EvoNormCuda, RejectsInvalidArguments) {
   EXPECT_EQ(backward(2, {2817, 8, 2}), "2817 pixels of 4 channels take 90144 bytes of shared memory, more than 90112");
 }
 
-}  // namespace
-}  // namespace skewbench::evo_norm
+}  // namespace skewbench::evo_norm::evo_norm_cuda_test

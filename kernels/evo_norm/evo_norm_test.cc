@@ -2,8 +2,7 @@
 // full and partial registers and large means. Also covers aliasing and invalid arguments.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
-namespace skewbench::evo_norm {
-namespace {
+namespace skewbench::evo_norm::evo_norm_test {
 
 using namespace cases;
 
@@ -139,5 +138,4 @@ TEST(EvoNorm, RejectsInvalidArguments) {
   EXPECT_EQ(default_groups(48), 16);
 }
 
-}  // namespace
-}  // namespace skewbench::evo_norm
+}  // namespace skewbench::evo_norm::evo_norm_test

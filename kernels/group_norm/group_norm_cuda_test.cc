@@ -2,8 +2,7 @@
 // means much larger than the spread, and in-place calls.
 #include "kernels/group_norm/group_norm_cases.h"
 
-namespace skewbench::group_norm {
-namespace {
+namespace skewbench::group_norm::group_norm_cuda_test {
 
 using namespace cases;
 
@@ -306,5 +305,4 @@ TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
             "dgamma and dbeta must both be set or both be null");
 }
 
-}  // namespace
-}  // namespace skewbench::group_norm
+}  // namespace skewbench::group_norm::group_norm_cuda_test

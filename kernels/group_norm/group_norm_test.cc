@@ -2,8 +2,7 @@
 // full and partial registers, large means and fused forms. Also covers aliasing and determinism.
 #include "kernels/group_norm/group_norm_cases.h"
 
-namespace skewbench::group_norm {
-namespace {
+namespace skewbench::group_norm::group_norm_test {
 
 using namespace cases;
 
@@ -147,5 +146,4 @@ TEST(GroupNorm, RejectsChannelsThatDoNotDivide) {
   EXPECT_NO_THROW(check({.pixels = 4, .c = 4, .groups = 4}));
 }
 
-}  // namespace
-}  // namespace skewbench::group_norm
+}  // namespace skewbench::group_norm::group_norm_test

@@ -4,8 +4,7 @@
 
 #include "kernels/testing/product_tests.h"
 
-namespace skewbench::linear {
-namespace {
+namespace skewbench::linear::linear_cuda_test {
 
 using namespace product_tests;
 
@@ -77,5 +76,4 @@ TEST(LinearCuda, RejectsInvalidArguments) {
             "dweights is 0x0, not a valid float pointer");
 }
 
-}  // namespace
-}  // namespace skewbench::linear
+}  // namespace skewbench::linear::linear_cuda_test

@@ -2,8 +2,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::linear {
-namespace {
+namespace skewbench::linear::linear_test {
 
 using namespace test_arrays;
 template <class T>
@@ -137,5 +136,4 @@ TEST(LinearRefusals, MessagesGiveTheReason) {
             "linear: batch size -2 must be positive");
 }
 
-}  // namespace
-}  // namespace skewbench::linear
+}  // namespace skewbench::linear::linear_test

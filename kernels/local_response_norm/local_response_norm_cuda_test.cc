@@ -4,8 +4,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::local_response_norm {
-namespace {
+namespace skewbench::local_response_norm::local_response_norm_cuda_test {
 
 using namespace test_arrays;
 using Floats = AlignedVector<float>;
@@ -171,5 +170,4 @@ TEST(ResponseNormCuda, RejectsInvalidArguments) {
   EXPECT_NE(refused(1, {2, 2, 4, 3}, 1, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 
-}  // namespace
-}  // namespace skewbench::local_response_norm
+}  // namespace skewbench::local_response_norm::local_response_norm_cuda_test

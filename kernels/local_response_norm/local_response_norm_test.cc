@@ -4,8 +4,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::local_response_norm {
-namespace {
+namespace skewbench::local_response_norm::local_response_norm_test {
 
 using test_arrays::Guarded;
 using test_arrays::normals;
@@ -92,5 +91,4 @@ TEST(LocalResponseNorm, RejectsAnEvenSize) {
   EXPECT_NO_THROW(check({.h = 2, .w = 2, .c = 2, .size = 5}));
 }
 
-}  // namespace
-}  // namespace skewbench::local_response_norm
+}  // namespace skewbench::local_response_norm::local_response_norm_test

@@ -4,8 +4,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::mix {
-namespace {
+namespace skewbench::mix::mix_cuda_test {
 
 using namespace test_arrays;
 
@@ -134,5 +133,4 @@ TEST(MixCudaCalls, RejectsInvalidArguments) {
   EXPECT_NE(refused(1, {good}, 4, a.data() + 1, 1).find("is not a multiple of 16"), std::string::npos);
 }
 
-}  // namespace
-}  // namespace skewbench::mix
+}  // namespace skewbench::mix::mix_cuda_test

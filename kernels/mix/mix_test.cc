@@ -12,8 +12,7 @@
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::mix {
-namespace {
+namespace skewbench::mix::mix_test {
 
 template <class T>
 std::vector<T> draw(int64_t count, uint32_t stream) {
@@ -207,5 +206,4 @@ TEST(Mix, RejectsInvalidArguments) {
   EXPECT_THROW(mix_host<float>({&strided, 1}), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::mix
+}  // namespace skewbench::mix::mix_test

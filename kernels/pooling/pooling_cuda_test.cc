@@ -4,8 +4,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::pooling {
-namespace {
+namespace skewbench::pooling::pooling_cuda_test {
 
 using namespace test_arrays;
 using Floats = AlignedVector<float>;
@@ -255,5 +254,4 @@ TEST(PoolingCuda, RejectsInvalidArguments) {
             "pooling v1 output_per_thread: the gradient of a maximum needs the forward pass's workspace");
 }
 
-}  // namespace
-}  // namespace skewbench::pooling
+}  // namespace skewbench::pooling::pooling_cuda_test

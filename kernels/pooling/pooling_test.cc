@@ -2,8 +2,7 @@
 
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::pooling {
-namespace {
+namespace skewbench::pooling::pooling_test {
 
 using namespace test_arrays;
 template <class T>
@@ -230,5 +229,4 @@ TEST(PoolingRefusals, MessagesGiveTheReason) {
             "pooling: batch size 0 must be positive");
 }
 
-}  // namespace
-}  // namespace skewbench::pooling
+}  // namespace skewbench::pooling::pooling_test

@@ -3,8 +3,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::device {
-namespace {
+namespace skewbench::device::ordered_sums_cuda_test {
 
 using namespace test_arrays;
 using Array = AlignedVector<float>;
@@ -49,5 +48,4 @@ TEST(OrderedSumsCuda, ColumnsAreSummedInRunsOfRows) {
   columns_are_summed(64 * 1024, 1);    // enough iterations to expose a wrong row increment
 }
 
-}  // namespace
-}  // namespace skewbench::device
+}  // namespace skewbench::device::ordered_sums_cuda_test

@@ -2,8 +2,7 @@
 // counts near quad, group, block and chunk sizes, adversarial vectors, and more chunks than a block has lanes.
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::codecs_cuda_test {
 
 const Draws kDraws(1234, 3, 17, Purpose::codec, 64);
 constexpr int64_t kTensor = INT64_MAX / 32 * 32;  // a bucket size that covers any tensor
@@ -338,5 +337,4 @@ TEST(ImageLevelsCuda, RejectsInvalidArguments) {
       is_unaligned(refused(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::codecs_cuda_test

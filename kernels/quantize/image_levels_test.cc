@@ -2,8 +2,7 @@
 // and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::image_levels_test {
 
 const Draws kDraws(3, 1, 4, Purpose::codec);
 
@@ -148,5 +147,4 @@ TEST_P(ImageLevelsVersions, RejectsInvalidArguments) {
             "9 bits per level: expected 1 to 8");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::image_levels_test

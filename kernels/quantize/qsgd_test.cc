@@ -3,8 +3,7 @@
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::qsgd_test {
 
 const Draws kDraws(1234, 3, 17, Purpose::codec);
 
@@ -213,5 +212,4 @@ TEST_P(QsgdVersions, RejectsInvalidArguments) {
             "buckets of 33 coordinates: the size must be a positive multiple of 32");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::qsgd_test

@@ -2,8 +2,7 @@
 // and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::scaled_sign_test {
 
 struct Sent {
   Message message;
@@ -134,5 +133,4 @@ TEST_P(ScaledSignVersions, RejectsInvalidArguments) {
             "-1 coordinates: expected 1 to 17179869184");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::scaled_sign_test

@@ -3,8 +3,7 @@
 // and more chunks than a block has threads.
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::sparse_cuda_test {
 
 class TopKCuda : public CudaTest<TopK> {
  protected:
@@ -233,5 +232,4 @@ TEST(SparseCuda, RejectsInvalidArguments) {
   EXPECT_EQ(significant(1, -1), "significant v1 ballots: a threshold of -1: it must be finite and not negative");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::sparse_cuda_test

@@ -3,8 +3,7 @@
 
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::sparse_test {
 
 const Draws kDraws(5, 0, 9, Purpose::codec);
 
@@ -232,5 +231,4 @@ TEST_P(SparseVersions, RejectsInvalidArguments) {
   EXPECT_NE(refused(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}), "");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::sparse_test

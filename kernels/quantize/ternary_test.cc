@@ -2,8 +2,7 @@
 // and host against reference.
 #include "kernels/quantize/quantize_cases.h"
 
-namespace skewbench::quantize {
-namespace {
+namespace skewbench::quantize::ternary_test {
 
 const Draws kDraws(77, 1, 2, Purpose::codec);
 
@@ -150,5 +149,4 @@ TEST_P(TernaryVersions, RejectsInvalidArguments) {
             "clipping at inf standard deviations: it must be positive, or 0 for none");
 }
 
-}  // namespace
-}  // namespace skewbench::quantize
+}  // namespace skewbench::quantize::ternary_test

@@ -4,8 +4,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::sgd {
-namespace {
+namespace skewbench::sgd::sgd_cuda_test {
 
 using namespace test_arrays;
 using Floats = AlignedVector<float>;
@@ -189,5 +188,4 @@ TEST(SgdCudaTable, RejectsInvalidArguments) {
   EXPECT_EQ(refused(0, huge, a.data()), "sgd v1 search: 1099511627776 elements: too many for a grid");
 }
 
-}  // namespace
-}  // namespace skewbench::sgd
+}  // namespace skewbench::sgd::sgd_cuda_test

@@ -12,8 +12,7 @@
 #include "kernels/base/layout.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::sgd {
-namespace {
+namespace skewbench::sgd::sgd_test {
 
 template <class T>
 using Version = void (*)(const BasicStep<T>&);
@@ -203,5 +202,4 @@ TEST(SgdVersions, HostEqualsReferenceToTheBit) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::sgd
+}  // namespace skewbench::sgd::sgd_test

@@ -6,8 +6,7 @@
 
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::softmax_cross_entropy {
-namespace {
+namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_cuda_test {
 
 using namespace test_arrays;
 using Floats = AlignedVector<float>;
@@ -347,5 +346,4 @@ TEST(SoftmaxCrossEntropyCuda, RejectsInvalidArguments) {
   EXPECT_NE(refused(2, 1, 4, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 
-}  // namespace
-}  // namespace skewbench::softmax_cross_entropy
+}  // namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_cuda_test

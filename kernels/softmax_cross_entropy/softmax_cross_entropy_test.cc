@@ -13,8 +13,7 @@
 #include "kernels/base/random.h"
 #include "kernels/device/queue.h"
 
-namespace skewbench::softmax_cross_entropy {
-namespace {
+namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_test {
 
 constexpr float kGuard = 12345;
 
@@ -188,5 +187,4 @@ TEST(SoftmaxCrossEntropy, RejectsALabelOutsideTheClasses) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::softmax_cross_entropy
+}  // namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_test

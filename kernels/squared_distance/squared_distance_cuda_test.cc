@@ -5,8 +5,7 @@
 #include "kernels/squared_distance/squared_distance.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::squared_distance {
-namespace {
+namespace skewbench::squared_distance::squared_distance_cuda_test {
 
 using test_arrays::DeviceArray;
 using test_arrays::run_version;
@@ -67,5 +66,4 @@ TEST(SquaredDistanceCuda, EqualAndNonFiniteVectors) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::squared_distance
+}  // namespace skewbench::squared_distance::squared_distance_cuda_test

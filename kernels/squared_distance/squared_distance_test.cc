@@ -7,8 +7,7 @@
 #include <limits>
 #include <vector>
 
-namespace skewbench::squared_distance {
-namespace {
+namespace skewbench::squared_distance::squared_distance_test {
 
 template <class T>
 double distance_of(const std::vector<T>& a, const std::vector<T>& b) {
@@ -35,5 +34,4 @@ TEST(SquaredDistance, IsZeroForEqualVectorsOnly) {
   EXPECT_TRUE(std::isnan(distance_of<float>({1, NAN}, {1, NAN})));
 }
 
-}  // namespace
-}  // namespace skewbench::squared_distance
+}  // namespace skewbench::squared_distance::squared_distance_test

@@ -238,7 +238,8 @@ struct Shapes {
 /// Call it from a static initialiser, as TEST does.
 template <class Arguments, class Case>
 bool add_tests(const std::string& suite, const device::Versions<Arguments>& versions, const Shapes<Case>& shapes,
-               const std::vector<Array Inputs::*>& operands) {
+               const std::vector<Array Inputs::*>& operands, const char* file = __builtin_FILE(),
+               int line = __builtin_LINE()) {
   struct Made : ::testing::Test {
     explicit Made(std::function<void()> test) : body(std::move(test)) {}
     void TestBody() override {
@@ -248,8 +249,7 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     std::function<void()> body;
   };
   const auto add = [&](const std::string& name, std::function<void()> test) {
-    ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, __FILE__, __LINE__,
-                            [=] { return new Made(test); });
+    ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, file, line, [=] { return new Made(test); });
   };
   for (const auto& version : versions) {
     const std::string name = fmt::format("/v{}_{}", version.number, version.idea);

@@ -14,8 +14,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::algorithms_mpi_test {
 
 using formulas::kDimension, formulas::kFirstStatistic, formulas::kStepsPerEpoch, formulas::Matrix, formulas::Problem,
     formulas::Vector;
@@ -464,5 +463,4 @@ TEST(Algorithms, UnsupportedTopologiesAreRejected) {
     EXPECT_NO_THROW(check_topology_of(find_algorithm(algorithm), topology::make_topology(topology, workers)));
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::algorithms_mpi_test

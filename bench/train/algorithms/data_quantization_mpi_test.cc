@@ -9,8 +9,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::data_quantization_mpi_test {
 
 using Vector = std::vector<double>;
 
@@ -187,5 +186,4 @@ TEST(DataQuantization, RejectsInvalidCombinations) {
   EXPECT_THROW(train(settings, *exchange::test_communicator()), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::data_quantization_mpi_test

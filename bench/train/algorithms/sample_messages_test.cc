@@ -5,8 +5,7 @@
 
 #include <cmath>
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::sample_messages_test {
 
 constexpr partitions::SampleType u8 = partitions::SampleType::u8;
 
@@ -98,5 +97,4 @@ TEST(SampleMessages, RejectsInvalidArguments) {
   EXPECT_THROW(SampleMessages({u8, {90}}, 10, 8).encode({.count = 1, .changes = &change}), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::sample_messages_test

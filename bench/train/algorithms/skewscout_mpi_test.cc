@@ -7,8 +7,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::skewscout_mpi_test {
 
 constexpr int kWorkers = 5;
 
@@ -77,5 +76,4 @@ TEST(SkewScout, RejectsUntunableAlgorithmsAndValues) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::skewscout_mpi_test

@@ -6,8 +6,7 @@
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::splitnn_mpi_test {
 
 constexpr int kWorkers = 4, kBatch = 5, kSteps = 3;
 
@@ -70,5 +69,4 @@ TEST(SplitNN, SendsActivationsTheirGradientsAndTheFirstLayers) {
     }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::splitnn_mpi_test

@@ -9,8 +9,7 @@
 #include "bench/train/testing/formulas.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::uneven_workers_mpi_test {
 
 using formulas::Matrix, formulas::Problem, formulas::Vector;
 
@@ -303,5 +302,4 @@ TEST(StreamingDiLoCo, AFragmentTravelsWhileTheWorkersCompute) {
   EXPECT_NEAR(seconds(3), 16, 1e-9);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::uneven_workers_mpi_test

@@ -10,8 +10,7 @@
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::network_cuda_test {
 
 using namespace network_cases;
 
@@ -22,7 +21,7 @@ struct Result {
 };
 
 /// Gradient and evaluation with parameters, gradient and activations in the network's memory.
-Result run(Network& network, const AlignedVector<float>& parameters, const Samples& samples) {
+Result run(Network& network, const AlignedVector<float>& parameters, const ExampleSamples& samples) {
   const int64_t bytes = std::ssize(parameters) * static_cast<int64_t>(sizeof(float));
   const Memory memory = network.memory();
   Buffer<float> x(memory, std::ssize(parameters)), gradient(memory, std::ssize(parameters));
@@ -40,7 +39,7 @@ Result run(Network& network, const AlignedVector<float>& parameters, const Sampl
 
 /// Compares with the references on the host.
 testing::AssertionResult is_close(const Case& c, const Result& got, const AlignedVector<float>& parameters,
-                                  const Samples& samples) {
+                                  const ExampleSamples& samples) {
   Network plain(architecture_of(c), transform_of(c), Kernels::ref);
   BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
@@ -69,12 +68,12 @@ TEST_P(NetworkCuda, MatchesReference) {
   const auto parameters = random_parameters<float>(network.layout(), 2),
              others = random_parameters<float>(network.layout(), 4);
   EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
-    const Samples samples(c, 3, stream);
+    const ExampleSamples samples(c, 3, stream);
     return is_close(c, run(network, parameters, samples), parameters, samples);
   })) << describe(c);
-  const Samples samples(c, 3, 2);
+  const ExampleSamples samples(c, 3, 2);
   const Result first = run(network, parameters, samples);
-  run(network, others, Samples(c, 5, 4));
+  run(network, others, ExampleSamples(c, 5, 4));
   const Result again = run(network, parameters, samples);
   EXPECT_EQ(again.loss, first.loss) << "after another batch";
   EXPECT_TRUE(compare_bits(again.gradient, first.gradient).ok && compare_bits(again.losses, first.losses).ok);
@@ -91,7 +90,7 @@ TEST_P(PublishedNetworksCuda, OneStepMatchesReference) {
   Network network(architecture_of(c), transform_of(c), queue);
   const auto parameters = random_parameters<float>(network.layout(), 2);
   EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
-    const Samples samples(c, network.architecture().couples_samples() ? 3 : 1, stream);
+    const ExampleSamples samples(c, network.architecture().couples_samples() ? 3 : 1, stream);
     return is_close(c, run(network, parameters, samples), parameters, samples);
   })) << describe(c);
 }
@@ -102,7 +101,7 @@ TEST(NetworkCudaParts, MicroBatchesMatchTheWholeBatch) {
   for (const Case& c : {Case{"mlp", "none", {4, 4, 1}}, Case{"lenet", "group", {12, 12, 1}}}) {
     device::Queue queue;
     Network network(architecture_of(c), transform_of(c), queue);
-    const Samples samples(c, 3, 6);
+    const ExampleSamples samples(c, 3, 6);
     const auto parameters = random_parameters<float>(network.layout(), 6);
     const Result whole = run(network, parameters, samples);
     network.set_micro_batch(2);
@@ -125,12 +124,12 @@ TEST(NetworkCudaParts, SeveralGradientsInFlight) {
   network.memory().upload(x.data(), parameters.data(), std::ssize(parameters) * static_cast<int64_t>(sizeof(float)));
   std::vector<double> losses(20, -1), want;
   for (uint32_t i = 0; i < 20; ++i) {
-    Samples samples(c, 2 + i % 3, 100 + i);
+    ExampleSamples samples(c, 2 + i % 3, 100 + i);
     want.push_back(network.loss_and_gradient(x.data(), samples.n, samples.images.data(), samples.labels.data(), nullptr,
                                              gradient.data(), nullptr));
   }
   for (uint32_t i = 0; i < 20; ++i) {
-    Samples samples(c, 2 + i % 3, 100 + i);
+    ExampleSamples samples(c, 2 + i % 3, 100 + i);
     network.enqueue_gradient(x.data(), {samples.n, samples.images.data(), samples.labels.data(), nullptr},
                              gradient.data(), losses[i]);
     samples.images.assign(samples.images.size(), 0);  // the caller may change them at once
@@ -145,10 +144,9 @@ TEST(NetworkCudaParts, RejectsInvalidLabelsBeforeUpload) {
   const Case c{"logistic", "none", {4, 4, 1}};
   device::Queue queue;
   Network network(architecture_of(c), transform_of(c), queue);
-  Samples samples(c, 2, 8);
+  ExampleSamples samples(c, 2, 8);
   samples.labels[1] = 10;
   EXPECT_THROW(run(network, random_parameters<float>(network.layout(), 8), samples), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::network_cuda_test

@@ -16,8 +16,7 @@
 #include "kernels/sgd/sgd.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::network_test {
 
 using namespace network_cases;
 
@@ -103,7 +102,7 @@ TEST(Network, GradientMatchesFiniteDifferences) {
   for (const Case& c : kTiny) {
     BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
     network.set_micro_batch(2);  // splits the three samples if the norm allows it
-    const Samples samples(c, 3, 1);
+    const ExampleSamples samples(c, 3, 1);
     AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
     const HostResult<double> result = run(network, parameters, samples);
     Random random(6, 0, 0, Purpose::probe);
@@ -148,7 +147,7 @@ TEST(Network, HostMatchesReference) {
 
 TEST(Network, ResultsDoNotDependOnEarlierCalls) {
   for (const Case& c : kReal) {
-    const Samples mine(c, 11, 3), other(c, 19, 4);
+    const ExampleSamples mine(c, 11, 3), other(c, 19, 4);
     Network network(architecture_of(c), transform_of(c), Kernels::host),
         untouched(architecture_of(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 3),
@@ -168,7 +167,8 @@ TEST(Network, ResultsDoNotDependOnEarlierCalls) {
 TEST(Network, GapsOfTheGradientAreZero) {
   for (const Case& c : kReal) {
     Network network(architecture_of(c), transform_of(c), Kernels::host);
-    const HostResult<float> result = run(network, random_parameters<float>(network.layout(), 5), Samples(c, 5, 5));
+    const HostResult<float> result =
+        run(network, random_parameters<float>(network.layout(), 5), ExampleSamples(c, 5, 5));
     std::vector<bool> used(result.gradient.size());
     for (const Tensor& tensor : network.layout().tensors())
       std::fill_n(used.begin() + tensor.offset, tensor.length, true);
@@ -184,7 +184,7 @@ TEST(Network, GapsOfTheGradientAreZero) {
 TEST(Network, MicroBatchesChangeOnlyTheRounding) {
   for (const Case& c : kReal) {
     if (architecture_of(c).couples_samples()) continue;
-    const Samples samples(c, 7, 6);
+    const ExampleSamples samples(c, 7, 6);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 6);
     network.set_micro_batch(7);
@@ -201,7 +201,7 @@ TEST(Network, MicroBatchesChangeOnlyTheRounding) {
 
 TEST(Network, ThreadsChangeNoBit) {
   for (const Case& c : kReal) {
-    const Samples samples(c, 7, 6);
+    const ExampleSamples samples(c, 7, 6);
     Network alone(architecture_of(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(alone.layout(), 6);
     alone.set_micro_batch(2);  // four micro-batches
@@ -222,7 +222,7 @@ TEST(Network, ThreadsChangeNoBit) {
   const Case c{"lenet", "group", {28, 28, 1}};  // an exception on any thread reaches the caller
   Network network(architecture_of(c), transform_of(c), Kernels::host, 2);
   network.set_micro_batch(1);
-  Samples samples(c, 2, 1);
+  ExampleSamples samples(c, 2, 1);
   samples.labels[1] = 10;
   EXPECT_THROW(run(network, random_parameters<float>(network.layout(), 6), samples), Error);
 }
@@ -231,9 +231,9 @@ TEST(Network, WeightsScaleTheSamples) {
   const Case c{"lenet", "group", {28, 28, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 7);
-  Samples two(c, 2, 7);
+  ExampleSamples two(c, 2, 7);
   two.weights = {3, 0};
-  Samples one = two;
+  ExampleSamples one = two;
   one.n = 1;
   const HostResult<float> weighted = run(network, parameters, two), alone = run(network, parameters, one, false);
   EXPECT_NEAR(weighted.loss, 1.5 * alone.loss, 1e-5 * alone.loss);  // 3 * l / 2 against l / 1
@@ -244,7 +244,7 @@ TEST(Network, WeightsScaleTheSamples) {
 
 TEST(Network, EvaluationAgreesWithTraining) {
   for (const Case& c : kReal) {
-    const Samples samples(c, 9, 8);
+    const ExampleSamples samples(c, 9, 8);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
     AlignedVector<float> parameters = random_parameters<float>(network.layout(), 8);
     const HostResult<float> result = run(network, parameters, samples, false);
@@ -267,7 +267,7 @@ TEST(Network, EvaluationAgreesWithTraining) {
 TEST(Network, EvaluationTakesEachSampleByItself) {
   for (const Case& c : kReal) {
     if (architecture_of(c).couples_evaluated_samples()) continue;
-    const Samples samples(c, 3, 12);
+    const ExampleSamples samples(c, 3, 12);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 12);
     double sum = 0;
@@ -291,7 +291,7 @@ TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
   const Tensor& filter = network.layout().tensor(0);
   std::fill_n(parameters.begin() + filter.offset, filter.length, 0.0f);
   parameters[static_cast<std::size_t>(filter.offset) + 12] = 64;  // channel 0, tap (2, 2): undoes the input's scale
-  const Samples samples(c, 4, 9);
+  const ExampleSamples samples(c, 4, 9);
   const HostResult<float> result = run(network, parameters, samples);
   std::vector<double> maxima;
   for (int64_t n = 0; n < 4; ++n)
@@ -315,7 +315,7 @@ TEST(Network, MemorisesAFewImages) {
   for (const Case& c : {Case{"lenet", "group", {28, 28, 1}}, Case{"resnet20", "group", {16, 16, 3}},
                         Case{"resnet20", "batch", {16, 16, 3}}, Case{"mlp", "none", {28, 28, 1}},
                         Case{"logistic", "none", {28, 28, 1}}}) {
-    const Samples samples(c, 16, 10);
+    const ExampleSamples samples(c, 16, 10);
     Network task(architecture_of(c), transform_of(c), Kernels::host);
     const auto size = static_cast<std::size_t>(task.layout().size());
     AlignedVector<float> x(size), gradient(size), momentum(size);
@@ -357,12 +357,11 @@ TEST(Network, RejectsInvalidOptions) {
   EXPECT_THROW(Network(architecture_of(c), {{1, 2}, {1, 2}}, Kernels::host), Error);
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   const AlignedVector<float> parameters(static_cast<std::size_t>(network.layout().size()));
-  Samples samples(c, 2, 11);
+  ExampleSamples samples(c, 2, 11);
   samples.labels[1] = 10;
   EXPECT_THROW(run(network, parameters, samples), Error);
   samples.n = 0;
   EXPECT_THROW(run(network, parameters, samples), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::network_test

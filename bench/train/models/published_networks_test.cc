@@ -5,8 +5,7 @@
 #include "bench/train/models/network.h"
 #include "bench/train/testing/network_cases.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::published_networks_test {
 
 using namespace network_cases;
 
@@ -28,7 +27,7 @@ int64_t few(const Case& c) { return architecture_of(c).couples_samples() ? 3 : 1
 TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
   const Case& c = GetParam();
   BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
-  const Samples samples(c, few(c), 1);
+  const ExampleSamples samples(c, few(c), 1);
   const AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
   const HostResult<double> result = run(network, parameters, samples);
   AlignedVector<double> direction(parameters.size());
@@ -194,8 +193,8 @@ TEST(Convolutions, NoModelGetsAReferenceKernel) {
 
 /// Runs samples that `worker` drew after `before` others.
 template <class T>
-HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, int worker,
-                     int64_t before) {
+HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const ExampleSamples& samples,
+                     int worker, int64_t before) {
   HostResult<T> result{0, AlignedVector<T>(parameters.size()), {}};
   network.enqueue_gradient(
       parameters.data(),
@@ -210,7 +209,7 @@ TEST(Auxiliary, ClassifiersAddTheirShareOfTheLoss) {
   const Case c{"googlenet", "none", {2, 2, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   const AlignedVector<float> zeros(static_cast<std::size_t>(network.layout().size()));
-  EXPECT_NEAR(run_at(network, zeros, Samples(c, 1, 1), 0, 0).loss, (1 + 2 * 0.3) * std::log(10.0), 1e-5);
+  EXPECT_NEAR(run_at(network, zeros, ExampleSamples(c, 1, 1), 0, 0).loss, (1 + 2 * 0.3) * std::log(10.0), 1e-5);
 }
 
 TEST(PositionInRun, KeysTheDropoutMask) {
@@ -218,7 +217,7 @@ TEST(PositionInRun, KeysTheDropoutMask) {
   Architecture architecture = architecture_of(c), other = architecture;
   other.layer_seed = 1;
   Network network(architecture, transform_of(c), Kernels::host), reseeded(other, transform_of(c), Kernels::host);
-  const Samples samples(c, 4, 1);
+  const ExampleSamples samples(c, 4, 1);
   const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 1);
   const double loss = run_at(network, parameters, samples, 2, 8).loss;
   EXPECT_NE(run_at(network, parameters, samples, 3, 8).loss, loss);
@@ -240,7 +239,7 @@ TEST(PositionInRun, WidensTheLimitsOfBatchRenormalisation) {
   Network plain(architecture_of(batch), transform_of(batch), Kernels::host),
       network(architecture, transform_of(renorm), Kernels::host);
   BasicNetwork<double> exact(architecture, transform_of(renorm), Kernels::ref);
-  const Samples samples(renorm, 5, 1);
+  const ExampleSamples samples(renorm, 5, 1);
   const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 1);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const double as_batch_norm = run_at(plain, parameters, samples, 0, 0).loss;
@@ -256,5 +255,4 @@ TEST(PositionInRun, WidensTheLimitsOfBatchRenormalisation) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::published_networks_test

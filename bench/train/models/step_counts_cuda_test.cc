@@ -9,8 +9,7 @@
 #include "kernels/sgd/device_layout.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::step_counts_cuda_test {
 
 using namespace network_cases;
 
@@ -31,7 +30,7 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses
   const int64_t size = network.layout().size();
   Buffer<float> x(memory, size), gradient(memory, size), momentum(memory, size);
   const sgd::DeviceLayout layout(network.layout());
-  const Samples samples(c, n, 1);
+  const ExampleSamples samples(c, n, 1);
   const std::vector<augment::Change> changes(static_cast<std::size_t>(n), {.mirror = 1, .down = 0, .right = 0});
   const LabelledImages<float> batch{n,
                                     samples.images.data(),
@@ -119,5 +118,4 @@ TEST_F(StepCountsCuda, ResNet20BytesAgainstTheLeast) {
   EXPECT_LE(requested, 1.7);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::step_counts_cuda_test

@@ -4,8 +4,7 @@
 
 #include "bench/train/models/models.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::build_hash_test {
 
 TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   const std::string before =
@@ -43,5 +42,4 @@ TEST(BuildHash, AddingAModelKeepsTheHashOfOthers) {
   EXPECT_EQ(find_model("resnet20").file, "resnet.cc");
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::build_hash_test

@@ -17,8 +17,7 @@
 #include "kernels/base/compare.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::checkpoint_mpi_test {
 
 namespace fs = std::filesystem;
 
@@ -212,5 +211,4 @@ TEST_F(CheckpointTest, ARequestToOneRankSoonStopsAllOfAResumedRun) {
   EXPECT_EQ(demand, Checkpoints::Demand::write_and_stop) << "after step " << step;
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::checkpoint_mpi_test

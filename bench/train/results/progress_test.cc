@@ -11,8 +11,7 @@
 #include <limits>
 #include <sstream>
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::progress_test {
 
 constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
 
@@ -194,5 +193,4 @@ TEST(Progress, ATerminalHasABarThatLeavesNoTrace) {
             "\r\033[K");
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::progress_test

@@ -13,8 +13,7 @@
 #include "kernels/base/partial_file.h"
 #include "kernels/base/random.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::result_file_test {
 
 using namespace result_cases;
 
@@ -147,5 +146,4 @@ TEST_F(ResultFileTest, RejectsAnInconsistentDescription) {
   EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 1) << "only the text file should remain";
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::result_file_test

@@ -8,7 +8,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
-#include <regex>
 
 #include "bench/train/results/result_formats.h"
 #include "kernels/base/error.h"
@@ -55,14 +54,19 @@ void require_dead_owner(const std::string& running) {
                                             job.empty() ? "" : "job " + job + ", ", started));
 }
 
+/// True for NAME.running and NAME.interrupted-NUMBER.
+bool is_name_of_unfinished_run(std::string_view name) {
+  const std::string_view before_number = name.substr(0, name.find_last_not_of("0123456789") + 1);
+  return name.ends_with(".running") || (before_number != name && before_number.ends_with(".interrupted-"));
+}
+
 }  // namespace
 
 ResultPaths::ResultPaths(const std::string& path) {
   const std::filesystem::path file(path);
   name = file.stem().string();
   REQUIRE(file.extension() == ".h5" && !name.empty(), "a result file must be named NAME.h5, not '{}'", path);
-  static const std::regex kUnfinished(R"((.*)\.(running|interrupted-\d+))");
-  REQUIRE(!std::regex_match(name, kUnfinished),
+  REQUIRE(!is_name_of_unfinished_run(name),
           "a result file cannot be named '{}': the name is reserved for unfinished runs", path);
   folder = file.parent_path().empty() ? std::filesystem::path(".") : file.parent_path();
   complete = path;

@@ -12,8 +12,7 @@
 #include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::result_lock_test {
 
 using namespace result_cases;
 using ResultLockTest = ResultFileTest;
@@ -195,5 +194,4 @@ TEST_F(ResultLockTest, BadPaths) {
   EXPECT_TRUE(fs::is_empty(folder_));
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::result_lock_test

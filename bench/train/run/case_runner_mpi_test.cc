@@ -11,8 +11,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/temporary_folder.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::case_runner_mpi_test {
 
 using Choices = std::vector<std::pair<const char*, const char*>>;
 
@@ -156,5 +155,4 @@ TEST(EvaluationSteps, AtMostOnceAStepAndAlwaysAfterTheLast) {
   EXPECT_EQ(evaluation_steps(1e-299, 4), (Steps{1, 2, 3, 4})) << "an interval below a step";
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::case_runner_mpi_test

@@ -7,8 +7,7 @@
 #include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::train_bits_mpi_test {
 
 void expect_same_bits(const std::string& case_string) {
   SCOPED_TRACE(case_string);
@@ -98,5 +97,4 @@ TEST(TrainBits, WithoutMomentumWithAugmentation) {
                      "/seed2/augment=mirror+crop:2/batch=4/eval-samples=20/eval-workers=3/lr=0.1/momentum=0");
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::train_bits_mpi_test

@@ -11,8 +11,7 @@
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::train_cuda_mpi_test {
 
 /// Lists every registered algorithm. Five workers divide unevenly among 2 or 3 ranks.
 std::vector<std::string> algorithms() {
@@ -156,5 +155,4 @@ TEST(TrainCuda, TheSameBitsOverNccl) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::train_cuda_mpi_test

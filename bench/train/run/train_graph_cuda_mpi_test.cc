@@ -11,11 +11,10 @@
 #include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::train_graph_cuda_mpi_test {
 
 using network_cases::Case;
-using network_cases::Samples;
+using network_cases::ExampleSamples;
 
 /// A network on its own queue, with the parameters and gradients of two workers.
 struct OnDevice {
@@ -35,7 +34,7 @@ struct OnDevice {
   };
   /// Returns the gradient on new samples, followed by the loss.
   std::vector<float> run(const Call& call) {
-    const Samples samples(c, call.n, static_cast<uint32_t>(++calls));
+    const ExampleSamples samples(c, call.n, static_cast<uint32_t>(++calls));
     const std::vector<augment::Change> changes(samples.labels.size(), {calls % 2, calls % 3 - 1, 1});
     float* const gradient = gradients.data() + call.gradient * size;
     device::fill_bytes(gradient, 0x7F, 4 * size, queue.stream());
@@ -147,7 +146,7 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
     std::vector<device::Event> ends(losses.size());
     for (uint32_t i = 0; i < losses.size(); ++i) {
       const int step = static_cast<int>(i / 2), worker = static_cast<int>(i % 2);
-      const Samples samples(c, step == 8 ? 5 : 2, i);
+      const ExampleSamples samples(c, step == 8 ? 5 : 2, i);
       const LabelledImages<float> batch{samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {},
                                         worker};
       float *x = on.x.data() + worker * on.size, *gradient = on.gradients.data(),
@@ -227,5 +226,4 @@ TEST(StreamsCuda, EachWorkerKeepsItsStreamAndItsStepIsOneOperation) {
     expect_one_operation_per_worker(algorithm);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::train_graph_cuda_mpi_test

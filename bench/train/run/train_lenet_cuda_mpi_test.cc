@@ -10,8 +10,7 @@
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::train_lenet_cuda_mpi_test {
 
 const std::string kCase = "train:fashion_mnist/lenet/group/ring/n4/iid/d_psgd/seed1/batch=8",
                   kOnDevice = "/device=cuda/exchange=mpi";
@@ -69,5 +68,4 @@ TEST(TrainLeNetCuda, TheSameBitsOnOneTwoAndFourRanks) {
   for (const int ranks : {2, 4}) EXPECT_EQ(trained_by(ranks, data), one) << ranks << " ranks";
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::train_lenet_cuda_mpi_test

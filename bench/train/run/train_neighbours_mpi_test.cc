@@ -1,6 +1,7 @@
 // Training sends a graph's messages between hosts with MPI's neighbour collectives.
 // MPI's profiling interface counts the calls, and makes every two ranks a host of their own.
 // ranks: 3 5
+// own program: it replaces functions of MPI
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -12,8 +12,7 @@
 #include "kernels/device/device.h"
 #include "kernels/testing/device_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::train_versions_cuda_mpi_test {
 
 struct Trained {
   std::string model;  // a model that uses the operation
@@ -92,5 +91,4 @@ TEST(TrainVersionsCuda, TheVendorsKernelsTrain) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::train_versions_cuda_mpi_test

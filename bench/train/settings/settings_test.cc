@@ -9,8 +9,7 @@
 #include "kernels/testing/test_arrays.h"
 #include "partitions/value_name.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::settings_test {
 
 constexpr const char* kStandard = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1";
 
@@ -290,5 +289,4 @@ TEST(LearningRate, RejectsMalformedSchedules) {
   for (const double base : {0.0, -0.1}) EXPECT_THROW(LearningRate(base, "constant"), Error);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::settings_test

@@ -16,15 +16,15 @@
 namespace skewbench::train {
 namespace {
 
-constexpr double kRepetitionSeconds = 0.1;
+constexpr double kDeviceRepetitionSeconds = 0.1;
 constexpr int kWarmUps = 3;  // the first step chooses versions, and the next two capture graphs
 
 // Relative errors of a whole batch's gradient. Rounding flips some ReLUs, so the error is about the square root
 // of the rounding error.
 constexpr double kFloatTolerance = 0.02, kTf32Tolerance = 0.25;
 
-enum Phase { kForward, kBackward, kUpdate, kMix, kPhases };
-using Phases = std::array<double, kPhases>;  // seconds per worker
+enum DevicePhase { kDeviceForward, kDeviceBackward, kDeviceUpdate, kDeviceMix, kDevicePhases };
+using Phases = std::array<double, kDevicePhases>;  // seconds per worker
 
 /// d_psgd on a ring, with all workers on one GPU.
 class DeviceRun {
@@ -66,25 +66,25 @@ class DeviceRun {
   Phases time_phases() {
     const device::Stream stream = queue().stream();
     std::deque<device::Event> events(1);
-    std::vector<Phase> phases;  // [i] ends at events[i + 1]
-    const auto end = [&](Phase phase) {
+    std::vector<DevicePhase> phases;  // [i] ends at events[i + 1]
+    const auto end = [&](DevicePhase phase) {
       events.emplace_back().record(stream);
       phases.push_back(phase);
     };
     const std::size_t layers = architecture().nodes().size();
     std::size_t done = 0;
     const auto original = std::exchange(ctx_.task().between_layers, [&] {
-      if (++done % layers == 0) end(done / layers % 2 == 1 ? kForward : kBackward);
+      if (++done % layers == 0) end(done / layers % 2 == 1 ? kDeviceForward : kDeviceBackward);
     });
     trainer_.queue()->use_graphs(false);
     launch_hold(word_.data(), hold_, stream);
     events[0].record(stream);
     gradient();
-    end(kBackward);
+    end(kDeviceBackward);
     update();
-    end(kUpdate);
+    end(kDeviceUpdate);
     gossip_.average([](int) {}, {{half_, ctx_.x}});
-    end(kMix);
+    end(kDeviceMix);
     const bool was_too_short = events[0].has_completed();
     events.back().wait();
     trainer_.queue()->use_graphs(settings_.cuda_graph);
@@ -97,7 +97,7 @@ class DeviceRun {
     }
     Phases seconds{};
     for (std::size_t i = 0; i < phases.size(); ++i) seconds[phases[i]] += events[i + 1].seconds_since(events[i]);
-    seconds[kMix] /= ctx_.workers();
+    seconds[kDeviceMix] /= ctx_.workers();
     return seconds;
   }
 
@@ -124,8 +124,8 @@ double flops_peak(const Peaks& peaks, const std::string& precision) {
 }
 
 /// Without `peaks` the device is emulated: everything runs once, and no time is printed.
-bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settings& settings,
-             const std::optional<Peaks>& peaks, const exchange::Communicator& communicator) {
+bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settings& settings, const Peaks* peaks,
+             const exchange::Communicator& communicator) {
   DeviceRun run(settings, communicator);
   if (!run.has_right_gradient()) {
     fmt::print("INCORRECT {}: its gradient differs from the host's\n", c.name());
@@ -141,14 +141,14 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settin
   for (const bool is_alone : {true, false}) {
     run.time_steps(kWarmUps, is_alone);
     const double fitting =
-        peaks ? kRepetitionSeconds / run.time_steps(1, is_alone) / (is_alone ? 1 : options.workers) : 0;
+        peaks ? kDeviceRepetitionSeconds / run.time_steps(1, is_alone) / (is_alone ? 1 : options.workers) : 0;
     for (int64_t i = 0; i < repetitions; ++i)
       steps[is_alone].push_back(run.time_steps(1 + static_cast<int64_t>(fitting), is_alone));
   }
-  std::array<std::vector<double>, kPhases> phases;
+  std::array<std::vector<double>, kDevicePhases> phases;
   for (int64_t i = 0; i < repetitions; ++i) {
     const Phases seconds = run.time_phases();
-    for (std::size_t phase = 0; phase < kPhases; ++phase) phases[phase].push_back(1e3 * seconds[phase]);
+    for (std::size_t phase = 0; phase < kDevicePhases; ++phase) phases[phase].push_back(1e3 * seconds[phase]);
   }
   if (run.has_diverged()) {
     fmt::print("DIVERGED  {}: a loss is not finite\n", c.name());
@@ -161,7 +161,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settin
                                        median(steps[is_alone]), peak, peaks->bytes_per_second);
     if (is_plausible)
       fmt::print("       device ms: forward {:.3f}, backward {:.3f}, update {:.3f}, mix {:.3f}\n",
-                 median(phases[kForward]), median(phases[kBackward]), median(phases[kUpdate]), median(phases[kMix]));
+                 median(phases[kDeviceForward]), median(phases[kDeviceBackward]), median(phases[kDeviceUpdate]),
+                 median(phases[kDeviceMix]));
   } else {
     fmt::print("PASSED {}: not timed\n", c.name());
   }
@@ -206,7 +207,8 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
   device::select(0);
   const device::Properties gpu = device::properties();
   REQUIRE(!gpu.is_on_cpu || !options.takes_turns, "the CUDA device is emulated, so its times cannot be compared");
-  const std::optional<Peaks> peaks = gpu.is_on_cpu ? std::nullopt : std::optional(device_peaks());
+  const Peaks measured = gpu.is_on_cpu ? Peaks() : device_peaks();
+  const Peaks* const peaks = gpu.is_on_cpu ? nullptr : &measured;
   fmt::print("# {}\n# d_psgd on a ring, batch {}, kernels {}, {}, graph {}\n", gpu.name, options.batch, options.kernels,
              options.precision, options.cuda_graph);
   if (peaks)

@@ -9,8 +9,7 @@
 #include "bench/train/speed/speed.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::speed_mpi_test {
 
 constexpr double kTooLow = 1e8;  // FLOP/s
 
@@ -61,5 +60,4 @@ TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::speed_mpi_test

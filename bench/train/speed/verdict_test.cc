@@ -9,8 +9,7 @@
 
 #include "kernels/base/aligned.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::verdict_test {
 
 /// Half the square of the distance to (3, -4, 0, ...), with one element of the gradient and the loss off by a factor.
 class Parabola : public Task<float> {
@@ -90,5 +89,4 @@ TEST(Requirement, SaysWhetherItIsMet) {
   EXPECT_EQ(requirement(">= 60 %", false), ">= 60 %: MISSED");
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::verdict_test

@@ -10,8 +10,7 @@
 
 #include "kernels/base/error.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::data_feed_test {
 
 constexpr int kWorkers = 5;
 constexpr uint64_t kSeed = 3;
@@ -226,5 +225,4 @@ TEST(Augmentation, Names) {
     EXPECT_THROW(parse_augmentation(text), Error) << text;
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::data_feed_test

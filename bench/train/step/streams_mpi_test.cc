@@ -11,8 +11,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::streams_mpi_test {
 
 Settings settings_of(const std::string& algorithm, const std::string& stream, const std::string& options = "") {
   return parse_case("train:synthetic:6x6x1,3,840,40/logistic/none/complete/n2/iid/" + algorithm +
@@ -96,5 +95,4 @@ TEST(Streams, PublishedDistributionsHaveTheirMeans) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::streams_mpi_test

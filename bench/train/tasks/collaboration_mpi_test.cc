@@ -10,8 +10,7 @@
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::collaboration_mpi_test {
 
 /// Passes every test image through the projections of all four workers.
 TEST(Collaboration, MapsAgree) {
@@ -57,5 +56,4 @@ TEST(Collaboration, SendsSetupMessagesOnceAndTrains) {
   for (const double accuracy : after.full.accuracy) EXPECT_GT(accuracy, 0.7);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::collaboration_mpi_test

@@ -42,5 +42,9 @@ Architecture architecture_of(const Settings& settings, const partitions::Dataset
 /// and double for quadratics (on the host).
 template <class T>
 std::unique_ptr<Task<T>> make_task(const Settings& settings, const partitions::Dataset& dataset, Memory memory = {});
+template <>
+std::unique_ptr<Task<float>> make_task(const Settings&, const partitions::Dataset&, Memory);
+template <>
+std::unique_ptr<Task<double>> make_task(const Settings&, const partitions::Dataset&, Memory);
 
 }  // namespace skewbench::train

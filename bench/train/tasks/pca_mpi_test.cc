@@ -12,8 +12,7 @@
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::pca_mpi_test {
 
 using Vector = std::vector<double>;
 
@@ -93,5 +92,4 @@ TEST(Pca, AllReduceMatchesDmKrasulina) {
   EXPECT_LT(others / (others + last[4] * last[4]), 1e-3);
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::pca_mpi_test

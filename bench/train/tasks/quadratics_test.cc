@@ -14,8 +14,7 @@
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 
-namespace skewbench::train {
-namespace {
+namespace skewbench::train::quadratics_test {
 
 namespace fs = std::filesystem;
 using hdf5::Handle;
@@ -348,5 +347,4 @@ TEST_F(QuadraticsFile, HugeDeclaredExtent) {
   expect_rejected("1099511627776 elements");
 }
 
-}  // namespace
-}  // namespace skewbench::train
+}  // namespace skewbench::train::quadratics_test

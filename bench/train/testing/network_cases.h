@@ -36,8 +36,8 @@ inline InputTransform transform_of(const Case& c) {
   return {std::vector<float>(channels, 120), std::vector<float>(channels, 1 / 64.0f)};
 }
 
-struct Samples {
-  Samples(const Case& c, int64_t n_, uint32_t stream) : n(n_), size(c.input.size()) {
+struct ExampleSamples {
+  ExampleSamples(const Case& c, int64_t n_, uint32_t stream) : n(n_), size(c.input.size()) {
     Random random(3, stream, 0, Purpose::probe);
     for (int64_t i = 0; i < n * size; ++i) images.push_back(static_cast<uint8_t>(random.bits()));
     for (int64_t i = 0; i < n; ++i) {
@@ -88,7 +88,7 @@ struct HostResult {
 };
 
 template <class T>
-HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples,
+HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const ExampleSamples& samples,
                   bool weighted = true) {
   HostResult<T> result;
   result.gradient.assign(parameters.size(), std::numeric_limits<T>::quiet_NaN());
@@ -140,7 +140,7 @@ inline void expect_host_matches_reference(const Case& c, int64_t n) {
   const AlignedVector<float> parameters = random_parameters<float>(production.layout(), 2);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const testing::AssertionResult result = passes_on_some_batch([&](uint32_t stream) {
-    const Samples samples(c, n, stream);
+    const ExampleSamples samples(c, n, stream);
     return within_rounding(run(production, parameters, samples), run(plain, parameters, samples),
                            run(exact, x, samples));
   });

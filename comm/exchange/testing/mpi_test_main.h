@@ -2,10 +2,13 @@
 #pragma once
 
 #include <gtest/gtest.h>
+#include <sched.h>
 
 #include <cstdio>
+#include <ctime>
 
 #include "comm/exchange/mpi_support.h"
+#include "kernels/testing/test_selection.h"
 
 namespace skewbench::exchange {
 
@@ -31,9 +34,16 @@ class RankListener : public testing::EmptyTestEventListener {
 
 }  // namespace skewbench::exchange
 
+/// Replaces the C library's function, which Open MPI and wait_until() call while they wait. A real yield gives another
+/// program a whole time slice, for each of a test's many messages. A rank that has slept gets its core back at once.
+extern "C" int sched_yield() noexcept {
+  const timespec shortest_sleep{.tv_sec = 0, .tv_nsec = 1};
+  return nanosleep(&shortest_sleep, nullptr);
+}
+
 int main(int argc, char** argv) {
   using namespace skewbench::exchange;
-  testing::InitGoogleTest(&argc, argv);
+  skewbench::initialise_tests(&argc, argv);
   try {
     const MpiSession session(&argc, &argv);
     Communicator communicator;

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
-from skewbench.jobs.dev import run_tests
+from skewbench.jobs.dev import gtest_programs, run_tests, slower_tests
 from skewbench.jobs.dev.tally import count_gtest
+from skewbench.paths import BUILD, ROOT
 
 RUN = "[ RUN      ] {}".format
 OK = "[       OK ] {} (1 ms)".format
@@ -125,7 +126,10 @@ def test_single_tests_can_be_selected(project):
     assert project.run("--only", "good") == "1 passed, 0 failed, 0 skipped"
 
     assert project.run("--only", "Sum", "--targets") == "tests/kernels/a_test"
-    assert project.run("--only", "Sum|c_test", "--targets") == "", "a Python test may need any program"
+    project.run("--only", "Sum|c_test", "--targets")
+    assert project.output.split() == ["programs", "tests/kernels/a_test"]
+    write_file(project.root / "jobs/tests/dev/c_test.py", "")
+    assert project.run("--only", "Sum|c_test", "--targets") == "", "a slower Python test may need any program"
 
 
 @pytest.mark.parametrize(
@@ -272,3 +276,55 @@ def test_a_program_that_needs_all_cores_runs_first_and_alone(tmp_path):
     ]
     run_tests.run_all(invocations, tmp_path, cores=2, timeout=60)
     assert (tmp_path / "log").read_text().split() == ["large", "end", "small", "small", "end", "end"]
+
+
+def test_the_two_parts_share_the_tests_between_them(project):
+    project.add("kernels/a_test")
+    project.add("bench/train/speed/b_test", echo(OK("B.a"), OK("B.b"), RAN(2)))
+    assert project.run("--part", "basic") == "1 passed, 0 failed, 0 skipped"
+    assert "`make test-more`" in project.output.splitlines()[-2]
+    assert project.run("--part", "more") == "2 passed, 0 failed, 0 skipped"
+    assert project.run() == "3 passed, 0 failed, 0 skipped"
+    assert re.findall(r"(\d/\d) ok", project.output) == ["1/2", "2/2"]
+
+
+def test_a_long_test_is_named_while_it_runs(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(run_tests, "SILENT_SECONDS", 0)
+    run_tests.run_all([run_tests.Invocation("long", ["sleep", "0.1"])], tmp_path, cores=1, timeout=60)
+    assert re.search(r"running +\d+ s  long", capsys.readouterr().out)
+
+
+def test_make_test_has_no_file_that_needs_what_only_test_more_sets_up():
+    """Such a file would skip its tests in CI, or try an old program."""
+    needs_more = re.compile(r"mark\.cuda|cuda_on_cpu/bin|bin/python|import torch|[rR]e[fF]rame")
+    for each in run_tests.pytest_invocations(ROOT, re.compile("")):
+        if needs_more.search((ROOT / each.name).read_text(encoding="utf-8")):
+            assert slower_tests.includes(each.name), each.name
+
+
+def test_the_files_of_a_shared_program_have_each_of_its_tests_once():
+    def tests_of(program):
+        listing = subprocess.run([program, "--gtest_list_tests"], capture_output=True, text=True, check=True).stdout
+        return re.findall(r"^  (\S+)", listing, re.MULTILINE)
+
+    links = [program.path(BUILD) for program in gtest_programs.find(ROOT) if program.name.startswith("partitions/")]
+    by_file = [test for link in links for test in tests_of(link)]
+    by_program = [test for program in {link.resolve() for link in links} for test in tests_of(program)]
+    assert by_file and sorted(by_file) == sorted(by_program)
+
+
+@pytest.mark.parametrize(
+    "first, code, last_line",
+    [
+        (echo("1 runs in 1 s", "3 passed, 0 failed, 1 skipped"), 0, "7 passed, 0 failed, 3 skipped"),
+        (echo("1 runs in 1 s", "3 passed, 2 failed, 0 skipped") + "exit 2", 1, "7 passed, 2 failed, 2 skipped"),
+        ("exit 2", 1, "4 passed, 1 failed, 2 skipped"),
+    ],
+)
+def test_ci_adds_up_both_parts(tmp_path, first, code, last_line):
+    second = echo("1 runs in 1 s", "4 passed, 0 failed, 2 skipped")
+    write_file(
+        tmp_path / "make", f"#!/bin/sh\ncase $1 in test) {first};; test-more) {second};; esac\n", executable=True
+    )
+    got, output = capture([ROOT / ".ci/run"], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    assert (got, output.splitlines()[-1]) == (code, last_line)

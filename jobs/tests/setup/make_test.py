@@ -65,7 +65,7 @@ def test_changed_flags_trigger_a_rebuild(call):
     target = "build/obj/kernels/base/processor.o"
     assert "CXX" in call("make", target)
     assert "CXX" not in call("make", target, "NVCC=", "WERROR=1")
-    assert "CXX" in call("make", target, "COMPUTE=-O1")
+    assert "CXX" in call("make", target, "FLAGS_compute=-O1")
 
 
 def test_the_second_make_keeps_the_objects_of_a_named_compiler(call):
@@ -145,3 +145,10 @@ def test_hdf5_is_found_beside_conda(clone, call):
     assert flags(PKG_CONFIG_LIBDIR="/none") == flags()
     assert flags(PKG_CONFIG_LIBDIR=".", CONDA_PREFIX="/conda") == flags()
     assert "-Wl,-rpath,/conda/lib" in flags(PKG_CONFIG_LIBDIR=".")
+
+
+def test_a_silent_step_gets_a_heartbeat_and_keeps_its_output_and_exit_code(call):
+    step = "echo first; printf half; until grep -q working log; do sleep 0.1; done; echo way; exit 3"
+    lines = call("sh", "-c", f"jobs/setup/heartbeat.sh sh -c '{step}' >log; echo $? >>log; cat log").splitlines()
+    assert re.fullmatch(r"  still working, \d+ s", lines[1])
+    assert [line for line in lines if "working" not in line] == ["first", "halfway", "3"]

@@ -13,11 +13,11 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-thread_local Block* running = nullptr;  // on this OS thread
+thread_local Block* current_block = nullptr;  // on this OS thread
 
 }  // namespace
 
-Block* running_block() { return running; }
+Block* running_block() { return current_block; }
 
 std::array<uint32_t, 3> position(const uint32_t (&size)[3], uint64_t number) {
   return {static_cast<uint32_t>(number % size[0]), static_cast<uint32_t>(number / size[0] % size[1]),
@@ -27,7 +27,7 @@ std::array<uint32_t, 3> position(const uint32_t (&size)[3], uint64_t number) {
 // Entry point of every fibre. Runs new CUDA threads one after another until a woken thread is ready.
 void run_threads() {
   for (;;) {
-    Block& block = *running;
+    Block& block = *current_block;
     MachineThread& me = *block.current;
     block.launch->kernel->body(me, block.launch->parameters);
     block.thread_returned(me);
@@ -132,14 +132,14 @@ bool Block::run(uint64_t of_number) {
   ready_.clear();
   start_order();
 
-  running = this;
+  current_block = this;
   ThreadFibre& first = idle_fibre();
   current = pick();
   current->fibre = &first;
   is_in_fibre = true;
   switch_context(scheduler_, first.context);
   is_in_fibre = false;
-  running = nullptr;
+  current_block = nullptr;
   if (is_whole_) return true;
   idle_.clear();  // abandons the work of the other fibres
   for (const auto& fibre : fibres_) {

@@ -44,13 +44,13 @@ bool parse_version(const std::string& text, int& version) {
   return major >= 1 && major < 1000 && minor >= 0 && minor < 100;
 }
 
-struct Variable {
+struct EnvironmentVariable {
   const char* name;
   const char* takes;
   bool (*parse)(const std::string& text, Settings& settings);
 };
 
-constexpr Variable kVariables[] = {
+constexpr EnvironmentVariable kVariables[] = {
     {"SKEWBENCH_CUDA_ORDER", "forward, reversed or random:SEED", parse_order},
     {"SKEWBENCH_CUDA_THREADS", "a number of OS threads from 1 to 256",
      [](const std::string& t, Settings& s) { return parse(t, s.threads) && s.threads >= 1 && s.threads <= 256; }},
@@ -81,7 +81,7 @@ constexpr Variable kVariables[] = {
 
 Settings from_environment() {
   Settings result;
-  for (const Variable& variable : kVariables) {
+  for (const EnvironmentVariable& variable : kVariables) {
     const char* value = std::getenv(variable.name);
     if (value == nullptr) continue;
     const std::string objection = apply_setting(result, variable.name, value);
@@ -95,7 +95,7 @@ Settings from_environment() {
 }  // namespace
 
 std::string apply_setting(Settings& settings, const std::string& name, const std::string& value) {
-  for (const Variable& variable : kVariables) {
+  for (const EnvironmentVariable& variable : kVariables) {
     if (name != variable.name) continue;
     return variable.parse(value, settings) ? "" : fmt::format("{}={}: expected {}", name, value, variable.takes);
   }

@@ -15,7 +15,7 @@ namespace skewbench::cuda_on_cpu {
 
 static void PrintTo(const BugCase& bug, std::ostream* out) { *out << bug.name; }
 
-namespace {
+namespace bugs_cuda_test {
 
 constexpr const char* kOrders[] = {"forward", "reversed", "random:1", "random:2"};
 
@@ -140,5 +140,5 @@ TEST_F(BugCases, MissingAndReturnedLanesAreNotMembers) {
   }
 }
 
-}  // namespace
+}  // namespace bugs_cuda_test
 }  // namespace skewbench::cuda_on_cpu

@@ -10,8 +10,7 @@
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 #include "kernels/cuda_on_cpu/tests/reference.h"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::control_cuda_test {
 
 constexpr size_t kThreads = kControlThreads;
 using Integers = std::vector<int32_t>;
@@ -194,5 +193,4 @@ TEST(Control, Trap) {
   EXPECT_NE(text.find("trap"), std::string::npos) << text;
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::control_cuda_test

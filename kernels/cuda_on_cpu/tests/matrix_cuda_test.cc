@@ -6,8 +6,7 @@
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 #include "kernels/cuda_on_cpu/tests/reference.h"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::matrix_cuda_test {
 
 using namespace reference;
 
@@ -92,5 +91,4 @@ TEST(Matrix, AsyncCopies) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::matrix_cuda_test

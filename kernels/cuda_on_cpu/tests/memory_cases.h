@@ -95,13 +95,13 @@ STORE(SHARED, u32, 2, "st.relaxed.cta.shared::cta.v2.u32") STORE(GLOBAL, u32, 4,
   RED(S, T, "red" space "." op "." #T, e)
 #define SUM(T) BOTH(GLOBAL, T, ".global", "add", v + b)
 #define ENDS(T) BOTH(GLOBAL, T, ".global", "min", std::min(v, b)) BOTH(GLOBAL, T, ".global", "max", std::max(v, b))
-#define LOGIC(T)                                                                   \
+#define ATOMIC_LOGIC(T)                                                            \
   BOTH(GLOBAL, T, ".global", "and", v & b) BOTH(GLOBAL, T, ".global", "or", v | b) \
   BOTH(GLOBAL, T, ".global", "xor", v ^ b)                                         \
   ATOM(GLOBAL, T, "atom.global.exch." #T, b) CAS(GLOBAL, T, "atom.global.cas." #T)
 SUM(u32) SUM(s32) SUM(u64) SUM(f32) SUM(f64)
 ENDS(u32) ENDS(s32) ENDS(u64) ENDS(s64)
-LOGIC(b32) LOGIC(b64)
+ATOMIC_LOGIC(b32) ATOMIC_LOGIC(b64)
 CAS(GLOBAL, b16, "atom.global.cas.b16")
 BOTH(GLOBAL, u32, ".global", "inc", v >= b ? 0 : v + 1) BOTH(GLOBAL, u32, ".global", "dec", v == 0 || v > b ? b : v - 1)
 BOTH(GLOBAL, f16, ".global", "add.noftz", reference::to_f16(reference::half_value(v) + reference::half_value(b)))

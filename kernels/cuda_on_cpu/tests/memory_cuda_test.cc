@@ -9,8 +9,7 @@
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 #include "kernels/cuda_on_cpu/tests/reference.h"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::memory_cuda_test {
 
 using namespace reference;
 
@@ -151,5 +150,4 @@ TEST(MemoryCases, Policies) {
   EXPECT_EQ(to.read(), from.read());
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::memory_cuda_test

@@ -12,8 +12,7 @@
 #include "kernels/cuda_on_cpu/machine/settings.h"
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::runtime_cuda_test {
 
 /// Provides one int each of device and page-locked memory, and two non-blocking streams.
 class Runtime : public ::testing::Test {
@@ -342,5 +341,4 @@ TEST_F(Runtime, AProhibitedCallInvalidatesTheCapture) {
   EXPECT_EQ(cudaStreamDestroy(stream), cudaSuccess);
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::runtime_cuda_test

@@ -8,8 +8,7 @@
 
 #include "kernels/cuda_on_cpu/translator/translate.h"
 
-namespace skewbench::cuda_on_cpu::ptx {
-namespace {
+namespace skewbench::cuda_on_cpu::ptx::translator_test {
 
 constexpr int kLineOfBody = 13;  ///< line at which `body` starts in kernel_text()
 
@@ -295,5 +294,4 @@ TEST(PtxEmitter, RecordsSourceLocations) {
   EXPECT_NE(code.find("{\"a.cu\", 77, 14, \"bar.sync 0\"}"), std::string::npos) << code;
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu::ptx
+}  // namespace skewbench::cuda_on_cpu::ptx::translator_test

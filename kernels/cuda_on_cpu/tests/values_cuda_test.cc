@@ -18,8 +18,7 @@
 // Formulas for one half reuse the operand names of the pair.
 #pragma GCC diagnostic ignored "-Wshadow"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::values_cuda_test {
 
 using namespace reference;
 
@@ -290,22 +289,19 @@ TEST(Values, Integer) { check(integer_cases, kIntegerCases); }
 TEST(Values, Real) { check(real_cases, kRealCases); }
 TEST(Values, CompareAndConvert) { check(compare_and_convert_cases, kCompareAndConvertCases); }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::values_cuda_test
 
 // Coverage: every instruction in the test kernels' PTX is matched against the translator's table.
 // A row, type, modifier or omitted modifier that never occurs is untested.
-namespace skewbench::cuda_on_cpu::ptx {
-namespace {
+namespace skewbench::cuda_on_cpu::ptx::values_cuda_test {
 
 /// The words seen for each row and slot. "" is an omitted optional slot.
 using Seen = std::map<const Row*, std::vector<std::set<std::string>>>;
 
-/// <build>/cuda/kernels/cuda_on_cpu/tests, derived from this program's path
-/// <build>/cuda_on_cpu/tests/kernels/cuda_on_cpu/tests/<name>
+/// <build>/cuda/kernels/cuda_on_cpu/tests, derived from this program's path <build>/cuda_on_cpu/tests/<name>
 std::filesystem::path ptx_folder() {
   const std::filesystem::path program = std::filesystem::read_symlink("/proc/self/exe");
-  return program.parent_path() / "../../../../../cuda/kernels/cuda_on_cpu/tests";
+  return program.parent_path() / "../../cuda/kernels/cuda_on_cpu/tests";
 }
 
 /// The rows' patterns, in the order of the rows.
@@ -360,5 +356,4 @@ TEST(Values, EverySupportedInstructionIsExecuted) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu::ptx
+}  // namespace skewbench::cuda_on_cpu::ptx::values_cuda_test

@@ -8,8 +8,7 @@
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 #include "kernels/cuda_on_cpu/tests/reference.h"
 
-namespace skewbench::cuda_on_cpu {
-namespace {
+namespace skewbench::cuda_on_cpu::warp_cuda_test {
 
 constexpr size_t kThreads = kWarpThreads;
 
@@ -198,5 +197,4 @@ TEST(Warp, RemainingLanes) {
   }
 }
 
-}  // namespace
-}  // namespace skewbench::cuda_on_cpu
+}  // namespace skewbench::cuda_on_cpu::warp_cuda_test
