@@ -90,8 +90,11 @@ COLD_CODE := bench/train/% bench/harness/% comm/topology/% partitions/%
 HOT_CODE  := bench/kernels/peaks.cc bench/train/speed/fma_peak.cc comm/topology/spectrum.cc \
   $(addprefix bench/train/tasks/,collaboration.cc pca.cc quadratics.cc) $(addprefix partitions/,feature_skew.cc similarity.cc)
 
-HEADERS       := $(BUILD)/obj/kernels/base/precompiled.h.gch
-HEADERS_TESTS := $(BUILD)/obj/kernels/testing/precompiled.h.gch
+# Precompiled headers, by level. GCC 14 accepts those of -Og with -O1, but not those of -O3.
+HEADERS_compute := $(BUILD)/obj/compute.h.gch
+HEADERS_thin    := $(BUILD)/obj/thin.h.gch
+HEADERS_cold    := $(HEADERS_thin)
+HEADERS_TESTS   := $(BUILD)/obj/tests.h.gch
 
 object     = $(patsubst %.cu,$(BUILD)/obj/%.cu.o,$(patsubst %.cc,$(BUILD)/obj/%.o,$(1)))
 library    = $(patsubst %,$(BUILD)/lib/lib%.a,$(filter-out -l%,$(1)))
@@ -106,7 +109,7 @@ level    = $(strip $(if $(filter %_ref.cc,$(1)),reference, \
   $(if $(filter $(HOT_CODE),$(1)),compute, \
   $(if $(filter $(THIN_CODE),$(1)),thin, \
   $(if $(filter $(COLD_CODE),$(1)),cold,compute)))))
-headers  = $(if $(filter %_ref.cc,$(1)),,$(if $(filter %_test.cc,$(1)),$(HEADERS_TESTS),$(HEADERS)))
+headers  = $(if $(filter %_test.cc,$(1)),$(HEADERS_TESTS),$(HEADERS_$(call level,$(1))))
 compile  = $(call compiler,$(1)) $(COMMON) $(WARNINGS) $(FLAGS_$(call level,$(1))) $(if $(filter $(NEEDS_TOOLKIT),$(1)),$(CUDA_INCLUDE))
 
 # $(eval $(call stamp,NAME,VARIABLE)): $(BUILD)/stamps/NAME changes whenever the variable's value does.
@@ -189,12 +192,17 @@ $(BUILD)/obj/%.o: %.cc $(BUILD)/stamps/compile
 $(call object,$(ASKS_FIRST)): private COMMON += -DBUILT_FOR='"$(MARCH)"'
 
 # Precompiled headers. A compiler that cannot use one reads the header beside it.
-$(BUILD)/obj/%.h.gch: %.h $(BUILD)/stamps/compile
-	$(say) HEADERS $<
-	mkdir -p $(@D)
-	echo '#include "$<"' >$(basename $@)
-	$(CXX) $(COMMON) $(if $(filter $(HEADERS_TESTS),$@),$(FLAGS_thin),$(FLAGS_compute)) -MMD -MP -x c++-header -c $(basename $@) -o $@
-$(call object,$(filter-out %_ref.cc %_test.cc $(ASKS_FIRST),$(filter %.cc,$(FILES)))): $(HEADERS)
+define header_rules
+$(1): $(2) $(BUILD)/stamps/compile
+	$$(say) HEADERS '$(2) ($(3))'
+	mkdir -p $$(@D)
+	echo '#include "$(2)"' >$(basename $(1))
+	$$(CXX) $$(COMMON) $$(FLAGS_$(3)) -MMD -MP -x c++-header -c $(basename $(1)) -o $$@
+endef
+$(eval $(call header_rules,$(HEADERS_compute),kernels/base/precompiled.h,compute))
+$(eval $(call header_rules,$(HEADERS_thin),kernels/base/precompiled.h,thin))
+$(eval $(call header_rules,$(HEADERS_TESTS),kernels/testing/precompiled.h,thin))
+$(foreach source,$(filter-out $(ASKS_FIRST),$(filter %.cc,$(FILES))),$(eval $(call object,$(source)): $(call headers,$(source))))
 
 define unit_rules
 $(call stamp,$(1),UNIT_$(1))
