@@ -1,1 +1,1 @@
-"""What a sweep file states, and the names of its runs and files."""
+"""The contents of a sweep file, and the names of its runs and files."""

@@ -55,7 +55,7 @@ class Kernel:
 
     @property
     def summary(self) -> sass.Summary:
-        """What is known of the code. Without disassembly, all its counts are 0."""
+        """The facts about the code. Without disassembly, all its counts are 0."""
         return self.code or sass.Summary()
 
     @property

@@ -26,7 +26,7 @@ struct FittingValue {
 };
 using Fit = std::optional<FittingValue>;  // empty if the default fits
 
-/// What the user has asked for, with the choices that have been made so far.
+/// The options that the user has named, with the choices that have been made so far.
 struct Wishes {
   const Options& options;
   const std::set<std::string>& named;
