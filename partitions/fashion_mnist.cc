@@ -47,11 +47,25 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
   return split;
 }
 
+std::filesystem::path find_fashion_mnist(const std::string& directory) {
+  const std::string advice = "run 'skewbench data fetch fashion_mnist', or install Debian's dataset-fashion-mnist";
+  return find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
+}
+
 }  // namespace
 
+int64_t fashion_mnist_samples(const std::string& directory) {
+  constexpr int64_t kPublished = 60'000;
+  try {
+    InputFile labels(find_data_file(find_fashion_mnist(directory), "train-labels-idx1-ubyte"));
+    return read_count(labels, kLabelsMagic, "labels");
+  } catch (const Error&) {
+    return kPublished;
+  }
+}
+
 Dataset load_fashion_mnist(const std::string& directory) {
-  const std::string advice = "run 'skewbench data fetch fashion_mnist', or install Debian's dataset-fashion-mnist";
-  const auto folder = find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
+  const auto folder = find_fashion_mnist(directory);
   Dataset dataset;
   dataset.shape = {SampleType::u8, {kIdxSide, kIdxSide, 1}};
   dataset.classes = kIdxClasses;

@@ -13,6 +13,8 @@ namespace skewbench::partitions {
 /// big-endian magic 0x803 (images) or 0x801 (labels), one count per dimension, then unsigned bytes.
 /// Accepts any number of samples. Rejects images that are not 28x28 and labels above 9.
 Dataset load_fashion_mnist(const std::string& directory);
+/// Returns the number of training samples in those files, or the published number if they cannot be read.
+int64_t fashion_mnist_samples(const std::string& directory);
 
 /// Loads the "binary version" of CIFAR-10: data_batch_1.bin .. _5.bin and test_batch.bin.
 /// A record is one label and three 32x32 planes (R, G, B), converted to H, W, C.

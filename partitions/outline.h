@@ -14,8 +14,8 @@ struct Outline {
   int64_t groups = 0;         ///< of the training samples; 0 if they have none
 };
 
-/// Takes a name of load_dataset(), and throws for any other. A published dataset has its published sizes, and need not
-/// be there. A file is looked up in `folder` like any other, and is read once.
+/// Takes a name of load_dataset(), and throws for any other. A published dataset need not be there.
+/// A file is looked up in `folder` like any other, and is read once.
 Outline outline_of(const std::string& name, const std::string& folder);
 
 /// The same for a recipe of make_synthetic().

@@ -69,9 +69,10 @@ void print_error(const std::string& prefix, std::string_view text) {
 }
 
 int run(int argc, char** argv) {
+  const std::vector<std::string> words(argv + 1, argv + argc);
   CommandLine line;
   try {  // All ranks have the same command line, so only rank 0 prints.
-    line = parse_command_line({argv + 1, argv + argc});
+    line = parse_command_line(words);
     if (!line.queries.empty()) {
       const std::string answer = answer_queries(line);
       if (is_rank_zero()) fmt::print("{}", answer);
@@ -92,6 +93,7 @@ int run(int argc, char** argv) {
   const exchange::MpiSession session(&argc, &argv, line.patience);
   const exchange::Communicator communicator;
   try {
+    line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     if (!line.time_on.empty()) {

@@ -67,6 +67,8 @@ std::string with_file_prefix(const std::string& name);
 /// Reads a file of links, as comm/topology/networks.md describes it. Throws with the line number for a wrong entry,
 /// and for a missing pair of the sites that the workers occupy.
 Sites read_sites(const std::string& path, int workers);
+/// Returns how many sites such a file names.
+int count_sites(const std::string& path);
 
 /// Returns the text of such a file, in which every worker has a site of its own.
 std::string links_text(const Network& network, int workers);

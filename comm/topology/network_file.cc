@@ -47,10 +47,12 @@ class LinkRows {
     REQUIRE(factor > 0, "the slowdown must be positive, not {}", slowdown);
   }
 
+  int site_count() const { return static_cast<int>(sites_.size()); }
+
   /// Returns the sites that the workers occupy.
   Sites for_workers(int workers) const {
     REQUIRE(!sites_.empty(), "lists no link");
-    const int all = static_cast<int>(sites_.size()), used = std::min(all, workers);
+    const int all = site_count(), used = std::min(all, workers);
     Sites network;
     for (int from = 0; from < used; ++from) {
       Site& site = network.sites.emplace_back(sites_[static_cast<std::size_t>(from)]);
@@ -102,15 +104,7 @@ class LinkRows {
   std::map<std::pair<int, int>, Link> rows_;
 };
 
-}  // namespace
-
-double parse_bandwidth(std::string_view text, std::string_view what) {
-  const double bandwidth = parse_quantity(text, what, kLinkSpeeds);
-  REQUIRE(bandwidth >= 1, "{} must be at least 1B/s, not {}", what, text);
-  return bandwidth;
-}
-
-Sites read_sites(const std::string& path, int workers) {
+LinkRows read_link_rows(const std::string& path) {
   std::ifstream file(path);
   REQUIRE(file, "the network {} cannot be read: {}", path, std::strerror(errno));
   LinkRows rows;
@@ -130,6 +124,21 @@ Sites read_sites(const std::string& path, int workers) {
       fail("{}, line {}: {}", path, number, error.what());
     }
   }
+  return rows;
+}
+
+}  // namespace
+
+double parse_bandwidth(std::string_view text, std::string_view what) {
+  const double bandwidth = parse_quantity(text, what, kLinkSpeeds);
+  REQUIRE(bandwidth >= 1, "{} must be at least 1B/s, not {}", what, text);
+  return bandwidth;
+}
+
+int count_sites(const std::string& path) { return read_link_rows(path).site_count(); }
+
+Sites read_sites(const std::string& path, int workers) {
+  const LinkRows rows = read_link_rows(path);
   try {
     return rows.for_workers(workers);
   } catch (const Error& error) {

@@ -207,7 +207,7 @@ std::string configs_text(std::istream& command_lines) {
 
 }  // namespace
 
-CommandLine parse_command_line(const std::vector<std::string>& words) {
+CommandLine parse_command_line(const std::vector<std::string>& words, int ranks) {
   std::map<std::string, std::string> given = read_arguments(words);
   CommandLine line;
   if (given.contains("case")) line.options = from_case_string(given["case"]);
@@ -235,7 +235,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
     line.options.set(name, value);
   }
-  if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"]);
+  if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"], ranks);
   for (const char* name : {"cuda-graph", "cuda-streams"})
     REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name,
             given[name]);

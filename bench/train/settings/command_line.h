@@ -20,7 +20,7 @@ struct CommandLine {
 };
 
 /// Takes the arguments after the program name. Throws for unknown, repeated and incomplete options.
-CommandLine parse_command_line(const std::vector<std::string>& words);
+CommandLine parse_command_line(const std::vector<std::string>& words, int ranks = 1);
 
 /// Returns the text to print. --show-configs reads the standard input.
 std::string answer_queries(const CommandLine& line);

@@ -1,6 +1,7 @@
 #include "bench/train/settings/defaults.h"
 
 #include <cmath>
+#include <limits>
 #include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -31,6 +32,7 @@ struct Wishes {
   const Options& options;
   const std::set<std::string>& named;
   const std::string& data;  // the folder
+  int ranks;
 
   /// A PyTorch task may make other samples, labels and groups of its dataset.
   bool has_task() const { return parse_python_file(options.text("model")).has_value(); }
@@ -83,8 +85,15 @@ int64_t samples_for_training(const Wishes& wishes) {
 }
 
 Fit fit_dataset(const Wishes& wishes) {
-  if (!wishes.is_file("skew") || !wishes.options.is_default("dataset")) return {};
-  return {{partitions::read_partition_file(wishes.path("skew")).dataset, "as in the file of --skew"}};
+  const Options& options = wishes.options;
+  if (!options.is_default("dataset")) return {};
+  if (wishes.is_file("skew"))
+    return {{partitions::read_partition_file(wishes.path("skew")).dataset, "as in the file of --skew"}};
+  if (!options.is_default("stop-at") && !wishes.named.contains("model"))
+    return {{"quadratics", "because --stop-at needs a known optimum"}};
+  if (options.text("pixels") == "imagenet" || options.text("pixels") == "relaysum")
+    return {{"cifar10", "which has the colours for " + option_text(options, "pixels")}};
+  return {};
 }
 
 /// Returns the value with which the built-in model of --init was trained.
@@ -121,7 +130,20 @@ topology::Topology graph_of(const Wishes& wishes, int64_t workers) {
 
 Fit fitting_count(int64_t count, const std::string& reason) { return {{std::to_string(count), reason}}; }
 
-/// Returns the number of workers, if an option allows only one.
+int64_t count_of_values(const Options& options, const std::string& name) {
+  return std::ranges::count(options.text(name), ',') + 1;
+}
+
+/// Links have one value for all, one for each worker, or one for each pair.
+bool links_fit(const Options& options, int64_t workers) {
+  for (const char* name : {"latency", "bandwidth"}) {
+    const int64_t values = count_of_values(options, name);
+    if (values != 1 && values != workers && values != workers * workers) return false;
+  }
+  return true;
+}
+
+/// Returns the number of workers, if an option gives it. A square number of values for links counts as a matrix.
 Fit exact_workers(const Wishes& wishes) {
   const Options& options = wishes.options;
   if (const auto workers = topology::fixed_size(wishes.located("topology")))
@@ -131,11 +153,16 @@ Fit exact_workers(const Wishes& wishes) {
                          "as in the file of --skew");
   if (options.text("model") == "quadratics" && wishes.is_file("dataset"))
     return fitting_count(load_quadratics(wishes.path("dataset")).workers, "as in the file of --dataset");
-  for (const std::string name : {"sample-time", "stream", "latency", "bandwidth"}) {
-    const auto values = std::ranges::count(options.text(name), ',') + 1;
-    const auto side = std::lround(std::sqrt(values));
-    const bool may_be_matrix = (name == "latency" || name == "bandwidth") && side * side == values;
-    if (values > 1 && !may_be_matrix) return fitting_count(values, "one for each value of --" + name);
+  for (const std::string name : {"sample-time", "stream"}) {
+    const int64_t values = count_of_values(options, name);
+    if (values > 1) return fitting_count(values, "one for each value of --" + name);
+  }
+  if (links_fit(options, options.integer("workers"))) return {};
+  for (const std::string name : {"latency", "bandwidth"}) {
+    const int64_t values = count_of_values(options, name);
+    const int64_t side = std::lround(std::sqrt(values));
+    if (links_fit(options, side)) return fitting_count(side, "one for each row of the matrix in --" + name);
+    if (links_fit(options, values)) return fitting_count(values, "one for each value of --" + name);
   }
   return {};
 }
@@ -153,6 +180,20 @@ int64_t busy_workers(const Options& options) {
   return parameters.has("busy") ? std::min<int64_t>(parameters.count("busy"), topology::kMostWorkers) : 0;
 }
 
+/// Returns the highest worker that the file names, plus one.
+int workers_in_absence_file(const Wishes& wishes) {
+  const Absence absence(wishes.located("absence"), topology::kMostWorkers, /*seed=*/0);
+  int workers = topology::kMostWorkers;
+  while (workers > 0 && !absence.misses_any(workers - 1, 0, std::numeric_limits<int64_t>::max())) --workers;
+  return workers;
+}
+
+/// Returns the number of sites, if the file lacks the links that workers need to share one. Otherwise returns 0.
+int sites_that_cannot_be_shared(const Wishes& wishes, int workers) {
+  if (is_accepted([&] { topology::read_sites(wishes.path("network"), workers); })) return 0;
+  return topology::count_sites(wishes.path("network"));
+}
+
 /// Goes from `workers` in a direction, 1 or -1, to a size that the graph can have. A torus has gaps, for example.
 int64_t next_size_of_graph(const Wishes& wishes, int64_t workers, int direction) {
   constexpr int kWidestGap = 8;
@@ -167,6 +208,10 @@ Fit more_workers(const Wishes& wishes) {
   const Options& options = wishes.options;
   int64_t workers = options.integer("workers");
   std::string reason;
+  if (wishes.ranks > workers) {
+    workers = wishes.ranks;
+    reason = "enough for the ranks";
+  }
   const auto need = [&](int64_t least, const char* option) {
     if (least <= workers) return;
     workers = least;
@@ -176,6 +221,7 @@ Fit more_workers(const Wishes& wishes) {
   if (degree >= workers) need(2 * degree, "topology");  // degree + 1 would give the complete graph
   need(number_behind("hub:", options.text("mean-route")) + 1, "mean-route");
   need(busy_workers(options), "algorithm");
+  if (wishes.is_file("absence")) need(workers_in_absence_file(wishes), "absence");
   const int64_t classes_each = number_behind("classes:", options.text("skew"));
   if (classes_each > 0 && !wishes.has_task()) need(ceil_div(outline_of_data(wishes).classes, classes_each), "skew");
   if (reason.empty()) return {};
@@ -192,9 +238,11 @@ Fit fewer_workers(const Wishes& wishes) {
     workers = most;
     reason = fmt::format("at most one for each {}", what);
   };
+  if (wishes.is_file("network")) allow(sites_that_cannot_be_shared(wishes, static_cast<int>(workers)), "site");
   if (options.text("skew") == "label-mod") allow(outline_of_data(wishes).classes, "class");
   if (options.text("skew") == "groups" && !wishes.has_task()) allow(outline_of_data(wishes).groups, "group");
-  if (!wishes.has_task()) allow(samples_for_training(wishes), "sample");
+  const bool has_samples = !wishes.has_task() && is_accepted([&] { outline_of_data(wishes); });
+  if (has_samples) allow(samples_for_training(wishes), "sample");
   if (reason.empty()) return {};
   return fitting_count(next_size_of_graph(wishes, workers, -1), reason);
 }
@@ -374,7 +422,8 @@ constexpr FittingRule kFittingRules[] = {
 
 }  // namespace
 
-std::vector<std::string> fit_defaults(Options& options, std::set<std::string> named, const std::string& data) {
+std::vector<std::string> fit_defaults(Options& options, std::set<std::string> named, const std::string& data,
+                                      int ranks) {
   std::vector<std::string> sentences;
   const Alias* method = find_method(options.text("algorithm"));
   if (method && choose_method(*method, options, named))
@@ -382,7 +431,7 @@ std::vector<std::string> fit_defaults(Options& options, std::set<std::string> na
   for (const auto& [option, fit, only_adds_parameters] : kFittingRules) {
     if (named.contains(option) && !only_adds_parameters) continue;
     try {
-      const Fit chosen = fit({options, named, data});
+      const Fit chosen = fit({options, named, data, ranks});
       if (!chosen || chosen->value == options.text(option)) continue;
       options.set(option, chosen->value);
       sentences.push_back(fmt::format("Chosen: {}, {}.", option_text(options, option), chosen->reason));
