@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
+from typing import IO, TypeVar
 
 Item = TypeVar("Item")
 
@@ -71,6 +71,16 @@ class Waiting:
             return line
         bar = "#" * (BAR_WIDTH * self._done // self._total)
         return f"[{bar:<{BAR_WIDTH}}] {line}"
+
+
+def print_lines(output: IO[str]) -> None:
+    """Prints a program's output as it comes. Between two lines, it shows that the program still works."""
+    while True:
+        with Waiting("Working"):
+            line = output.readline()
+        if not line:
+            return
+        print(line, end="", flush=True)
 
 
 def _write(text: str) -> None:

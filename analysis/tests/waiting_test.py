@@ -1,5 +1,6 @@
 """Tests the progress that a slow command shows."""
 
+import subprocess
 import sys
 import time
 
@@ -28,6 +29,15 @@ def test_a_pipe_gets_plain_lines(capsys, monkeypatch):
     shown = shown_after_one_of_two(capsys)
     assert "Sorting: 1 of 2, " in shown
     assert shown.endswith(" s\n") and "\r" not in shown
+
+
+def test_a_pause_between_a_programs_lines_is_shown(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "LINE_SECONDS", 0.01)
+    with subprocess.Popen("echo one; sleep 0.5; echo two", shell=True, stdout=subprocess.PIPE, text=True) as program:
+        waiting.print_lines(program.stdout)
+    printed = capsys.readouterr()
+    assert printed.out == "one\ntwo\n"
+    assert "Working: " in printed.err
 
 
 def test_a_terminal_gets_a_bar_that_leaves_no_trace(capsys, monkeypatch):

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from skewbench import Error
+from skewbench.analysis import waiting
 from skewbench.jobs.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
@@ -401,25 +402,30 @@ def watch(process: subprocess.Popen, lines: Iterable[str]) -> Iterator[str]:
 def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
     sys.stdout.flush()
+    stdout = subprocess.PIPE if sys.stdout.isatty() else None  # a terminal shows the time between two lines
     process = subprocess.Popen(
         [str(part) for part in command],
         env=environment(on_device),
         stdin=subprocess.DEVNULL,
         text=True,
         errors="replace",
-        stdout=subprocess.DEVNULL if quiet else None,
+        stdout=subprocess.DEVNULL if quiet else stdout,
         stderr=subprocess.PIPE,
         start_new_session=True,
     )
     assert process.stderr
     errors = _without_exit_report(watch(process, process.stderr))
-    forwarder = threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)
-    forwarder.start()
+    forwarders = [threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)]
+    if process.stdout:
+        forwarders.append(threading.Thread(target=waiting.print_lines, args=[process.stdout], daemon=True))
+    for forwarder in forwarders:
+        forwarder.start()
     try:
         code = process.wait()
     finally:
         end(process)
-        forwarder.join(5)
+        for forwarder in forwarders:
+            forwarder.join(5)
     return code if code >= 0 else 128 - code
 
 
