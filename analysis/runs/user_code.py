@@ -8,6 +8,7 @@ import zlib
 
 from skewbench import user_sources
 from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.results_file import Run
 
 OPTION = "sources"
 LONGEST_LIST = 3  # of the files that a sentence names
@@ -37,6 +38,11 @@ def tell_apart(outcomes: list[Outcome]) -> list[str]:
         names.update(os.path.basename(source.path) for source in disputed)
         if disputed:
             _label(same_model, disputed)
+    current = {outcome.options.get(OPTION, "") for outcome in outcomes if not outcome.edited}
+    for outcome in _of_older_tasks(outcomes):
+        if outcome.options.get(OPTION, "") in current or user_sources.TASK in outcome.edited:
+            names.add(user_sources.TASK)
+            outcome.options[OPTION] = f"{user_sources.TASK}@{min(task_checksums(outcome.required_run))}"
     if not names:
         return []
     for outcome in outcomes:
@@ -44,8 +50,32 @@ def tell_apart(outcomes: list[Outcome]) -> list[str]:
     return [f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' tells them apart"]
 
 
+def task_checksums(run: Run) -> set[str]:
+    """Returns the checksums of the samples and the model that a run's ranks have built. Built-in tasks have none."""
+    return {source.checksum for source in run.user_sources if source.path == user_sources.TASK}
+
+
+def task_key(run: Run) -> tuple:
+    """Returns the options that task() can see. Runs that agree in them should have the same checksum."""
+    return tuple(run.config.get(name) for name in ("model", "seed", "dataset", "pixels", "augment", "device"))
+
+
+def _of_older_tasks(outcomes: list[Outcome]) -> list[Outcome]:
+    """Returns the outcomes whose task differs from the present one, or from that of a later run."""
+    known = [(outcome, outcome.run) for outcome in outcomes if outcome.run and task_checksums(outcome.run)]
+    known.sort(key=lambda pair: (not pair[0].edited, pair[1].started))
+    latest = {task_key(run): task_checksums(run) for _, run in known}
+    return [
+        outcome
+        for outcome, run in known
+        if user_sources.TASK in outcome.edited or task_checksums(run).isdisjoint(latest[task_key(run)])
+    ]
+
+
 def _sources(outcome: Outcome) -> list[user_sources.Source]:
-    return outcome.run.user_sources if outcome.run else []
+    """Leaves out the task's checksum, which differs between seeds."""
+    sources = outcome.run.user_sources if outcome.run else []
+    return [source for source in sources if source.path != user_sources.TASK]
 
 
 def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:

@@ -11,7 +11,7 @@ from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome, SweepResults
 from skewbench.analysis.runs.results_file import UNFINISHED_NAME, VOID, Run, UnreadableResult, read_folder, read_run
 from skewbench.analysis.sweeps import sweep_file
-from skewbench.jobs.cases import case_state, driver
+from skewbench.jobs.cases import case_state, driver, present_task
 from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import expand
 
@@ -173,7 +173,7 @@ def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
 
 def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
     if run is not None:
-        return _outcome_of_run(run, case.build_hash, now, case.search_folders)
+        return _outcome_of_run(run, case.build_hash, now, case)
     state, reason = now.state(now.find(case))
     path = now.folder / f"{case.stem}.h5"
     if path.exists():  # the driver will not overwrite it
@@ -186,10 +186,12 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
 
 
 def _outcome_of_run(
-    run: Run, build_hash: str | None, now: case_state.Folder, search_folders: dict[str, list[str]] | None = None
+    run: Run, build_hash: str | None, now: case_state.Folder, case: Case | None = None
 ) -> Outcome:
-    """`build_hash` is that of the present sources, and `search_folders` those of the case. Either may be unknown."""
-    edited = user_sources.changed(run.user_sources, search_folders)
+    """`build_hash` is that of the present sources, and `case` would repeat the run. Either may be unknown."""
+    edited = user_sources.changed(run.user_sources, case.search_folders if case else None)
+    if case and not edited and present_task.TASKS.differs(case, run):
+        edited = [user_sources.TASK]
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
     if run.state == "running":

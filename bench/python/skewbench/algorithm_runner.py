@@ -5,28 +5,26 @@ Each public method of AlgorithmRunner is a request of bench/train/algorithms/pyt
 
 from __future__ import annotations
 
-import collections
 import functools
 import hashlib
 import inspect
 import io
-import itertools
-import os
 import random
 import sys
 import zlib
-from collections.abc import Callable, Generator, Iterator
-from types import ModuleType
+from collections.abc import Callable, Generator
 from urllib.parse import unquote
 
 import torch
 from torch import Tensor
 
-from skewbench import Error, user_sources
+from skewbench import Error
 from skewbench.rank import bytes_at, tensor_at
+from skewbench.shared_state import SharedState
 from skewbench.worker import Mean, Run, Worker, describe_value
 
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)
+CHECKED_PER_TURN = 20  # objects of the shared state for each turn of a worker, so that large tables cost little
 WORD = 8  # bytes; a checkpoint stores words
 
 Step = Generator[object, object, None]  # one worker's step: it yields messages, and receives the answers
@@ -92,8 +90,8 @@ class AlgorithmRunner:
         self._messages: dict[int, Message] = {}  # of the workers that have not ended their step
         self._round = 0
         self._steps_here = 0
-        self._modules = _users_modules()
-        self._shared = dict(_shared_values(self._function, self._modules))
+        self._unchecked_turns = 0
+        self._shared = SharedState(self._function)
 
     def tensor(self, name: str, offset: str, rows: str, columns: str) -> None:
         """Adds a tensor of the model."""
@@ -148,10 +146,12 @@ class AlgorithmRunner:
 
     def unchanged(self, number: str) -> list[str]:
         """Returns the names of a worker's states that hold one number, and that no step has written."""
+        self._require_nothing_shared()  # the run ends
         return [", ".join(f"w.state({name!r})" for name in self._workers[int(number)]._unchanged)]
 
     def serialise(self, number: str) -> list[int]:
         """Prepares a worker's state for write(), and returns its length in words."""
+        self._require_nothing_shared()
         file = io.BytesIO()
         worker = self._workers[int(number)]
         torch.save((worker._state, worker._unchanged), file)
@@ -184,7 +184,10 @@ class AlgorithmRunner:
                 reply += [message.kind, message.bytes, zlib.crc32(str(message).encode())]
         self._messages = messages
         self._round += 1
-        self._require_nothing_shared()
+        self._unchecked_turns += len(self._generators)
+        is_power_of_two = self._steps_here & (self._steps_here - 1) == 0
+        if is_power_of_two or self._unchecked_turns * CHECKED_PER_TURN >= self._shared.cost:
+            self._require_nothing_shared()
         return reply
 
     def _resume(self, generator: Step, value: object) -> Message | None:
@@ -209,16 +212,9 @@ class AlgorithmRunner:
             sys.modules["numpy.random"].seed(seed >> 32)  # PyTorch uses the lower half
 
     def _require_nothing_shared(self) -> None:
-        """A changed global would be shared by the workers of one rank only, and would be missing in a checkpoint."""
-        is_power_of_two = self._steps_here & (self._steps_here - 1) == 0
-        if not is_power_of_two and self._steps_here % 64 != 0:
-            return
-        for name, value in _shared_values(self._function, self._modules):
-            if self._shared.get(name) != value:
-                raise Error(
-                    f"the algorithm changes `{name}`, which the workers of a rank share and no checkpoint holds; "
-                    "keep values in w.state(), and draw from w.generator"
-                )
+        if self._unchecked_turns:
+            self._unchecked_turns = 0
+            self._shared.require_unchanged()
 
 
 def _as_generator(function: Callable, worker: Worker) -> Step:
@@ -237,67 +233,3 @@ def _check_logs(names: object) -> tuple[str, ...]:
         if all(isinstance(name, str) and name.isascii() and name.isidentifier() for name in names):
             return tuple(dict.fromkeys(names))
     raise Error(f"algorithm.logs must be a list of names made of letters, digits and underscores, not {names!r}")
-
-
-def _shared_values(function: Callable, modules: list[ModuleType]) -> Iterator[tuple[str, object]]:
-    """Yields the name and a summary of each variable that outlives a call of the function, also in the modules."""
-    while isinstance(function, functools.partial):
-        yield from ((name, _summary(value)) for name, value in function.keywords.items())
-        function = function.func
-    yield "algorithm", _summary(function)
-    yield from _variables(getattr(function, "__globals__", {}), "")
-    for module in modules:
-        yield from _variables(vars(module), f"{module.__name__}.")
-
-
-def _variables(namespace: dict[str, object], prefix: str) -> Iterator[tuple[str, object]]:
-    for name, value in list(namespace.items()):
-        if not name.startswith("__"):
-            yield prefix + name, _summary(value)
-
-
-def _users_modules() -> list[ModuleType]:
-    """Returns the imported modules that belong to no library. PyTorch is one, wherever it was built."""
-    modules = []
-    for name, module in list(sys.modules.items()):
-        file = vars(module).get("__file__") if type(module) is ModuleType else None
-        if file and not name.startswith("torch") and os.path.isabs(file) and user_sources.is_users(file):
-            modules.append(module)
-    return modules
-
-
-def _summary(value: object, depth: int = 4) -> object:
-    """Returns something that differs after the value has changed. It does not look into modules."""
-    if isinstance(value, Tensor):
-        return id(value), value._version
-    if isinstance(value, torch.Generator):
-        return value is torch.default_generator or zlib.crc32(bytes(value.get_state().tolist()))
-    if isinstance(value, random.Random):
-        return hash(value.getstate())
-    if type(value).__module__.startswith("numpy"):
-        return _numpy_summary(value)
-    if isinstance(value, (bool, int, float, str, itertools.count)):
-        return repr(value)
-    if depth == 0 or inspect.ismodule(value) or type(value).__module__ == "logging":
-        return None
-    if isinstance(value, dict):
-        parts = list(value.values())
-    elif isinstance(value, (list, tuple, set, collections.deque)):
-        parts = list(value)
-    elif inspect.isfunction(value):
-        cells = [cell.cell_contents for cell in value.__closure__ or ()]
-        parts = [value.__defaults__, value.__kwdefaults__, vars(value), *cells]
-    else:
-        parts = [part for name, part in getattr(value, "__dict__", {}).items() if not name.startswith("__")]
-    return [_summary(part, depth - 1) for part in parts]
-
-
-def _numpy_summary(value: object) -> object:
-    if hasattr(value, "tobytes"):
-        return zlib.crc32(value.tobytes())
-    if hasattr(value, "bit_generator"):
-        return repr(value.bit_generator.state)
-    if hasattr(value, "get_state"):
-        _, words, position, *_ = value.get_state()
-        return zlib.crc32(words.tobytes()), position
-    return None

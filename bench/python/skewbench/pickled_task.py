@@ -31,6 +31,7 @@ except ImportError as error:
         f"{sys.executable} has no {error.name}, which a task needs; install it, or run `make python` in a clone"
     ) from None
 
+from skewbench import contents
 from skewbench.torch_task import TorchTask
 
 _FILE = """# Written by skewbench.train for the {role} with the digest {digest}.
@@ -71,15 +72,74 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     if role == "algorithm" and isinstance(value, functools.partial):
         value, arguments = _split_numbers(value)
     try:
+        settings = _settings_around(value)
         with open(path.with_suffix(".pickle"), "wb") as file:
             pickle.dump(sys.path, file)
-            _Pickler(file).dump(value)
-        path.write_text(_FILE.format(role=role, digest=digest(value)))
+            _Pickler(file).dump((value, settings))
+        path.write_text(_FILE.format(role=role, digest=digest((value, settings) if settings else value)))
     except OSError as error:
         raise Error(f"cannot write the {role} to {folder}: {error.strerror}") from None
     except Exception as error:  # an object's own __reduce__ may raise anything
         raise Error(f"the {role} cannot be sent to the ranks ({error}); create that object inside it") from None
     return f"{path}{arguments}"
+
+
+def _settings_around(value: object) -> list[tuple[object, str, object]]:
+    """Returns (module or class, name, value) for the variables of the user's modules that a value leads to.
+
+    The ranks import these modules from their files, and would miss a cell's `settings.NOISE = 10`.
+    """
+    owners = _OwnerFinder.search(value)
+    settings = []
+    for owner in owners:  # it grows
+        for name, setting in sorted(contents.variables(owner).items()):
+            try:
+                owners += [found for found in _OwnerFinder.search(setting) if found not in owners]
+            except Exception:  # such as an open file, which the ranks' import makes anew
+                continue
+            if _is_setting(owner, name, setting):
+                settings.append((owner, name, setting))
+    return settings
+
+
+def _is_setting(owner: object, name: str, value: object) -> bool:
+    """Returns False for what `import`, `def` and `class` have made in a file."""
+    if isinstance(value, (types.ModuleType, types.MethodType)) or isinstance(owner, enum.EnumMeta):
+        return False
+    if getattr(value, "__module__", None) == "__main__":
+        return True
+    if value is os.environ or (isinstance(owner, type) and hasattr(type(value), "__get__")):
+        return False
+    return not callable(value) or getattr(value, "__name__", None) != name
+
+
+class _OwnerFinder(cloudpickle.CloudPickler):
+    """Finds the user's modules and classes that a pickle would only name."""
+
+    owners: list[object]
+
+    @classmethod
+    def search(cls, value: object) -> list[object]:
+        finder = cls(types.SimpleNamespace(write=lambda content: None))
+        finder.owners = []
+        finder.dump(value)
+        return list(dict.fromkeys(finder.owners))
+
+    def reducer_override(self, value: object) -> object:
+        if isinstance(value, torch.Tensor) and value.is_leaf:
+            return tuple, ()
+        reduced = super().reducer_override(value)
+        modules: list[object] = [value]
+        if isinstance(value, types.CodeType):  # it may import them
+            modules = [sys.modules.get(name) for name in value.co_names]
+        elif isinstance(value, (type, types.FunctionType)) and reduced is NotImplemented:
+            modules = [sys.modules.get(value.__module__)]
+            if contents.is_users(modules[0]) and isinstance(value, type):
+                self.owners.append(value)
+            elif contents.is_users(modules[0]) and isinstance(value, types.FunctionType):
+                modules += [sys.modules.get(name) for name in contents.names_in(value.__code__)[0]]
+        self.owners += filter(contents.is_users, modules)
+        return reduced
 
 
 def _split_numbers(algorithm: functools.partial) -> tuple[Callable, str]:
@@ -105,7 +165,9 @@ def load(path: str) -> Callable:
     with open(pickle_path, "rb") as file:
         sys.path[:] = pickle.load(file)
         user_sources.RECORDER.folders = user_sources.interpreter_folders()
-        value = pickle.load(file)
+        value, settings = pickle.load(file)
+    for owner, name, setting in settings:
+        setattr(owner, name, setting)
     if isinstance(value, TorchTask):
         return lambda data: value
     return value

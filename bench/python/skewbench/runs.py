@@ -24,7 +24,7 @@ from skewbench.analysis.report import evaluations
 from skewbench.analysis.runs import results_file, user_code
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.stored import StoredRun
-from skewbench.jobs.cases import case_state, driver, sweep_cases
+from skewbench.jobs.cases import case_state, driver, present_task, sweep_cases
 from skewbench.jobs.run import grid, runner
 from skewbench.jobs.run.grid import Request
 from skewbench.paths import IN_CLONE, ROOT
@@ -51,7 +51,7 @@ def train(
 ) -> pandas.DataFrame:
     """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
 
-    A case that has a result in `out` is not trained again, unless a file that it has read has changed since.
+    A case that has a result in `out` is not trained again, unless its samples, settings or files have changed since.
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
@@ -82,6 +82,7 @@ def train(
     if callback is not None and not callable(callback):
         raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
     folder, file = _split_destination(out)
+    present_task.TASKS.start(Path.cwd(), _python_variables())
     outcomes = []
     with _scratch_folder(folder) as scratch:
         requests = grid.expand({"task": task, **options}, cases, Path(scratch))
@@ -316,17 +317,22 @@ def _arguments(options: dict) -> list[str]:
     return [f"--{name}" if value is True else f"--{name}={value}" for name, value in options.items()]
 
 
-def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]) -> tuple[int, list[str]]:
-    """Runs `skewbench train`, which takes over the signals of its process. Returns its exit code and log."""
-    environment = {**os.environ, "SKEWBENCH_PYTHON": sys.executable}
+def _python_variables() -> dict[str, str]:
+    """Returns the environment variables that make the driver use this interpreter and this package."""
+    variables = {"SKEWBENCH_PYTHON": sys.executable}
     if IN_CLONE:
         folders = [str(ROOT / "bench/python"), os.environ.get("PYTHONPATH")]
-        environment["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
+        variables["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
+    return variables
+
+
+def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]) -> tuple[int, list[str]]:
+    """Runs `skewbench train`, which takes over the signals of its process. Returns its exit code and log."""
     prctl = ctypes.CDLL(None).prctl
     log = []
     with subprocess.Popen(
         [sys.executable, "-m", "skewbench", "train", *arguments],
-        env=environment,
+        env={**os.environ, **_python_variables()},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

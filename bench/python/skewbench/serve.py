@@ -97,6 +97,7 @@ class TaskServer:
 
     def _load(self, seed, threads, device, precision="fp32"):
         torch = configure_pytorch(int(threads), device, precision)
+        from skewbench import task_checksum
         from skewbench.suite_data import Data
         from skewbench.task_runner import TaskRunner
         from skewbench.torch_task import TorchTask
@@ -107,12 +108,17 @@ class TaskServer:
         seed_generators(self._seed)
 
         self._data = Data(self._rank, self._seed, self._folder)
-        task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
+        with user_sources.RECORDER.loading():
+            task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
+        of_modules = task_checksum.of_modules(task) if isinstance(task, TorchTask) else 0
         if self._initial_model and isinstance(task, TorchTask):
             from skewbench import saved_model
 
             saved_model.start_from(self._initial_model, task.model, task.loss)
         self._runner = TaskRunner(task, device)
+        seed_generators(self._seed)
+        of_samples = task_checksum.of_samples(task) if self._runner.samples_repeat else 0
+        user_sources.RECORDER.note_task(f"{of_modules ^ of_samples:08x}")
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None
         self._train_count = len(task.train)
@@ -214,7 +220,8 @@ class AlgorithmServer:
         from skewbench.worker import Run
 
         seed_generators(int(seed))
-        function = load_function(self._file, "algorithm", self._arguments)
+        with user_sources.RECORDER.loading():
+            function = load_function(self._file, "algorithm", self._arguments)
         argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
         run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
         self._runner = AlgorithmRunner(function, self._arguments, run)

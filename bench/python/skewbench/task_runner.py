@@ -60,6 +60,7 @@ class TaskRunner:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
         has_accuracy, metric_names, evaluations_add_up: see Scorer.
         notes: sentences for the log.
+        samples_repeat: whether samples are the same when they are loaded again.
         eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
         why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
     """
@@ -108,7 +109,8 @@ class TaskRunner:
                 self._flat.release()
 
         self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
-        if not batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load()):
+        self.samples_repeat = batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load())
+        if not self.samples_repeat:
             self.notes.append(
                 "the same samples differ when they are loaded again, so results depend on the number of ranks "
                 "(let transforms and collate= draw from the global generators of torch, random or numpy)"

@@ -1,23 +1,31 @@
-"""Records which of the user's modules and data files a run reads, and tells later whether they have changed.
+"""Records which of the user's modules, files and environment variables a run reads, and tells whether they changed.
 
 A case string covers only the files that its options name. The others are in the result's `environment/user_sources`.
 """
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
 import sys
 import sysconfig
+import time
+import types
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from skewbench import paths
 
+TASK = "task()"  # the name of the source that stands for the samples and the model
+ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes the checksum of TASK there
+_VARIABLE = "environ."  # begins the name of a source that is an environment variable
+_SET_BY_LAUNCHERS = re.compile(r"(SLURM|OMPI|PMIX?|SKEWBENCH)_.*|PYTHON.*|.*_(NUM_THREADS|VISIBLE_DEVICES)|HOSTNAME|TMPDIR")
+_ONLY_HANDLE_NAMES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
 MOST_DATA_FILES = 1000  # per rank; a folder of images may have millions
 LARGE_FILE = 1 << 28  # bytes above which size and modification time stand for the content
 _SMALL_FILE = 1 << 20  # bytes up to which a checksum is not cached, because two edits may get the same time
@@ -32,16 +40,16 @@ _FOLDERS_OF_OTHERS = (
 
 
 class Source(NamedTuple):
-    """A file that a run has read, or a folder that it has listed."""
+    """A file or environment variable that a run has read, a folder that it has listed, or TASK."""
 
     checksum: str
     role: str  # who has read it: "task" or "algorithm"
     name: str  # relative to one of search_folders(), so that it is found again in a copy of the project
-    path: str  # absolute, at the time of the run
+    path: str  # absolute, at the time of the run; the name again if it is no file
 
     def word(self) -> str:
         """Returns CHECKSUM:ROLE:NAME:PATH, without blanks."""
-        return ":".join(quote(part, errors="surrogateescape") for part in self)
+        return ":".join(quote(part, safe="/()", errors="surrogateescape") for part in self)
 
 
 def parse(text: str) -> list[Source]:
@@ -76,10 +84,16 @@ def changed(sources: Iterable[Source], folders: dict[str, list[str]] | None = No
     """Returns the present paths of the sources that have another content now.
 
     `folders` are the search_folders() of a run that would start now. Without them, a file that is absent does not
-    count, because the result may have come from another machine.
+    count, because the result may have come from another machine. Nor do variables. present_task.py checks TASK.
     """
     found = []
     for source in sources:
+        if source.path == TASK:
+            continue
+        if source.path.startswith(_VARIABLE):
+            if folders and _of_variable(os.environ.get(source.name.removeprefix(_VARIABLE))) != source.checksum:
+                found.append(source.name)
+            continue
         path = _locate(source.name, (folders or {}).get(source.role, [])) or source.path
         present = checksum(path)
         if present != source.checksum and (present or folders):
@@ -114,6 +128,10 @@ def _digits(content: bytes) -> str:
     return f"{zlib.crc32(content):08x}"
 
 
+def _of_variable(value: str | None) -> str:
+    return _digits(ascii(value).encode())
+
+
 def _locate(name: str, folders: list[str]) -> str | None:
     for folder in folders:
         path = os.path.normpath(os.path.join(folder, name))
@@ -123,7 +141,7 @@ def _locate(name: str, folders: list[str]) -> str | None:
 
 
 class Recorder:
-    """Sees what Python opens, as an audit hook (PEP 578). It misses what libraries open in C, and child processes."""
+    """Sees what Python opens, as an audit hook (PEP 578). Libraries in C escape it, so named files count too."""
 
     def __init__(self) -> None:
         self.folders: list[str] = []  # the run's search_folders()
@@ -131,6 +149,10 @@ class Recorder:
         self._seen: set[str] = set()
         self._checksums: dict[str, str] = {}  # by path, from the time of the first reading
         self._data_files = 0
+        self._named: set[str] = set()  # what the user's code has passed to libraries, and may name a file
+        self._others: dict[str, str] = {}  # the checksums of variables and of TASK
+        self._read_in_loading: set[str] = set()
+        self._began = time.time()
 
     def start(self, role: str, file: str) -> None:
         """Records until the process ends. `file` defines the "task" or "algorithm", and the case string covers it."""
@@ -138,6 +160,29 @@ class Recorder:
         self.folders = search_folders({role: file})[role]
         self.ignore(file)
         sys.addaudithook(self._hear)
+        at_start = dict(os.environ)
+        _watch_variables(lambda name: self._others.setdefault(_VARIABLE + name, _of_variable(at_start.get(name))))
+
+    @contextlib.contextmanager
+    def loading(self) -> Iterator[None]:
+        """Surrounds the user's file and task(). A file whose name they pass to a library counts as read."""
+        earlier = sys.gettrace()
+        sys.settrace(self._hear_call)
+        try:
+            yield
+        finally:
+            sys.settrace(earlier)
+        self._read_in_loading = set(self._others)  # a checkpoint compares only these variables
+        for path in map(os.path.abspath, self._named):
+            if os.path.isfile(path) and os.path.getmtime(path) < self._began:  # or else the run wrote it
+                self._note(path)
+
+    def note_task(self, digits: str) -> None:
+        """Notes the checksum of TASK. Ends the process if only that was asked for."""
+        self._others[TASK] = digits
+        if ANSWER_FILE in os.environ:
+            Path(os.environ[ANSWER_FILE]).write_text(digits)
+            os._exit(0)
 
     def ignore(self, path: os.PathLike | str) -> None:
         """Leaves out a file that the case string covers. Call it before the file is read."""
@@ -145,11 +190,18 @@ class Recorder:
 
     def words(self, earlier: Iterable[Source] = ()) -> list[str]:
         """Returns the sources so far. A resumed run adds the `earlier` ones as they are now."""
+        others = dict(self._others)
         for source in earlier:
-            if source.role == self._role:
+            if source.role != self._role or source.path == TASK:
+                continue
+            if not source.path.startswith(_VARIABLE):
                 self._note(_locate(source.name, self.folders) or source.path)
+            elif source.name not in self._read_in_loading:
+                others[source.name] = source.checksum
         checksums = dict(self._checksums)  # another thread may add to it
-        return [Source(digits, self._role, self._name(path), path).word() for path, digits in checksums.items()]
+        sources = [Source(digits, self._role, self._name(path), path) for path, digits in checksums.items()]
+        sources += [Source(digits, self._role, name, name) for name, digits in others.items()]
+        return [source.word() for source in sources]
 
     def _hear(self, event: str, arguments: tuple) -> None:
         if event == "open":
@@ -164,6 +216,22 @@ class Recorder:
             self._note(_absolute(arguments[0]))
         elif event == "import":  # it names the file of a compiled module only
             self._note(_absolute(arguments[1]))
+
+    def _hear_call(self, frame: types.FrameType, _event: str, _value: object) -> None:
+        if frame.f_back and _is_users_code(frame.f_back.f_code.co_filename):
+            package = frame.f_globals.get("__name__", "").partition(".")[0]
+            if not _is_users_code(frame.f_code.co_filename) and package not in _ONLY_HANDLE_NAMES:
+                self._note_names(dict(frame.f_locals), depth=4)
+
+    def _note_names(self, value: object, depth: int) -> None:
+        if len(self._named) >= MOST_DATA_FILES:
+            return
+        if type(value) is str or issubclass(type(value), Path):
+            if "." in str(value)[-16:-1]:  # a suffix, unlike the end of a sentence
+                self._named.add(str(value))
+        elif depth and (type(value) is dict or type(value) is list or type(value) is tuple) and len(value) < 100:
+            for part in value.values() if isinstance(value, dict) else value:
+                self._note_names(part, depth - 1)
 
     def _hear_open(self, file: object, flags: int) -> None:
         path = _absolute(file)
@@ -194,6 +262,38 @@ class Recorder:
             if _locate(name, self.folders) == path:
                 return name
         return path
+
+
+def _watch_variables(note: Callable[[str], object]) -> None:
+    """Calls `note` for each environment variable that the user's code reads. No audit event tells of them."""
+
+    class Watched(os._Environ):
+        lister = None  # the code that has asked for all variables, as dict(os.environ) does
+
+        def __iter__(self):
+            self.lister = _asking_code()
+            return super().__iter__()
+
+        def __getitem__(self, name):
+            code = _asking_code()
+            is_meant = code is not self.lister or name in code.co_consts
+            if is_meant and _is_users_code(code.co_filename) and not _SET_BY_LAUNCHERS.fullmatch(name):
+                note(name)
+            return super().__getitem__(name)
+
+    os.environ.__class__ = Watched
+
+
+def _asking_code() -> types.CodeType:
+    frame = sys._getframe(2)
+    while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc", "_collections_abc"):
+        frame = frame.f_back
+    return frame.f_code
+
+
+@functools.cache
+def _is_users_code(file: str) -> bool:
+    return not file.startswith(("<frozen", "<string")) and is_users(file)
 
 
 def _absolute(file: object) -> str:

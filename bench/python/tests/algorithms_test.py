@@ -139,8 +139,8 @@ class SilentRank:
 
 def take_steps(source, steps=1):
     """Runs the source's algorithm(w) up to its first yield, in this process, for one worker with 16 parameters."""
-    module = {}
-    exec(f"import random, numpy, torch\n{source}", module)
+    module = {"__name__": "mine"}
+    exec(f"import functools, random, numpy, torch\n{source}", module)
     run = Run(SilentRank(), seed=1, workers=1, size=16, argument=torch.zeros(16), result=torch.zeros(16))
     runner = algorithm_runner.AlgorithmRunner(module["algorithm"], {}, run)
     runner._workers[0] = Worker(run, 0, 100, torch.zeros(16), torch.zeros(1))
@@ -208,7 +208,7 @@ def test_a_slip_gets_a_sentence(body, sentence):
     [
         "kept = {}\ndef algorithm(w): kept[w.id] = 1",
         "kept = 0\ndef algorithm(w):\n global kept\n kept += w.step > 2",
-        "kept = torch.zeros(16)\ndef algorithm(w): kept.add_(w.x)",
+        "kept = torch.zeros(16)\ndef algorithm(w): kept.add_(w.x + 1)",
         "kept = torch.Generator()\ndef algorithm(w): torch.rand(1, generator=kept)",
         "kept = numpy.random.default_rng(1)\ndef algorithm(w): kept.random()",
         "kept = random.Random(1)\ndef algorithm(w): kept.random()",
@@ -216,11 +216,40 @@ def test_a_slip_gets_a_sentence(body, sentence):
         "class Kept: calls = 0\ndef algorithm(w): Kept.calls += 1",
         "def algorithm(w, kept=[]): kept.append(1)",
         "def algorithm(w): algorithm.calls = w.step",
+        "@functools.cache\ndef kept(n): return torch.zeros(n)\ndef algorithm(w): kept(16).add_(1)",
+        "@functools.lru_cache(2)\ndef kept(n): return torch.rand(n)\ndef algorithm(w): kept(n=16)",
+        "kept = torch.zeros(16)\ndef algorithm(w): kept.data += 1",
+        "kept = bytearray(1)\ndef algorithm(w): kept[0] += 1",
+        "kept = [[[[[[0]]]]]]\ndef algorithm(w): kept[0][0][0][0][0][0] += 1",
+        "kept = (i for i in range(9))\ndef algorithm(w): next(kept)",
+        "class Box: __slots__ = ['n']\nkept = Box()\ndef algorithm(w): kept.n = 1",
+        "import threading\nkept = threading.local()\ndef algorithm(w): kept.n = 1",
+        "def algorithm(w): functools.kept_by_a_test = w.step",
     ],
 )
 def test_a_value_that_workers_would_share_is_refused(source):
     with pytest.raises(Error, match="changes `(kept|Kept|algorithm)`"):
         take_steps(source, 4)
+
+
+def test_a_change_in_the_last_step_is_refused():
+    with pytest.raises(Error, match="changes `kept`"):
+        take_steps("kept = [0] * 9999\ndef algorithm(w): kept[0] = int(w.step == 6)", 7).unchanged("0")
+
+
+def test_a_module_that_a_step_imports_may_be_read_but_not_changed(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    for name in ("only_read", "set_once"):
+        (tmp_path / f"{name}.py").write_text("first = None\nclass A:\n def f(self): return first\na = A()")
+    take_steps("def algorithm(w):\n import only_read\n only_read.a.f()", 2)
+    with pytest.raises(Error, match="changes `set_once.first`"):
+        take_steps("def algorithm(w):\n import set_once\n set_once.first = 1")
+
+
+def test_a_cache_of_constants_and_a_logger_are_allowed():
+    source = "import logging\nlog = logging.getLogger('a')\n"
+    source += "@functools.lru_cache(typed=True)\ndef ones(n, by=1): return {'a': torch.ones(n) * by}\n"
+    take_steps(source + "@torch.no_grad()\ndef algorithm(w): log.debug(ones(16)['a'] + ones(16, by=2)['a'])", 4)
 
 
 def test_constants_and_the_global_generators_are_allowed():

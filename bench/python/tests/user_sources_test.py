@@ -45,6 +45,9 @@ spec = importlib.util.spec_from_file_location("plugin", "project/plugin.py")
 spec.loader.exec_module(importlib.util.module_from_spec(spec))
 for name in os.listdir("project/data"):
     open(f"project/data/{name}").close()
+import h5py
+with user_sources.RECORDER.loading():
+    exec(compile("h5py.is_hdf5(pathlib.Path('project/in_c.h5')), pathlib.Path('project/unused.py')", "/a.py", "exec"))
 pathlib.Path("log.txt").write_text("output")
 pathlib.Path("log.txt").read_text()
 print(package.deep.net.WIDTH, *user_sources.RECORDER.words())
@@ -55,7 +58,7 @@ def test_what_is_recorded_and_where_it_is_found_again(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", "library/site-packages:library", prepend=os.pathsep)
     monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
-    names = ["package/__init__.py", "package/deep/net.py", "plugin.py", "data/a b:c.csv"]
+    names = ["package/__init__.py", "package/deep/net.py", "plugin.py", "in_c.h5", "data/a b:c.csv"]
     for name in [*names, "mine.py", "unused.py", "../library/shared.py", "../library/site-packages/installed.py"]:
         write_file(tmp_path / "project" / name, "WIDTH = 1")
     net = tmp_path / "project/package/deep/net.py"
@@ -93,7 +96,8 @@ def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, cap
     sweep = 'name = "runs"\nreason = "a test"\n[[grid]]\ntask = "mine.py"\nworkers = 2\nbatch = 4\nseed = [1, 2]'
     sweep = expand(sweep_file.load(write_file(project / "sweep.toml", sweep)))
     first = skewbench.train("mine.py", out="runs", **OPTIONS)
-    assert {source.name for source in results_file.read_run(first.file[0]).user_sources} == {"parts/net.py", "late.py"}
+    names = {source.name for source in results_file.read_run(first.file[0]).user_sources}
+    assert names == {"parts/net.py", "late.py", "environ.STOP", "task()"}
     assert skewbench.train("mine.py", out="runs", **OPTIONS).equals(first)
 
     write_file(project / "parts/net.py", "WIDTH, calls = 5, 0")
@@ -109,6 +113,37 @@ def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, cap
     rows = skewbench.train("mine.py", seed=[1, 2], out="runs", **OPTIONS)
     assert set(rows.state) == {"PASSED"} and rows.loss[0] != first.loss[0]
     assert skewbench.read("runs/older-1").loss.equals(first.loss)
+
+
+def test_samples_that_came_by_an_unseen_way_outdate_a_result(project):
+    from_a_child = "torch.randn(64, net.WIDTH) * int(os.popen('cat scale').read())"
+    write_file(project / "mine.py", TASK.replace("torch.randn(64, net.WIDTH)", from_a_child))
+    losses = []
+    for scale in "12":
+        write_file(project / "scale", scale)
+        losses.append(skewbench.train("mine.py", out="runs", **OPTIONS).loss[0])
+    assert losses[0] != losses[1]
+    with pytest.warns(UserWarning, match=r"different versions of task\(\)"):
+        skewbench.read(["runs", "runs/older-1"])
+
+
+def test_a_setting_in_memory_or_in_the_environment_trains_again(project, monkeypatch):
+    def fill(w):
+        w.x.fill_(knobs.Config.value + int(os.getenv("OFFSET", "0")))
+
+    def loss():
+        return skewbench.train(algorithm=fill, dataset="quadratics", workers=2, ranks=1, progress=False).loss.iloc[-1]
+
+    write_file(project / "knobs.py", "class Config: value = 0")
+    monkeypatch.syspath_prepend(project)
+    import knobs
+
+    knobs.Config.value = 1
+    at_one = loss()
+    monkeypatch.setenv("OFFSET", "1")
+    assert loss() != at_one
+    knobs.Config.value = 0
+    assert loss() == at_one
 
 
 def test_a_checkpoint_knows_a_module_that_is_imported_later(project, monkeypatch):
