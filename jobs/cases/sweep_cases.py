@@ -185,9 +185,7 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
     return Outcome(case.config, case.text, state, reason=reason)
 
 
-def _outcome_of_run(
-    run: Run, build_hash: str | None, now: case_state.Folder, case: Case | None = None
-) -> Outcome:
+def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, case: Case | None = None) -> Outcome:
     """`build_hash` is that of the present sources, and `case` would repeat the run. Either may be unknown."""
     edited = user_sources.changed(run.user_sources, case.search_folders if case else None)
     if case and not edited and present_task.TASKS.differs(case, run):

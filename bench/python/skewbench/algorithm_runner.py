@@ -144,14 +144,19 @@ class AlgorithmRunner:
         self._generators[int(number)].throw(error)
         raise error
 
+    def require_nothing_shared(self) -> None:
+        """Raises Error if the steps so far have kept anything outside w.state()."""
+        if self._unchecked_turns:
+            self._unchecked_turns = 0
+            self._shared.require_unchanged()
+
     def unchanged(self, number: str) -> list[str]:
         """Returns the names of a worker's states that hold one number, and that no step has written."""
-        self._require_nothing_shared()  # the run ends
         return [", ".join(f"w.state({name!r})" for name in self._workers[int(number)]._unchanged)]
 
     def serialise(self, number: str) -> list[int]:
         """Prepares a worker's state for write(), and returns its length in words."""
-        self._require_nothing_shared()
+        self.require_nothing_shared()
         file = io.BytesIO()
         worker = self._workers[int(number)]
         torch.save((worker._state, worker._unchanged), file)
@@ -187,7 +192,7 @@ class AlgorithmRunner:
         self._unchecked_turns += len(self._generators)
         is_power_of_two = self._steps_here & (self._steps_here - 1) == 0
         if is_power_of_two or self._unchecked_turns * CHECKED_PER_TURN >= self._shared.cost:
-            self._require_nothing_shared()
+            self.require_nothing_shared()
         return reply
 
     def _resume(self, generator: Step, value: object) -> Message | None:
@@ -210,11 +215,6 @@ class AlgorithmRunner:
         random.seed(seed)
         if "numpy.random" in sys.modules:
             sys.modules["numpy.random"].seed(seed >> 32)  # PyTorch uses the lower half
-
-    def _require_nothing_shared(self) -> None:
-        if self._unchecked_turns:
-            self._unchecked_turns = 0
-            self._shared.require_unchanged()
 
 
 def _as_generator(function: Callable, worker: Worker) -> Step:

@@ -73,10 +73,14 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
         value, arguments = _split_numbers(value)
     try:
         settings = _settings_around(value)
+        for owner in dict.fromkeys(owner for owner, _, _ in settings):
+            _require_reloaded(owner if isinstance(owner, types.ModuleType) else sys.modules[owner.__module__])
         with open(path.with_suffix(".pickle"), "wb") as file:
             pickle.dump(sys.path, file)
             _Pickler(file).dump((value, settings))
         path.write_text(_FILE.format(role=role, digest=digest((value, settings) if settings else value)))
+    except Error:
+        raise
     except OSError as error:
         raise Error(f"cannot write the {role} to {folder}: {error.strerror}") from None
     except Exception as error:  # an object's own __reduce__ may raise anything
@@ -100,6 +104,13 @@ def _settings_around(value: object) -> list[tuple[object, str, object]]:
             if _is_setting(owner, name, setting):
                 settings.append((owner, name, setting))
     return settings
+
+
+def _require_reloaded(module: types.ModuleType) -> None:
+    """Raises Error if the variables in memory would undo an edit of the module's file since an earlier call."""
+    source = _users_source(module)
+    if module.__spec__ and vars(module.__spec__).setdefault("skewbench_source", source) != source:  # new on reloading
+        raise Error(f"{module.__file__} was edited after its import; call importlib.reload({module.__name__}) first")
 
 
 def _is_setting(owner: object, name: str, value: object) -> bool:

@@ -24,7 +24,9 @@ from skewbench import paths
 TASK = "task()"  # the name of the source that stands for the samples and the model
 ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes the checksum of TASK there
 _VARIABLE = "environ."  # begins the name of a source that is an environment variable
-_SET_BY_LAUNCHERS = re.compile(r"(SLURM|OMPI|PMIX?|SKEWBENCH)_.*|PYTHON.*|.*_(NUM_THREADS|VISIBLE_DEVICES)|HOSTNAME|TMPDIR")
+_SET_BY_LAUNCHERS = re.compile(
+    r"(SLURM|OMPI|PMIX?|SKEWBENCH)_.*|PYTHON.*|.*_(NUM_THREADS|VISIBLE_DEVICES)|HOSTNAME|TMPDIR"
+)
 _ONLY_HANDLE_NAMES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
 MOST_DATA_FILES = 1000  # per rank; a folder of images may have millions
 LARGE_FILE = 1 << 28  # bytes above which size and modification time stand for the content

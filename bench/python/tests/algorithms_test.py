@@ -234,7 +234,7 @@ def test_a_value_that_workers_would_share_is_refused(source):
 
 def test_a_change_in_the_last_step_is_refused():
     with pytest.raises(Error, match="changes `kept`"):
-        take_steps("kept = [0] * 9999\ndef algorithm(w): kept[0] = int(w.step == 6)", 7).unchanged("0")
+        take_steps("kept = [0] * 9999\ndef algorithm(w): kept[0] = int(w.step == 6)", 7).require_nothing_shared()
 
 
 def test_a_module_that_a_step_imports_may_be_read_but_not_changed(tmp_path, monkeypatch):

@@ -208,7 +208,7 @@ class Training(TaskTest):
         )
         code, output = self.finish({**again, "patience": "2"}, 2, EVENT=signal_both)  # the slow gradient is not a hang
         self.assertEqual(code, 42, output)
-        self.fails("the data have changed", again, out=self.out, ON_LOADING="train[0][0].add_(1)")
+        self.fails(r"(task\(\)|ON_LOADING) has changed", again, out=self.out, ON_LOADING="train[0][0].add_(1)")
         self.assert_same_bits(self.passes(again, out=self.out), want)
         self.assertIn("resuming after step", self.output)
 

@@ -144,6 +144,9 @@ def test_a_setting_in_memory_or_in_the_environment_trains_again(project, monkeyp
     assert loss() != at_one
     knobs.Config.value = 0
     assert loss() == at_one
+    write_file(project / "knobs.py", "class Config: value = 7")
+    with pytest.raises(skewbench.Error, match=r"reload\(knobs\)"):
+        loss()
 
 
 def test_a_checkpoint_knows_a_module_that_is_imported_later(project, monkeypatch):

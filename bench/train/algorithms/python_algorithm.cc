@@ -140,6 +140,7 @@ class PythonAlgorithm : public Algorithm {
   std::string warn_of_unchanged_state() {
     std::string state;
     on_all_ranks([&] {
+      call("require_nothing_shared");  // in the last steps
       if (ctx_.exchange().placement().hosts(0)) std::getline(call("unchanged 0") >> std::ws, state);
     });
     if (state.empty()) return "";
