@@ -62,7 +62,8 @@ Partition groups_partition(const Request& r) {
   const std::vector<int64_t>& group = r.samples->train.groups;
   std::map<int64_t, std::vector<int64_t>> samples;
   for (std::size_t i = 0; i < group.size(); ++i) samples[group[i]].push_back(static_cast<int64_t>(i));
-  REQUIRE(std::ssize(samples) >= r.workers, "{} groups are too few for {} workers", samples.size(), r.workers);
+  REQUIRE(std::ssize(samples) >= r.workers, "{0} groups are too few for {1} workers; try --workers {0}", samples.size(),
+          r.workers);
   std::vector<const std::vector<int64_t>*> groups;
   for (const auto& [name, members] : samples) groups.push_back(&members);
   std::vector<const std::vector<int64_t>*> order;

@@ -320,7 +320,7 @@ TEST(Groups, StayTogetherOnTheLeastLoadedWorker) {
   for (uint64_t seed = 0; seed < 20; ++seed) seen.insert(split(2, seed));
   const Partition one = {{0, 1, 3, 6, 10, 7}, {4, 5, 8, 2, 9, 11}}, other = {{0, 1, 3, 6, 10, 11}, {4, 5, 8, 2, 9, 7}};
   EXPECT_EQ(seen, (std::set{one, other}));
-  EXPECT_EQ(refusal([&] { split(6, 1); }), "5 groups are too few for 6 workers");
+  EXPECT_EQ(refusal([&] { split(6, 1); }), "5 groups are too few for 6 workers; try --workers 5");
   EXPECT_NE(refusal([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"),
             std::string::npos);
 }
