@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from skewbench import Error
+from skewbench import Error, user_sources
 from skewbench.analysis.figures import curves, figure_style, worker_graphs
 from skewbench.analysis.figures.curves import Curve, Quantity
 from skewbench.analysis.figures.figure_style import QUIET, plt, ticker
@@ -27,6 +27,7 @@ ROUNDING_OF_FLOAT = 1e-4
 ROUNDING_OF_DOUBLE = 1e-12
 DOUBLE_MODELS = ("quadratics", "pca")
 PARTICIPATION = {SHARE, STALENESS, "samples_seen", "rounds"}  # recorded values for which participation() stands
+DRAWN = ".drawn"  # in a folder of figures: a line "CHECKSUM NAME" for each file of the last report
 MOST_GRAPHS = 8
 GRAPHS_IN_A_ROW = 4
 MOST_BARS = 50  # in a panel; more values are drawn as dots
@@ -44,14 +45,27 @@ class Drawing:
 def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
     """Writes each figure that has data to FOLDER/NAME.svg, .pdf and .png, and returns them by name."""
     folder.mkdir(parents=True, exist_ok=True)
+    _remove_earlier_figures(folder)
     drawings = {}
-    with plt.rc_context(figure_style.STYLE):
+    with plt.rc_context(figure_style.STYLE), open(folder / DRAWN, "w", buffering=1, encoding="utf-8") as drawn:
         for name, drawing in _drawings(grid):
             if drawing is not None:
                 files = [folder / f"{name}.{kind}" for kind in ("svg", "pdf", "png")]
                 figure_style.save(drawing.figure, *files)
+                drawn.writelines(f"{user_sources.checksum(str(file))} {file.name}\n" for file in files)
                 drawings[name] = drawing
     return drawings
+
+
+def _remove_earlier_figures(folder: Path) -> None:
+    """Files that the user has added or edited stay."""
+    if not (folder / DRAWN).exists():
+        return
+    for line in (folder / DRAWN).read_text(encoding="utf-8", errors="replace").splitlines():
+        checksum, _, name = line.partition(" ")
+        file = folder / Path(name).name
+        if file.is_file() and user_sources.checksum(str(file)) == checksum:
+            file.unlink(missing_ok=True)
 
 
 def _drawings(grid: Grid) -> Iterator[tuple[str, Drawing | None]]:

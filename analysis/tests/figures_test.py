@@ -157,3 +157,15 @@ def test_the_first_sweep_has_curves_of_eight_points_and_bands():
         steps, between = (int(case[option].removesuffix("steps")) for option in ("epochs", "eval-every"))
         assert steps // between >= 8  # without the start, which a logarithmic axis of bytes cannot show
     assert len({case["seed"] for case in cases}) >= 2
+
+
+def test_earlier_figures_go_and_the_users_files_stay(runs, tmp_path, monkeypatch):
+    write_two_seeds(runs)
+    folder = tmp_path / "figures"
+    monkeypatch.setattr(figures, "FIGURES", [figures.by_epochs])
+    figures.draw_figures(runs.grid(), folder)
+    (folder / "mine.png").write_text("added")
+    (folder / "by_epochs.svg").write_text("edited")
+    monkeypatch.setattr(figures, "FIGURES", [])
+    figures.draw_figures(runs.grid(), folder)
+    assert {path.name for path in folder.glob("[a-z]*")} == {"mine.png", "by_epochs.svg"}

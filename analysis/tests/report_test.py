@@ -94,7 +94,7 @@ def test_a_mixed_sweep_gives_every_case_and_figure_in_one_page(runs, report_of):
 
     names = ("by_skew", "by_epochs", "by_bytes", "by_time", "consensus", "classes")
     expected = {f"{name}.{ending}" for name in names for ending in ("svg", "pdf", "png")}
-    assert {path.name for path in (runs.folder / "figures").iterdir()} == expected
+    assert {path.name for path in (runs.folder / "figures").iterdir()} == expected | {".drawn"}
 
 
 def test_the_page_opens_with_the_answer_and_the_graphs(runs, report_of, monkeypatch):
