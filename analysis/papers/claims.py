@@ -15,9 +15,10 @@ from skewbench.analysis.names import choose, unknown
 from skewbench.analysis.papers import metrics
 from skewbench.analysis.papers.verdict import Interval, mean_interval
 from skewbench.analysis.runs import stored
-from skewbench.analysis.runs.outcome import Outcome, same_value
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import CLOCK, OLD_CLOCK, Run
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps.option_values import same_value
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 from skewbench.paths import ROOT
 
@@ -51,7 +52,7 @@ class Effect:
 
 def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedCase]:
     """Pairs each case of a sweep with its stored run, or the user's `own`. It needs no driver and no dataset."""
-    stated = file.stated_cases()
+    stated, settled = file.stated_cases(), file.settled_cases()
     algorithms = {options.get("algorithm") for options in stated}
     known = stored.outcomes_of(run for run in stored.runs() if run.config["algorithm"] in algorithms)
     similar = defaultdict(list)
@@ -62,7 +63,7 @@ def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedC
         texts = {option: str(value) for option, value in options.items()}
         candidates = similar[texts.get("algorithm"), texts.get("seed")]
         found = next((one for one in candidates if one.is_stated_by(options)), None)
-        if found:
+        if found and options in settled:
             cases.append(StatedCase(found.options | texts, found.run, found.outdated))
         else:
             cases.append(StatedCase(texts))

@@ -15,7 +15,8 @@ from skewbench.analysis.papers import metrics, verdict
 from skewbench.analysis.papers.published import PublishedCell, PublishedTable, sweep_names
 from skewbench.analysis.papers.verdict import Judgement
 from skewbench.analysis.runs import stored
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome, same_value
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE, same_value
 
 SAME, TUNED = "same", "own"
 RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
@@ -23,7 +24,7 @@ SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 RATE_IN_CASE = re.compile(r"/lr=[^/ ]+")
 # A run may set these although its table does not. Any other option changes what is trained or measured.
 FREE_OPTIONS = {
-    *("lr", "stop-at", "trajectory"),
+    *("lr", "seed", "stop-at", "trajectory"),
     *("device", "kernels", "precision", "exchange", "all-reduce"),
     *("eval-every", "eval-samples", "eval-full", "eval-workers", "eval-gossip", "eval-own"),
     *("sample-time", "network", "mean-route", "latency", "bandwidth"),
@@ -153,7 +154,7 @@ def _departures(table: PublishedTable, cell: PublishedCell, runs: dict[int, Outc
         if (option != "epochs" or length_matters) and not same_value(ours.get(option), value):
             found.append(Departure(option, value, ours.get(option) or "none"))
     for option in first.named_options:
-        if option not in {*cell.setup, *table.setup, *FREE_OPTIONS}:
+        if option not in {*cell.setup, *cell.allowed, *table.setup, *FREE_OPTIONS}:
             found.append(Departure(option, "not set", ours[option]))
     return found
 

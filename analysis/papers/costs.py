@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from skewbench.analysis.runs.outcome import task_name
+from skewbench.analysis.sweeps.option_values import task_name
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.paths import ROOT
 

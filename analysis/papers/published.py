@@ -262,7 +262,7 @@ def _with_rates(file: SweepFile) -> SweepFile:
     """An installed suite may be read-only, so the rates that it does not bring go to the user's folder."""
     file.rates_path = TABLES / f"{file.name}.rates.toml"
     if not paths.IN_CLONE:
-        file.shipped_rates = file.tuned()
+        file.shipped_rates = file.recorded_rates()
         file.rates_path = paths.WORK / file.rates_path.name
     return file
 

@@ -6,7 +6,8 @@ import csv
 from pathlib import Path
 
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE
 
 
 def rows_of(case: Outcome) -> list[dict]:

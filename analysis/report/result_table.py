@@ -11,9 +11,10 @@ from dataclasses import dataclass
 import numpy as np
 
 from skewbench.analysis.report.layout import bytes_text, time_text
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
+from skewbench.analysis.runs.outcome import STATES, Outcome
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps.file_names import LAUNCH
+from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE
 
 METRICS = {
     "mean": "mean worker",

@@ -10,12 +10,15 @@ from typing import TYPE_CHECKING
 from skewbench import Error
 from skewbench.analysis.sweeps.file_names import full_name
 from skewbench.analysis.sweeps.input_names import stated_skew, stated_topology
+from skewbench.analysis.sweeps.option_values import same_value
 
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
 
-NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
-UNSTATED = {"skew": "iid", "seed": "1"}  # the driver's defaults, which a case string does not tell from stated values
+# The driver's defaults, which a case string does not tell from stated values. A test compares them with the driver's.
+UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
+OWN_MODELS = ("quadratics", "pca")  # datasets that are their own models
+WITHOUT_NORM = ("logistic", "mlp", *OWN_MODELS)
 # Ordered worst first. The verdict column shows the worst state in its row.
 STATES = (
     "DIVERGED",
@@ -57,8 +60,17 @@ class Outcome:
 
     @property
     def named_options(self) -> list[str]:
-        """The options that the case string has as NAME=VALUE, because they differ from the driver's defaults."""
-        return re.findall(r"/([a-z-]+)=", self.case)
+        """The options that differ from the driver's defaults, apart from dataset, algorithm, topology and workers."""
+        model = self.options.get("model", "")
+        defaults = dict(UNSTATED)
+        if model.partition(":")[0] in WITHOUT_NORM:
+            defaults["norm"] = "none"
+        if model in OWN_MODELS:
+            defaults["model"] = model
+        if self.options.get("task"):
+            defaults |= {"model": model, "norm": "own", "task": ""}
+        changed = [name for name, value in defaults.items() if self.options.get(name, value) != value]
+        return changed + re.findall(r"/([a-z-]+)=", self.case)
 
     @property
     def required_run(self) -> Run:
@@ -86,10 +98,12 @@ class Outcome:
 
         Only the driver knows the defaults, so the sweep must state the main options and all that the case string names.
         """
-        for name, value in (UNSTATED | options).items():
+        for name, value in options.items():
             if not same_value(self.options.get(name), str(value)):
                 return False
         needed = {"dataset", "algorithm", "topology", "workers", *self.named_options}
+        if "model" in options:  # which may name a task too
+            needed.discard("task")
         return needed <= options.keys()
 
 
@@ -104,21 +118,3 @@ class SweepResults:
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
     faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
-
-
-def same_value(left: str | None, right: str | None) -> bool:
-    """Compares two values of an option: numbers as numbers (0.10 equals 0.1), and tasks by task_name()."""
-    if left is None or right is None or left == right:
-        return left == right
-    both_have_hashes = "@" in left and "@" in right
-    if ".py" in left and not both_have_hashes:
-        return task_name(left) == task_name(right)
-    try:
-        return float(left) == float(right)
-    except ValueError:
-        return False
-
-
-def task_name(text: str) -> str:
-    """Returns a PyTorch task with its arguments, without the folder of a sweep file and the hash of a result."""
-    return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)

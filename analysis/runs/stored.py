@@ -20,10 +20,11 @@ import numpy as np
 
 from skewbench import Error, paths
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.input_names import stated_skew, stated_topology
+from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE
 from skewbench.analysis.sweeps.sweep_file import EXAMPLES
 
 FOLDER = paths.WORK / "results/stored"  # add() writes here

@@ -8,9 +8,11 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from skewbench import Error, paths
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.names import unknown
+from skewbench.analysis.sweeps import rates_file
 from skewbench.analysis.sweeps.file_names import LAUNCH
+from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml, with_lower_keys
 
 KEYS: dict[str, type | tuple[type, ...]] = {
@@ -30,6 +32,13 @@ KEYS: dict[str, type | tuple[type, ...]] = {
 }
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 EXAMPLES = "bench/python/examples/"
+# These say where a case runs and what it writes. A change of any other option needs a new learning rate.
+KEEP_THE_RATE = {
+    *NOT_PART_OF_A_CASE,
+    *LAUNCH,
+    *("device", "threads", "kernels", "exchange"),
+    *("checkpoint-every", "if-changed", "preflight", "save-model", "trace"),
+}
 
 
 class SweepFile:
@@ -53,7 +62,7 @@ class SweepFile:
         content = with_lower_keys(content)
         self.content = content
         self.rates_path = rates_path
-        self.shipped_rates: dict[str, float] = {}  # those of an installed suite, whose own files may be read-only
+        self.shipped_rates: list[rates_file.Rate] = []  # those of an installed suite, whose files may be read-only
         self.path = path or content.get("name", "the sweep")
         _check_structure(content, self.path)
         self.name = content["name"]
@@ -61,6 +70,7 @@ class SweepFile:
         self.defaults = with_lower_keys(content.get("defaults", {}))
         self.tune = with_lower_keys(content.get("tune", {}))  # the options of tuning runs
         self.rates = self.tune.pop("lr", [])  # the learning rates that tuning tries
+        self.borrowed = as_list(self.tune.pop("borrow", []))  # options in which a rate's case may differ
         self.grids = [with_lower_keys(grid) for grid in content["grid"]]
         self.choices = [choice for grid in self.grids for choice in combinations(grid)]
         if "tune" in content:
@@ -87,20 +97,53 @@ class SweepFile:
         choices = {self.rate_key(choice): choice for choice in self.choices}
         return {key: choice for key, choice in choices.items() if key is not None}
 
+    def recorded_rates(self) -> list[rates_file.Rate]:
+        """Returns all rates of the sweep, whatever case they were tuned for."""
+        return self.shipped_rates + rates_file.read(self.rates_path)
+
     def tuned(self) -> dict[str, float]:
-        """Returns {key: learning rate} from the rates file."""
-        if self.rates_path and self.rates_path.exists():
-            return self.shipped_rates | read_toml(self.rates_path)
-        return self.shipped_rates
+        """Returns {key: learning rate} for the rates that were tuned for the present cases."""
+        choices = self.rate_keys()
+        own = [rate for rate in self.recorded_rates() if rate.key in choices]
+        return {rate.key: rate.value for rate in own if not self._changes(rate, choices[rate.key])}
+
+    def why_untuned(self, key: str) -> str:
+        """Says why one of untuned() has no rate, and names the differences from the closest case that has one."""
+        choice = self.rate_keys()[key]
+        changes = [self._changes(rate, choice) for rate in reversed(self.recorded_rates()) if rate.key == key]
+        if not changes:
+            return f"no learning rate has been chosen for {key}"
+        fewest = min(changes, key=len)
+        return f"the learning rate of {key} was not tuned for this case ({', '.join(fewest)})"
+
+    def save_rate(self, key: str, value: float, comment: str = "", sources: Iterable[user_sources.Source] = ()) -> None:
+        """Adds the rate of one of rate_keys() to the rates file, with its present case."""
+        assert self.rates_path, "a sweep that is tuned has a rates file"
+        choice = self.rate_keys()[key]
+        in_key = self._options_in_key(choice)
+        case = {name: text for name, text in self._tuned_case(choice).items() if in_key.get(name) != text}
+        rates_file.append(self.rates_path, rates_file.Rate(key, value, case, self._trials(), sorted(sources)), comment)
+
+    def for_trials(self) -> SweepFile:
+        """Returns a copy for the trials of a search. They keep the seed of [tune], whichever seed is to be run."""
+        copy = self.with_overrides([])
+        if "seed" in self.tune:
+            copy.overrides.pop("seed", None)
+        return copy
 
     def untuned(self) -> dict[str, dict]:
-        """Returns those of rate_keys() that the rates file lacks."""
+        """Returns those of rate_keys() that have no rate for their present case."""
         tuned = self.tuned()
         return {key: choice for key, choice in self.rate_keys().items() if key not in tuned}
 
     def stated_cases(self) -> list[dict]:
         """Returns the options that the file states for each case, with the rates that are tuned so far."""
         return [self.defaults | choice | self.overrides for choice in self.tuned_choices()]
+
+    def settled_cases(self) -> list[dict]:
+        """Returns those of stated_cases() that do not wait for a rate. Only these can have a run."""
+        settled = [choice for choice in self.tuned_choices() if self.rate_key(choice) is None]
+        return [self.defaults | choice | self.overrides for choice in settled]
 
     def tuned_choices(self) -> Iterable[dict]:
         """Yields the choices, with the rates that are tuned so far."""
@@ -111,6 +154,39 @@ class SweepFile:
                 yield choice | {"lr": tuned[key]}
             else:
                 yield choice
+
+    def _options_in_key(self, choice: dict) -> dict[str, str]:
+        return {name: str(choice[name]) for name in self._tuned_case(choice) if name in choice}
+
+    def _tuned_case(self, choice: dict) -> dict[str, str]:
+        options = self.defaults | choice | self.overrides
+        ignored = KEEP_THE_RATE | {"lr"}
+        if "seed" in self.tune:
+            ignored.add("seed")
+        if "task" in options:  # only the suite's datasets are the same in every folder
+            ignored.remove("data")
+        return {name: rates_file.option_text(value) for name, value in options.items() if name not in ignored}
+
+    def _trials(self) -> dict[str, str]:
+        options = {name: value for name, value in self.tune.items() if name not in KEEP_THE_RATE}
+        options |= {name: value for name, value in self.overrides.items() if name in options and name != "seed"}
+        options["lr"] = " ".join(f"{rate:g}" for rate in self.rates)
+        return {name: rates_file.option_text(value) for name, value in options.items()}
+
+    def _changes(self, rate: rates_file.Rate, choice: dict) -> list[str]:
+        """Returns a phrase for each difference between a choice and the case that a rate was tuned for."""
+        if not rate.trials:
+            return ["the rates file does not name its case"]
+        of_case = rates_file.differences(self._options_in_key(choice) | rate.case, self._tuned_case(choice))
+        of_trials = rates_file.differences(rate.trials, self._trials())
+        phrases = {name: f"in the trials {phrase}" for name, phrase in of_trials.items()} | of_case
+        changes = [phrase for name, phrase in phrases.items() if name not in self.borrowed]
+        if changes or not rate.sources:
+            return changes
+        folders = user_sources.search_folders(self.defaults | choice | self.tune | self.overrides)
+        sources = [source for source in rate.sources if source.role not in self.borrowed]
+        edited = user_sources.changed(sources, folders)
+        return [f"{name} has changed" for name in edited]
 
     def _check_tune(self) -> None:
         rates = self.rates

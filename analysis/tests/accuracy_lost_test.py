@@ -5,10 +5,11 @@ import pytest
 from skewbench import Error
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.example_results import write_example
 from skewbench.results.summaries import accuracy_lost
 
-DEFAULTS = {"dataset": "fashion_mnist", "model": "mlp", "workers": 16, "skew": "iid"}
+DEFAULTS = {"norm": "group", "dataset": "fashion_mnist", "model": "mlp", "workers": 16, "skew": "iid"}
 GOSSIP = {"algorithm": "d_psgd", "topology": "ring", "momentum": 0, "epochs": "10steps"}
 
 
@@ -30,8 +31,7 @@ class MadeUpSweep:
         choice = GOSSIP | changes
         self.add_table("[[grid]]", choice | {"seed": [1, 2, 3]})
         key = " ".join(f"{name}={value}" for name, value in sorted(choice.items()))
-        with open(self.path.with_suffix(".rates.toml"), "a") as rates:
-            rates.write(f'"{key}" = 0.1  # 0.05: 20.00 %, 0.1: {score:.2f} %, 0.2: 30.00 %\n')
+        sweep_file.load(self.path).save_rate(key, 0.1, f"0.05: 20.00 %, 0.1: {score:.2f} %, 0.2: 30.00 %")
         for seed, accuracy in accuracies.items():
             options = {name: str(value) for name, value in (DEFAULTS | choice | {"seed": seed, "lr": lr}).items()}
             verdict = "DIVERGED" if seed in diverged else "PASSED"

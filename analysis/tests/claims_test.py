@@ -2,6 +2,7 @@
 
 import math
 import re
+from unittest.mock import Mock
 
 import pytest
 from pytest import approx
@@ -10,9 +11,11 @@ from skewbench import Error
 from skewbench.analysis.papers import claims, claims_report, metrics
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import read_run
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.example_results import write_example
-from skewbench.jobs.cases import paper_runs
+from skewbench.jobs.cases import driver, paper_runs
 
 A, B, C = ({"algorithm": name} for name in "abc")
 KEYS = {"statement": "a is better", "metric": "accuracy", "of": A, "minus": B, "above": 2}
@@ -192,3 +195,23 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
     write(no_runs / "claim", 5, 0.9)
     assert "| good | SEEN | fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds | accuracy in %: 90.00 (90.00" in page()
     assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()
+
+
+STATED = {"dataset": "synthetic", "algorithm": "d_psgd", "topology": "ring", "workers": 4, "seed": 1}
+
+
+def test_options_state_a_run_only_if_the_driver_gives_them_its_case():
+    models = [{}, *({"model": name} for name in ("lenet", "logistic", "mlp", "resnet20"))]
+    tables = [STATED | model | norm for model in models for norm in ({}, {"norm": "none"}, {"norm": "batch"})]
+    tables += [STATED | {"dataset": name} for name in ("quadratics", "pca")]
+    cases = driver.resolve(tables)
+    for run in cases:
+        outcome = Outcome(run.config, run.case, "PASSED")
+        assert [outcome.is_stated_by(options) for options in tables] == [one.case == run.case for one in cases]
+
+
+def test_a_run_at_the_default_rate_does_not_stand_in_for_a_tuned_one():
+    (case,) = driver.resolve([STATED])
+    file = sweep_file.SweepFile({"name": "c", "reason": "r", "tune": {"lr": [1, 2]}, "grid": [STATED]})
+    own = Outcome(case.config, case.case, "FAILED", run=Mock(state="failed"))
+    assert claims.stated_cases(file, [own])[0].run is None

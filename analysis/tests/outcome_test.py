@@ -2,7 +2,7 @@
 
 import pytest
 
-from skewbench.analysis.runs.outcome import same_value
+from skewbench.analysis.sweeps.option_values import same_value
 
 
 @pytest.mark.parametrize(

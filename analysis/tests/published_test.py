@@ -7,8 +7,8 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.analysis.papers import comparison, metrics, published
-from skewbench.analysis.runs.outcome import same_value
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps.option_values import same_value
 from skewbench.jobs.cases import driver
 from skewbench.jobs.cases.expansion import expand
 
@@ -199,7 +199,7 @@ def test_tuned_rates_add_cases_to_those_at_published_rates(tmp_path, splits_else
     file = sweep_named("quagmire-norms", "quagmire-norms").with_overrides(["dataset=fashion_mnist"])
     file.rates_path = tmp_path / "rates.toml"
     assert len(expand(file, untuned="skip").cases) == 16 * 3
-    file.rates_path.write_text('"algorithm=gaia norm=group skew=iid" = 0.07\n')
+    file.save_rate("algorithm=gaia norm=group skew=iid", 0.07)
     rates = [case.config["lr"] for case in expand(file, untuned="skip").cases]
     assert (len(rates), rates.count("0.07")) == (17 * 3, 3)
 
@@ -211,5 +211,6 @@ def test_an_installed_suite_keeps_new_rates_outside_itself(tmp_path, monkeypatch
     partly_tuned = published.sweep_files("relaysum-appendix-quadratics")[0].with_overrides([])
     shipped = dict(partly_tuned.tuned())
     assert shipped and partly_tuned.rates_path.parent == tmp_path
-    partly_tuned.rates_path.write_text('"algorithm=mine" = 0.5\n')
-    assert partly_tuned.tuned() == shipped | {"algorithm=mine": 0.5}
+    key = next(iter(partly_tuned.untuned()))
+    partly_tuned.save_rate(key, 0.5)
+    assert partly_tuned.tuned() == shipped | {key: 0.5}

@@ -17,8 +17,9 @@ TUNED = {
 
 @pytest.fixture
 def half_tuned(tmp_path):
-    (tmp_path / "s.rates.toml").write_text('"skew=iid" = 0.2')
-    return sweep_file.SweepFile(TUNED, tmp_path / "s.rates.toml")
+    file = sweep_file.SweepFile(TUNED, tmp_path / "s.rates.toml")
+    file.save_rate("skew=iid", 0.2)
+    return file
 
 
 def rates(sweep):
@@ -81,3 +82,41 @@ def test_only_the_file_of_a_published_split_counts_as_that_split():
     assert stated(input_names.split_file("dpa-0.1", 2)) == "split:dpa-0.1"
     for file in (input_names.split_file("dpa-0.1", 3), "hospitals-seed2.h5"):
         assert stated(file) == f"file:{file}@1234abcd"
+
+
+@pytest.mark.parametrize(
+    "edit, overrides, named",
+    [
+        ({"defaults": {"optimizer": "adam"}}, [], "optimizer was not set and is adam"),
+        ({}, ["skew=label:50"], "skew was iid and is label:50"),
+        ({"tune": TUNED["tune"] | {"seed": 8}}, [], "in the trials seed was 9 and is 8"),
+        ({"tune": TUNED["tune"] | {"borrow": ["epochs"]}}, ["epochs=1", "batch=8"], r"\(batch was not set and is 8\)"),
+    ],
+)
+def test_a_rate_of_another_case_is_refused(half_tuned, edit, overrides, named):
+    with pytest.raises(Error, match=named):
+        expand(sweep_file.SweepFile(TUNED | edit, half_tuned.rates_path, overrides))
+
+
+def test_each_case_keeps_its_own_rate(half_tuned):
+    with_adam = half_tuned.with_overrides(["optimizer=adam"])
+    with_adam.save_rate("skew=iid", 0.01)
+    assert with_adam.tuned() == {"skew=iid": 0.01}
+    assert half_tuned.with_overrides(["device=cuda", "seed=4"]).tuned() == {"skew=iid": 0.2}
+
+
+@pytest.mark.parametrize("option", ["task={}:width=2", "topology=file:{}"])
+def test_a_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp_path, option):
+    mine = tmp_path / "mine.py"
+    mine.write_text("1")
+    file = half_tuned.with_overrides([option.format(mine)])
+    file.save_rate("skew=iid", 0.5)
+    assert file.tuned() == {"skew=iid": 0.5}
+    mine.write_text("2")
+    assert file.tuned() == {}
+
+
+def test_a_rate_without_its_case_is_refused(half_tuned):
+    half_tuned.rates_path.write_text('"skew=iid" = 0.2')
+    with pytest.raises(Error, match="does not name its case"):
+        expand(half_tuned)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import os
 import re
+import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
@@ -61,9 +62,8 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
         elif untuned == "guess":
             choices.append(choice | {"lr": file.rates[0]})
         elif untuned == "refuse":
-            raise Error(
-                f"{file.path}: no learning rate has been chosen for {key}; run `skewbench sweep tune {file.path}`"
-            )
+            settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
+            raise Error(f"{file.path}: {file.why_untuned(key)}; run `skewbench sweep tune {file.path}{settings}`")
     distinct: dict[str, Case] = {}
     for case in cases_of(file, choices):
         first = distinct.setdefault(case.name, case)
@@ -112,6 +112,7 @@ def _check_option_names(file: SweepFile) -> None:
     known = driver.option_names()
     _check_options(file.overrides, "--set", known)
     _check_options(file.tune, f"{file.path} [tune]", known)
+    _check_options(dict.fromkeys(map(str, file.borrowed), True), f"{file.path} [tune] borrow", known)
     _check_options(file.defaults, f"{file.path} [defaults]", known | set(LAUNCH))
     for number, grid in enumerate(file.grids, 1):
         _check_options(grid, f"{file.path} [[grid]] number {number}", known | set(LAUNCH), allow_lists=True)

@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from skewbench.analysis.papers import claims, comparison
 from skewbench.analysis.papers.published import PublishedTable
-from skewbench.analysis.runs import stored
+from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.cases import case_state, driver, sweep_cases
+from skewbench.jobs.cases.expansion import expand
 
 
 class FoundRuns(NamedTuple):
@@ -21,11 +22,14 @@ class FoundRuns(NamedTuple):
 
 
 def own_runs(sweeps: Iterable[str]) -> FoundRuns:
-    """Returns the user's runs of these sweeps, from results/runs."""
+    """Returns the user's runs of these sweeps, from results/runs, without those of since edited sources."""
     outcomes, faults = [], []
     for name in sweeps:
         results = sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True)
-        outcomes += [outcome for outcome in results.cases if outcome.finished]
+        outcomes += [outcome for outcome in results.cases if outcome.finished and not outcome.edited]
+        edits = user_code.edits_text(results.cases)
+        if edits:
+            faults.append(f"left out: runs of {name} that came from other sources{edits}")
         faults += results.faults
     return FoundRuns(outcomes, faults)
 
@@ -39,5 +43,11 @@ def runs_of(table: PublishedTable) -> FoundRuns:
 
 def judged_claim(path: Path) -> claims.Claim:
     """Returns a claim file, judged from the stored runs and the user's runs of its sweep. Raises Error."""
-    own = own_runs([claims.sweep_of(path).name])
-    return claims.load(path, own.outcomes)
+    file = claims.sweep_of(path)
+    own = own_runs([file.name]).outcomes
+    if own and driver.is_built():  # it names the whole case, with the hashes of the user's files
+        now = case_state.Folder(sweep_cases.RUNS / file.name)
+        by_name = {outcome.name: outcome for outcome in own}
+        cases = [case for case in expand(file, untuned="skip").cases if case.name in by_name]
+        own = [by_name[case.name] for case in cases if not sweep_cases.find_case(now.folder, case, now).edited]
+    return claims.load(path, own)

@@ -46,9 +46,9 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
 
 
 def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
-    """Returns those of stored.outcomes() that a sweep file states. It needs no driver, data or tuned rates."""
+    """Returns those of stored.outcomes() that a sweep file states. It needs no driver and no data."""
     by_algorithm = collections.defaultdict(list)
-    for options in file.stated_cases():
+    for options in file.settled_cases():
         by_algorithm[str(options.get("algorithm"))].append(options)
     matching = {}
     for name, outcome in stored.outcomes().items():

@@ -129,8 +129,8 @@ def entry_list(
     if "task" in options:
         content["defaults"] = {name: value for name, value in base.defaults.items() if name not in ("dataset", "model")}
     file = SweepFile(content, path=base.path)
-    file.shipped_rates = base.tuned()
-    # The names of the cases hold the hashes of the user's files, so an edited file is tuned again.
+    file.shipped_rates = base.recorded_rates()
+    # Each race has its own file, so that earlier races do not change where its searches start.
     names = " ".join(case.name for case in expand(file, "guess").cases)
     file.rates_path = tune.FOLDER / f"{base.name}-{file_names.run_id(names + str(trial))}.rates.toml"
     return file

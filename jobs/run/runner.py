@@ -56,6 +56,7 @@ class Task:
     ranks: int | None = None
     timeout: float | None = None
     then: Callable[[Task, Outcome], list[Task] | None] | None = None
+    again: bool = False  # an outdated result is replaced, whatever the settings say
 
     def file(self, suffix: str) -> Path:
         """Returns the path of one of the case's files."""
@@ -168,7 +169,7 @@ class Runner:
         case = replace(task.case)
         if case.build == paths.BUILD and self._driver_copy:
             case.build = self._driver_copy
-        if self._may_replace(case.name):
+        if self._may_replace(case.name) or (task.again and case.runs_user_code):
             case.options = {"if-changed": "restart"} | case.options
         sharers = 1 if task.is_timed else self.settings.jobs
         threads = int(case.options.get("threads", 1))
@@ -229,7 +230,8 @@ class Runner:
 
     def _start(self, task: Task) -> None:
         outcome = sweep_cases.find_case(task.folder, task.case)
-        if not self.is_due(outcome):  # an earlier or a concurrent runner has taken it
+        is_replaced = task.again and outcome.complete and outcome.outdated
+        if not is_replaced and not self.is_due(outcome):  # an earlier or a concurrent runner has taken it
             self._report(task, outcome, seconds=0)
             return
         slot = min(set(range(self.settings.jobs)) - set(self._jobs))

@@ -10,11 +10,11 @@ import math
 import os
 import re
 from collections.abc import Callable
-from pathlib import Path
 from typing import NamedTuple
 
-from skewbench import Error
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
+from skewbench import Error, user_sources
+from skewbench.analysis.runs import user_code
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
@@ -25,7 +25,6 @@ from skewbench.paths import WORK
 
 FOLDER = WORK / "results/tuning"
 MOST_MOVES = 30  # along the grid, before a search gives up
-HARMLESS_OVERRIDES = {*NOT_PART_OF_A_CASE, "device", "threads", "checkpoint-every", "if-changed"}  # keep the best rate
 
 
 class TrialScore(NamedTuple):
@@ -84,25 +83,25 @@ def score_of(outcome: Outcome) -> TrialScore:
     return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
 
 
-def _writable_rates(file: SweepFile) -> Path:
+def _check_writable(file: SweepFile) -> None:
     path = file.rates_path
     assert path, "a sweep that is tuned has a rates file"
     if not os.access(path if path.exists() else path.parent, os.W_OK):
         raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
-    return path
 
 
 class Search:
     """The search for one rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
 
     def __init__(self, file: SweepFile, key: str, choice: dict):
+        _check_writable(file)
         self.file = file
-        self.rates_path = _writable_rates(file)
         self.key = key
         self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
         self.followers: list[Search] = []  # the searches that start from this one's result
         self.start = len(file.rates) // 2
         self.scores: dict[int, TrialScore] = {}
+        self.sources: set[user_sources.Source] = set()  # those that the trials have read
 
     def start_at(self, rate: float) -> None:
         """Makes the search start at the grid index that is closest to a rate."""
@@ -130,15 +129,18 @@ class Search:
         def record(_task: Task, outcome: Outcome) -> list[Task]:
             if not outcome.finished:
                 return self._start_followers(self.start)
+            if outcome.edited:
+                raise Error(f"the sources of {self.key} were edited during a trial{user_code.edits_text([outcome])}")
+            self.sources.update(outcome.required_run.user_sources)
             self.scores[index] = score_of(outcome)
             return self.next_tasks()
 
-        (case,) = cases_of(self.file, [self.options | self.file.tune | {"lr": self._rate(index)}])
+        (case,) = cases_of(self.file.for_trials(), [self.options | self.file.tune | {"lr": self._rate(index)}])
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
         short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values speak for themselves
         case.label = f"{short_key} lr={self._rate(index):g}"
         table = self.file.content
-        return Task(case, FOLDER / table["name"], table.get("ranks"), table.get("timeout"), record)
+        return Task(case, FOLDER / table["name"], table.get("ranks"), table.get("timeout"), record, again=True)
 
     def _start_followers(self, index: int) -> list[Task]:
         tasks = []
@@ -148,16 +150,11 @@ class Search:
         return tasks
 
     def _save(self, best: int) -> None:
-        changed = [f"{name}={value}" for name, value in self.file.overrides.items() if name not in HARMLESS_OVERRIDES]
-        remark = f"; tuned with {' '.join(changed)}, but runs without that take it too" if changed else ""
-        say(f"chose lr {self._rate(best):g} for {self.key}{remark}")
+        say(f"chose lr {self._rate(best):g} for {self.key}")
         if self.key in self.file.tuned():  # a concurrent search has finished first
             return
         tried = ", ".join(f"{self._rate(index):g}: {score.text}" for index, score in sorted(self.scores.items()))
-        with open(self.rates_path, "a", encoding="utf-8") as rates:
-            if rates.tell() == 0:
-                rates.write("# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.\n")
-            rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}{remark}\n')
+        self.file.save_rate(self.key, self._rate(best), tried, self.sources)
 
 
 def most_similar(key: str, others: list[str]) -> str:
@@ -173,10 +170,13 @@ def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
     on how many searches run side by side. Those of a claim all start in the middle of the grid, because two claims
     that share a case must find the same rate.
     """
-    tuned = file.tuned()
+    recorded = {rate.key: rate.value for rate in file.recorded_rates()}
+    tuned = {key: rate for key, rate in recorded.items() if key not in choices} | file.tuned()
     searches: dict[str, Search] = {}
     ready = []
     for key, choice in choices.items():
+        if key in recorded:
+            say(file.why_untuned(key))
         search = Search(file, key, choice)
         earlier = [] if "finding" in file.content else [*tuned, *searches]
         guide = most_similar(key, earlier) if earlier else None

@@ -10,7 +10,6 @@ import pytest
 from skewbench import Error, paths
 from skewbench.analysis.papers import costs, published
 from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import capture, write_file
 from skewbench.jobs.run import papers
 from skewbench.jobs.run.runner import Settings
@@ -58,7 +57,7 @@ def test_a_claim_is_tuned_and_runs_only_what_its_findings_lack(tmp_path):
     environment = os.environ | {"SKEWBENCH_WORK": str(tmp_path)}
     _, output = capture(command, env=environment)
     assert output.endswith("\nSEEN 0\n"), output
-    assert list(read_toml(tmp_path / "mine.rates.toml")) == ["workers=4"]
+    assert list(sweep_file.load(path).tuned()) == ["workers=4"]
     assert len(list(tmp_path.glob("results/runs/mine/*.h5"))) == 3
     assert capture(command, env=environment) == (0, "SEEN 0\n")
 
@@ -103,7 +102,7 @@ def test_a_variant_runs_alone_by_its_name(cli):
 def test_a_claim_runs_its_cases_of_another_sweep(tmp_path):
     sweep, finding = CLAIM.split("[[finding]]")
     write_file(tmp_path / "other.toml", sweep)
-    write_file(tmp_path / "other.rates.toml", '"workers=4" = 0.4')
+    sweep_file.load(tmp_path / "other.toml").save_rate("workers=4", 0.4)
     claim = f'reason = "r"\nsource = "s"\n[cases]\nsweep = "other.toml"\n[[finding]]{finding}'
     runner = Mock(settings=Settings())
     papers.run_claims(runner, [write_file(tmp_path / "claim.toml", claim)], [])

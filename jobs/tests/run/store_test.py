@@ -100,7 +100,7 @@ def test_runs_are_stored_at_their_tuned_rate(work):
     work.write("seed = [1, 2]\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
     work.sweep("tune")
     work.store()
-    (rate,) = read_toml(work.root / "mine.rates.toml").values()
+    (rate,) = read_toml(work.root / "mine.rates.toml")["tuned"][0]["rates"].values()
     assert [float(run.config["lr"]) for run in work.stored()] == [rate, rate], "the trials are not stored"
 
 

@@ -9,7 +9,7 @@ import pytest
 from skewbench import Error
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.run import tune
@@ -24,7 +24,7 @@ def work(tmp_path):
 
 
 def rates(work):
-    return read_toml(work.file.with_suffix(".rates.toml"))
+    return sweep_file.load(work.file).tuned()
 
 
 def test_without_accuracy_the_lowest_loss_wins(tmp_path):
@@ -98,8 +98,8 @@ def test_an_interrupted_search_reuses_its_trials(work):
 
 def test_searches_that_start_from_known_rates_run_side_by_side(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\nworkers = [4, 8]\nepochs = 2\n')
-    known = '"epochs=2 skew=iid workers=4" = 0.1\n"epochs=2 skew=hang workers=8" = 0.1\n'
-    work.file.with_suffix(".rates.toml").write_text(known)
+    for key in ("epochs=2 skew=iid workers=4", "epochs=2 skew=hang workers=8"):
+        sweep_file.load(work.file, ["skew=hang"]).save_rate(key, 0.1)
     process = work.start("tune", "--jobs", "2", "--set", "skew=hang")
     work.hanging(2)
     assert work.interrupt(process, signal.SIGINT).count("INTERRUPTED") == 2
@@ -123,8 +123,31 @@ def test_a_search_continues_after_a_failed_trial(work):
 
 def test_a_rate_names_the_overrides_that_it_was_tuned_with(work):
     work.write(TUNE + '[[grid]]\nskew = "iid"\n')
-    assert "tuned with workers=4" in work.sweep("tune", "--set", "workers=4")
-    assert "tuned with workers=4" in work.file.with_suffix(".rates.toml").read_text()
+    work.sweep("tune", "--set", "workers=4")
+    assert "workers was 4 and is not set" in work.sweep("run", code=1)
+    assert "--lr 0.05" in work.sweep("run", "--dry-run", "--set", "workers=4")
+
+
+def test_an_edited_helper_is_tuned_again_with_new_trials(cli, tmp_path):
+    rule = "import knobs\ndef algorithm(w):\n    w.x = w.x - w.lr * knobs.GAIN * (yield w.mean(w.gradient()))\n"
+    path = write_file(
+        tmp_path / "s.toml",
+        f"""name = "s"
+        reason = "r"
+        ranks = 1
+        defaults = {{ dataset = "quadratics", workers = 2, topology = "complete", momentum = 0, epochs = 5 }}
+        tune = {{ lr = [0.1, 1] }}
+        grid = [{{ algorithm = "{write_file(tmp_path / "rule.py", rule)}" }}]
+        """,
+    )
+    write_file(tmp_path / "knobs.py", "GAIN = 1")
+    cli("sweep", "tune", path, SKEWBENCH_WORK=str(tmp_path))
+    (before,) = sweep_file.load(path).tuned().values()
+    write_file(tmp_path / "knobs.py", "GAIN = 0.1")
+    refusal = cli("sweep", "run", path, code=1, SKEWBENCH_WORK=str(tmp_path)).stderr
+    assert "knobs.py has changed" in " ".join(refusal.split())
+    cli("sweep", "tune", path, SKEWBENCH_WORK=str(tmp_path))
+    assert list(sweep_file.load(path).tuned().values()) == [10 * before]
 
 
 def test_a_sweep_without_a_tune_table_is_refused(work):
