@@ -55,20 +55,20 @@ def task_checksums(run: Run) -> set[str]:
     return {source.checksum for source in run.user_sources if source.path == user_sources.TASK}
 
 
-def task_key(run: Run) -> tuple:
+def task_key(config: dict) -> tuple:
     """Returns the options that task() can see. Runs that agree in them should have the same checksum."""
-    return tuple(run.config.get(name) for name in ("model", "seed", "dataset", "pixels", "augment", "device"))
+    return tuple(config.get(name) for name in ("model", "seed", "dataset", "pixels", "augment", "device"))
 
 
 def _of_older_tasks(outcomes: list[Outcome]) -> list[Outcome]:
     """Returns the outcomes whose task differs from the present one, or from that of a later run."""
     known = [(outcome, outcome.run) for outcome in outcomes if outcome.run and task_checksums(outcome.run)]
     known.sort(key=lambda pair: (not pair[0].edited, pair[1].started))
-    latest = {task_key(run): task_checksums(run) for _, run in known}
+    latest = {task_key(run.config): task_checksums(run) for _, run in known}
     return [
         outcome
         for outcome, run in known
-        if user_sources.TASK in outcome.edited or task_checksums(run).isdisjoint(latest[task_key(run)])
+        if user_sources.TASK in outcome.edited or task_checksums(run).isdisjoint(latest[task_key(run.config)])
     ]
 
 

@@ -63,6 +63,7 @@ class SweepFile:
         self.content = content
         self.rates_path = rates_path
         self.shipped_rates: list[rates_file.Rate] = []  # those of an installed suite, whose files may be read-only
+        self.present_tasks: dict[str, str] = {}  # {key: checksum of the user's task}, from expansion.check_tasks()
         self.path = path or content.get("name", "the sweep")
         _check_structure(content, self.path)
         self.name = content["name"]
@@ -120,6 +121,7 @@ class SweepFile:
         """Adds the rate of one of rate_keys() to the rates file, with its present case."""
         assert self.rates_path, "a sweep that is tuned has a rates file"
         choice = self.rate_keys()[key]
+        self.present_tasks.pop(key, None)  # the trials have built it since
         in_key = self._options_in_key(choice)
         case = {name: text for name, text in self._tuned_case(choice).items() if in_key.get(name) != text}
         rates_file.append(self.rates_path, rates_file.Rate(key, value, case, self._trials(), sorted(sources)), comment)
@@ -186,6 +188,9 @@ class SweepFile:
         folders = user_sources.search_folders(self.defaults | choice | self.tune | self.overrides)
         sources = [source for source in rate.sources if source.role not in self.borrowed]
         edited = user_sources.changed(sources, folders)
+        tasks = {source.checksum for source in sources if source.path == user_sources.TASK}
+        if tasks and self.present_tasks.get(rate.key, "") not in {"", *tasks}:
+            edited.append(user_sources.TASK)
         return [f"{name} has changed" for name in edited]
 
     def _check_tune(self) -> None:

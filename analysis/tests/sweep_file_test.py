@@ -2,9 +2,9 @@
 
 import pytest
 
-from skewbench import Error, paths
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.sweeps import input_names, sweep_file
-from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.cases import present_task, sweep_cases
 from skewbench.jobs.cases.expansion import expand
 
 TUNED = {
@@ -119,4 +119,14 @@ def test_a_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp_path, op
 def test_a_rate_without_its_case_is_refused(half_tuned):
     half_tuned.rates_path.write_text('"skew=iid" = 0.2')
     with pytest.raises(Error, match="does not name its case"):
+        expand(half_tuned)
+
+
+def test_a_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch):
+    task = user_sources.Source("old", "task", user_sources.TASK, user_sources.TASK)
+    half_tuned.save_rate("skew=label:100", 0.5, sources=[task])
+    monkeypatch.setattr(present_task.TASKS, "checksum", lambda case: "old")
+    assert "0.5" in rates(expand(half_tuned))
+    monkeypatch.setattr(present_task.TASKS, "checksum", lambda case: "new")
+    with pytest.raises(Error, match="has changed"):
         expand(half_tuned)

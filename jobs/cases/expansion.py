@@ -9,12 +9,12 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from skewbench import Error, paths
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.names import unknown
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
-from skewbench.jobs.cases import driver, inputs
+from skewbench.jobs.cases import driver, inputs, present_task
 from skewbench.jobs.cases.case import Case
 
 # Options that the runner sets itself, or that keep the driver from training.
@@ -47,6 +47,17 @@ def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
     return cases
 
 
+def check_tasks(file: SweepFile) -> None:
+    """Builds the user's tasks that have a tuned rate, so that the file drops the rates of other samples or models."""
+    of_tasks = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
+    if not of_tasks:
+        return
+    choices = file.rate_keys()
+    for key in of_tasks.intersection(file.tuned()):
+        (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
+        file.present_tasks[key] = present_task.TASKS.checksum(trial)
+
+
 def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
     """Returns the distinct cases, with their tuned learning rates.
 
@@ -54,6 +65,7 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
         untuned: what becomes of a case whose rate is not tuned yet. "refuse" raises Error, "skip" leaves the
             case out, and "guess" gives it the lowest rate of [tune].
     """
+    check_tasks(file)
     choices = []
     for choice in file.tuned_choices():
         key = file.rate_key(choice)

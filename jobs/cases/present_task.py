@@ -36,10 +36,14 @@ class PresentTasks:
         recorded = user_code.task_checksums(run)
         if not recorded or run.state != "complete" or run.path.stat().st_mtime > self._began:
             return False
-        key = case.options.get("task"), case.options.get("data"), user_code.task_key(run)
+        return self.checksum(case) not in {"", *recorded}
+
+    def checksum(self, case: Case) -> str:
+        """Returns the checksum of the case's task as it is now, or "" if the task cannot be built."""
+        key = case.options.get("task"), case.options.get("data"), user_code.task_key(case.config)
         if key not in self._checksums:
             self._checksums[key] = self._build(case)
-        return bool(self._checksums[key]) and self._checksums[key] not in recorded
+        return self._checksums[key]
 
     def _build(self, case: Case) -> str:
         """Goes through the driver, because a task may ask it for --dataset. Returns "" after a warning if it fails."""

@@ -9,6 +9,7 @@ import click
 
 from skewbench import Error
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.cases.expansion import check_tasks
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run import slurm, sweeps
 from skewbench.jobs.run.progress import advise, say
@@ -106,6 +107,7 @@ def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str
     wanted = len(grid.rate_keys())
     if not wanted:
         raise Error(f"{file} has no learning rate to tune: it needs a [tune] table, and cases without 'lr'")
+    check_tasks(grid)
     choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key, re.IGNORECASE)}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))

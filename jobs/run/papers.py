@@ -8,6 +8,7 @@ from skewbench import Error
 from skewbench.analysis.papers import claims
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.cases import paper_runs
+from skewbench.jobs.cases.expansion import check_tasks
 from skewbench.jobs.run import launch, slurm, sweeps
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Runner
@@ -32,6 +33,7 @@ def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_
         )
     parts = []
     for file in files:
+        check_tasks(file)
         untuned = file.untuned()
         if untuned and not tune and any("lr" in choice for choice in file.choices):
             say(f"{file.name}: published learning rates only; --tune also searches {len(untuned)} of our own")
@@ -74,6 +76,8 @@ def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
 def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
     """Tunes the sweeps of claim files, and runs the cases that their findings lack."""
     files = {path: claims.sweep_of(path).with_overrides(overrides) for path in paths}
+    for file in files.values():
+        check_tasks(file)
     runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
     lacking = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
     sweeps.run_missing(runner, [file for file in lacking if file.choices])

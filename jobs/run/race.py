@@ -29,7 +29,7 @@ from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import driver, sweep_cases
 from skewbench.jobs.cases.case import Case
-from skewbench.jobs.cases.expansion import cases_of, expand
+from skewbench.jobs.cases.expansion import cases_of, check_tasks, expand
 from skewbench.jobs.graphs import by_delay, programs
 from skewbench.jobs.run import launch, tune
 from skewbench.jobs.run.progress import duration, say
@@ -133,6 +133,7 @@ def entry_list(
     # Each race has its own file, so that earlier races do not change where its searches start.
     names = " ".join(case.name for case in expand(file, "guess").cases)
     file.rates_path = tune.FOLDER / f"{base.name}-{file_names.run_id(names + str(trial))}.rates.toml"
+    check_tasks(file)
     return file
 
 
