@@ -5,15 +5,16 @@ from __future__ import annotations
 import collections
 import os
 import re
+import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from skewbench import Error, paths
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.names import unknown
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
-from skewbench.jobs.cases import driver, inputs
+from skewbench.jobs.cases import driver, inputs, present_task
 from skewbench.jobs.cases.case import Case
 
 # Options that the runner sets itself, or that keep the driver from training.
@@ -46,6 +47,17 @@ def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
     return cases
 
 
+def check_tasks(file: SweepFile) -> None:
+    """Builds the user's tasks that have a tuned rate, so that the file drops the rates of other samples or models."""
+    of_tasks = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
+    if not of_tasks:
+        return
+    choices = file.rate_keys()
+    for key in of_tasks.intersection(file.tuned()):
+        (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
+        file.present_tasks[key] = present_task.TASKS.checksum(trial)
+
+
 def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
     """Returns the distinct cases, with their tuned learning rates.
 
@@ -53,6 +65,7 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
         untuned: what becomes of a case whose rate is not tuned yet. "refuse" raises Error, "skip" leaves the
             case out, and "guess" gives it the lowest rate of [tune].
     """
+    check_tasks(file)
     choices = []
     for choice in file.tuned_choices():
         key = file.rate_key(choice)
@@ -61,9 +74,8 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
         elif untuned == "guess":
             choices.append(choice | {"lr": file.rates[0]})
         elif untuned == "refuse":
-            raise Error(
-                f"{file.path}: no learning rate has been chosen for {key}; run `skewbench sweep tune {file.path}`"
-            )
+            settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
+            raise Error(f"{file.path}: {file.why_untuned(key)}; run `skewbench sweep tune {file.path}{settings}`")
     distinct: dict[str, Case] = {}
     for case in cases_of(file, choices):
         first = distinct.setdefault(case.name, case)
@@ -112,6 +124,7 @@ def _check_option_names(file: SweepFile) -> None:
     known = driver.option_names()
     _check_options(file.overrides, "--set", known)
     _check_options(file.tune, f"{file.path} [tune]", known)
+    _check_options(dict.fromkeys(map(str, file.borrowed), True), f"{file.path} [tune] borrow", known)
     _check_options(file.defaults, f"{file.path} [defaults]", known | set(LAUNCH))
     for number, grid in enumerate(file.grids, 1):
         _check_options(grid, f"{file.path} [[grid]] number {number}", known | set(LAUNCH), allow_lists=True)

@@ -29,7 +29,7 @@ from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import driver, sweep_cases
 from skewbench.jobs.cases.case import Case
-from skewbench.jobs.cases.expansion import cases_of, expand
+from skewbench.jobs.cases.expansion import cases_of, check_tasks, expand
 from skewbench.jobs.graphs import by_delay, programs
 from skewbench.jobs.run import launch, tune
 from skewbench.jobs.run.progress import duration, say
@@ -129,10 +129,11 @@ def entry_list(
     if "task" in options:
         content["defaults"] = {name: value for name, value in base.defaults.items() if name not in ("dataset", "model")}
     file = SweepFile(content, path=base.path)
-    file.shipped_rates = base.tuned()
-    # The names of the cases hold the hashes of the user's files, so an edited file is tuned again.
+    file.shipped_rates = base.recorded_rates()
+    # Each race has its own file, so that earlier races do not change where its searches start.
     names = " ".join(case.name for case in expand(file, "guess").cases)
     file.rates_path = tune.FOLDER / f"{base.name}-{file_names.run_id(names + str(trial))}.rates.toml"
+    check_tasks(file)
     return file
 
 
