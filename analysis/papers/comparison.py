@@ -19,7 +19,7 @@ from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE, same_value
 
 SAME, TUNED = "same", "own"
-RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
+RATES = {SAME: "the paper's learning rates", TUNED: "learning rates of our own"}
 SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 RATE_IN_CASE = re.compile(r"/lr=[^/ ]+")
 # A run may set these although its table does not. Any other option changes what is trained or measured.

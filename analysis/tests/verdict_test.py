@@ -150,7 +150,7 @@ def test_an_undecided_result_names_its_gravest_reason(reason, wanted):
 @pytest.mark.parametrize("same, is_said", [("AGREES", True), ("OFF", False)])
 def test_off_says_if_only_our_own_rates_cause_it(same, is_said):
     score = CellScore(None, cell_of("relaysum-figure2", "SGP/12"), {"same": Judgement(same), "own": Judgement("OFF")})
-    assert ("only at learning rates that we tuned" in scoreboard.explain(score)) == is_said
+    assert ("only at learning rates of our own" in scoreboard.explain(score)) == is_said
 
 
 def test_off_names_the_failed_runs():
