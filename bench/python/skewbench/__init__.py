@@ -9,7 +9,7 @@ if not Path(__file__).with_name("jobs").is_dir():
     __path__.append(str(Path(__file__).resolve().parents[3]))
 
 # Names are imported on first use: a task needs no pandas, and reading results needs no PyTorch.
-_MODULES = {"TorchTask": "torch_task", "train": "runs", "read": "runs", "load": "saved_model"}
+_MODULES = {"TorchTask": "tasks.torch_task", "train": "runs", "read": "runs", "load": "saved_model"}
 __all__ = ["Error", *_MODULES]
 
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from skewbench.runs import read as read
     from skewbench.runs import train as train
     from skewbench.saved_model import load as load
-    from skewbench.torch_task import TorchTask as TorchTask
+    from skewbench.tasks.torch_task import TorchTask as TorchTask
 
     __version__: str
 else:

@@ -32,7 +32,7 @@ except ImportError as error:
     ) from None
 
 from skewbench import contents
-from skewbench.torch_task import TorchTask
+from skewbench.tasks.torch_task import TorchTask
 
 _FILE = """# Written by skewbench.train for the {role} with the digest {digest}.
 from skewbench import pickled_task

@@ -30,7 +30,7 @@ from skewbench.jobs.run.grid import Request
 from skewbench.paths import IN_CLONE, ROOT
 
 if TYPE_CHECKING:
-    from skewbench.torch_task import TorchTask
+    from skewbench.tasks.torch_task import TorchTask
 
 _PR_SET_PDEATHSIG = 1
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log

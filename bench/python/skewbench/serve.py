@@ -98,9 +98,9 @@ class TaskServer:
     def _load(self, seed, threads, device, precision="fp32"):
         torch = configure_pytorch(int(threads), device, precision)
         from skewbench import task_checksum
-        from skewbench.suite_data import Data
-        from skewbench.task_runner import TaskRunner
-        from skewbench.torch_task import TorchTask
+        from skewbench.tasks.suite_data import Data
+        from skewbench.tasks.task_runner import TaskRunner
+        from skewbench.tasks.torch_task import TorchTask
 
         if device != "cpu":
             self._synchronise = torch.cuda.synchronize
@@ -231,7 +231,7 @@ class AlgorithmServer:
 def describe(error: BaseException, file: str) -> str:
     """Returns the traceback from the first frame outside this package, a form feed and the message."""
     frames = error.__traceback__
-    while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
+    while frames and frames.tb_frame.f_globals.get("__package__") in ("skewbench", "skewbench.tasks"):
         frames = frames.tb_next
     trace = "".join(traceback.format_exception(type(error), error, frames))
     message = str(error).strip().splitlines()[:1]

@@ -8,8 +8,8 @@ from torch import nn
 from torch.utils.data import Dataset, TensorDataset
 
 from skewbench.contents import Contents
-from skewbench.suite_data import Images
-from skewbench.torch_task import TorchTask
+from skewbench.tasks.suite_data import Images
+from skewbench.tasks.torch_task import TorchTask
 
 MOST_SAMPLES = 5000  # of each set; loading them all could take longer than the run
 MOST_COST = 100_000  # as in Contents: at most 200 MB

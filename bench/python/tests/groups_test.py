@@ -11,9 +11,9 @@ from skewbench.analysis.report import table
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.tests.fixture import capture
 from skewbench.jobs.cases import sweep_cases
-from skewbench.model_inputs import ModelCaller
 from skewbench.paths import program
-from skewbench.task_runner import TaskRunner
+from skewbench.tasks.model_inputs import ModelCaller
+from skewbench.tasks.task_runner import TaskRunner
 
 # "eve" writes no test sample, and "zoe" no training sample.
 TRAIN_WRITERS = ["ann"] * 20 + ["bob"] * 9 + ["cy"] * 8 + ["eve"] * 18

@@ -7,7 +7,7 @@ import torch
 from examples import networks
 from torch import nn
 
-from skewbench.task_runner import TaskRunner
+from skewbench.tasks.task_runner import TaskRunner
 
 DROPOUT_PURPOSE = 21
 

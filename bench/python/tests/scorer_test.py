@@ -14,7 +14,7 @@ from torch.utils.data import TensorDataset
 import skewbench
 from skewbench import Error, TorchTask
 from skewbench.jobs.commands import report
-from skewbench.task_runner import TaskRunner
+from skewbench.tasks.task_runner import TaskRunner
 
 COUNT, CLASSES = 40, 6  # sequences are as long as there are classes
 torch.manual_seed(2)

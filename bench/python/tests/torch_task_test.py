@@ -16,7 +16,7 @@ from torch.nn import functional as F
 from torch.utils.data import ConcatDataset, Subset, TensorDataset
 
 from skewbench import Error, TorchTask
-from skewbench.task_runner import TaskRunner
+from skewbench.tasks.task_runner import TaskRunner
 
 torch.manual_seed(1)
 X, TOKENS, Y = torch.randn(200, 6), torch.randint(6, (200, 6)), torch.arange(200) % 3

@@ -22,7 +22,8 @@ from torch.nn.utils import parametrize
 from torch.overrides import TorchFunctionMode
 from torch.utils.data import Dataset
 
-from skewbench import Error, model_outputs
+from skewbench import Error
+from skewbench.tasks import model_outputs
 
 if TYPE_CHECKING:
     import numpy as np

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 import torch
 from torch import Tensor
 
-from skewbench import batches, class_scores, loss_terms, model_outputs
-from skewbench.loss_terms import Term
-from skewbench.metrics import Metrics
-from skewbench.torch_task import TorchTask
+from skewbench.tasks import batches, class_scores, loss_terms, model_outputs
+from skewbench.tasks.loss_terms import Term
+from skewbench.tasks.metrics import Metrics
+from skewbench.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = (2, 5)  # unequal parts tell a mean over samples from a mean over batches
 PROBE_DRAWS = 50  # in search of samples with a target that counts

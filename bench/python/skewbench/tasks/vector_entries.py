@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from skewbench import Error
-from skewbench.module_state import SavedTensor, are_equal, summary
+from skewbench.tasks.module_state import SavedTensor, are_equal, summary
 
 LARGEST_INTEGER = 2**23  # that survives float32 and the optimiser's moving average
 

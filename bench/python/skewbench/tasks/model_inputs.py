@@ -10,8 +10,9 @@ import torch
 from torch import nn
 from torch.overrides import TorchFunctionMode
 
-from skewbench import Error, batches
-from skewbench.torch_task import TorchTask
+from skewbench import Error
+from skewbench.tasks import batches
+from skewbench.tasks.torch_task import TorchTask
 
 
 class _Reads(TorchFunctionMode):

@@ -17,12 +17,13 @@ import torch
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
-from skewbench import Error, batches, loss_terms, model_outputs
-from skewbench.flat_module import FlatModule, Replay
-from skewbench.model_inputs import ModelCaller
-from skewbench.module_state import Modes
-from skewbench.scorer import ForwardPass, Loader, Scorer
-from skewbench.torch_task import TorchTask
+from skewbench import Error
+from skewbench.tasks import batches, loss_terms, model_outputs
+from skewbench.tasks.flat_module import FlatModule, Replay
+from skewbench.tasks.model_inputs import ModelCaller
+from skewbench.tasks.module_state import Modes
+from skewbench.tasks.scorer import ForwardPass, Loader, Scorer
+from skewbench.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
 

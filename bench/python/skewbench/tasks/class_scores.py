@@ -16,8 +16,8 @@ import torch
 from torch import Tensor, nn
 from torch.utils.weak import WeakIdKeyDictionary
 
-from skewbench import model_outputs
-from skewbench.loss_terms import TermWatcher, is_transformed, name_of
+from skewbench.tasks import model_outputs
+from skewbench.tasks.loss_terms import TermWatcher, is_transformed, name_of
 
 EQUAL_SCORE = 0.5  # valid as a logit and as a probability
 # What reaches the loss only through one of these calls is a feature and not a score.

@@ -7,8 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from torch import nn
 from torch.utils.data import Dataset
 
-from skewbench import Error, batches
-from skewbench.metrics import check_metrics
+from skewbench import Error
+from skewbench.tasks import batches
+from skewbench.tasks.metrics import check_metrics
 
 
 class TorchTask:

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 import torch
 from torch import Tensor
 
-from skewbench import Error, model_outputs
+from skewbench import Error
+from skewbench.tasks import model_outputs
 
 PADDING = -100  # the target that PyTorch's losses ignore
 RESERVED = ("mean", "worst", "average", "worst_class", "top5")  # by `skewbench report --metric`

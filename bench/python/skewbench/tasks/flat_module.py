@@ -18,8 +18,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _NormBase
 
-from skewbench import Error, loss_terms, module_state
-from skewbench.module_state import (
+from skewbench import Error
+from skewbench.tasks import loss_terms, module_state
+from skewbench.tasks.module_state import (
     Modes,
     SavedTensor,
     Snapshot,
@@ -29,7 +30,7 @@ from skewbench.module_state import (
     listed,
     summary,
 )
-from skewbench.vector_entries import Counter, Parameter, Statistic
+from skewbench.tasks.vector_entries import Counter, Parameter, Statistic
 
 STATISTIC_MOMENTUM = 0.1  # Options::statistic_momentum in kernels/sgd/sgd.h
 FIRST_RECHECK = 32  # training batches of a rank; the interval then doubles
