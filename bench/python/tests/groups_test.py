@@ -103,3 +103,20 @@ def test_held_out_samples_keep_their_groups_and_labels_decide_otherwise(tmp_path
     assert own_samples("labels", "--skew=label-mod")[0].tolist() == [32, 8]
     assert "needs the groups of the test samples" in own_samples("none", "--skew=groups")
     assert "changes no test image" in own_samples("none", "--skew=rotation:90")
+
+
+def test_a_container_of_groups_is_read_by_position_or_refused():
+    def groups(source):
+        return TaskRunner(NAMES["task"](None, groups=source)).groups("train")
+
+    assert groups(dict(reversed(list(enumerate(TRAIN_WRITERS))))) == groups(TRAIN_WRITERS)
+    for source in (set(range(55)), dict(enumerate(TRAIN_WRITERS, 1))):
+        with pytest.raises(skewbench.Error, match="pass a list"):
+            groups(source)
+
+
+def test_a_collator_need_not_know_the_column_of_groups():
+    def collate(samples):
+        return {key: torch.stack([torch.as_tensor(each[key]) for each in samples]) for key in samples[0]}
+
+    assert TaskRunner(NAMES["task"](None, collate=collate)).has_accuracy

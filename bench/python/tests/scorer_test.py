@@ -134,6 +134,7 @@ WITHOUT_ACCURACY = {
     "features": (same, lambda s, y: entropy(F.linear(s, TABLE), y)),
     "some classes": (lambda s: torch.cat([s, 2 * s], 2), lambda s, y: entropy(s[..., :CLASSES], y)),
     "sum of heads": (lambda s: (s, F.linear(s, HEAD)), lambda out, y: entropy(out[0] + 0.1 * out[1], y)),
+    "steps": (same, lambda s, y: entropy(s.cumsum(2), y)),
     "hardest": (same, lambda s, y: entropy(s, y, reduction="none").view(y.shape).topk(2).values.mean()),
 }
 
@@ -322,3 +323,12 @@ def test_a_read_only_mapping_as_output_scores_like_a_dict():
     plain = start(Net(lambda scores: {"scores": scores}), loss, LABELS)
     read_only = start(Net(lambda scores: MappingProxyType({"scores": scores})), loss, LABELS)
     assert evaluate(*read_only, COUNT) == evaluate(*plain, COUNT)
+
+
+def test_time_major_scores_are_not_joined_for_a_metric():
+    def loss(scores, target):
+        return F.cross_entropy(scores, target.t().flatten())
+
+    with pytest.raises(Error, match="one sample after another"):
+        start(Net(lambda s: s.transpose(0, 1).flatten(0, 1)), loss, LABELS, metrics={"m": loss}, eval_batch=8)
+    start(Net(), entropy, LABELS, metrics={"m": entropy}, eval_batch=8)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import numbers
 import random
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence, Set
 
 import torch
 from torch.utils import data
@@ -209,6 +209,21 @@ def _column(name: str, dataset: data.Dataset, column: str, noun: str) -> list:
     return [sample[column] for sample in _samples(dataset)]
 
 
+def _by_position(name: str, source: Iterable, noun: str) -> list:
+    """Returns the value of each sample. Raises Error if the container leaves open which sample a value belongs to."""
+    problem = f"the {noun}s of the {name} set are a {type(source).__name__}"
+    advice = f"so pass a list with one {noun} for each sample, in their order"
+    if isinstance(source, Set):
+        raise Error(f"{problem}, which has no order, {advice}")
+    if isinstance(source, Mapping) and set(source) == set(range(len(source))):
+        return [source[index] for index in range(len(source))]
+    if hasattr(source, "keys"):
+        keys = list(source.keys())
+        if keys != list(range(len(keys))):
+            raise Error(f"{problem} whose keys {keys[:3]}... are not the positions 0, 1, 2..., {advice}")
+    return as_list(source)
+
+
 def read_labels(
     name: str, dataset: data.Dataset, source: Sequence | str | Callable | None, noun: str = "label"
 ) -> list[int | str]:
@@ -220,7 +235,7 @@ def read_labels(
     elif callable(source):
         values = [source(sample) for sample in _samples(dataset)]
     else:
-        values = as_list(source)
+        values = _by_position(name, source, noun)
     if len(values) != len(dataset):
         raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} {noun}s")
     labels = []

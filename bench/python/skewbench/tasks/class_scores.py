@@ -83,7 +83,7 @@ class EqualScores(torch.overrides.TorchFunctionMode):
 
     Attributes:
         is_mixed: whether something learned has made the scores unequal before the loss compared them, as a second head
-            or a bias does. They are then only a part of the prediction.
+            or a bias does. They are then only a part of the prediction. Also whether the loss blends them.
     """
 
     def __init__(self, origin: int | None, noise: float) -> None:
@@ -94,6 +94,7 @@ class EqualScores(torch.overrides.TorchFunctionMode):
         self._sources = WeakIdKeyDictionary()  # of a tensor: "scores", "learned" or both
         self.leaf: Tensor | None = None
         self.is_mixed = False
+        self._was_compared = False
 
     def keep(self, output: Tensor) -> Tensor:
         """Returns another output of the model, and notes that it is learned."""
@@ -124,6 +125,9 @@ class EqualScores(torch.overrides.TorchFunctionMode):
             options["label_smoothing"] = 0.0  # with class weights, it can outweigh the target
         if name in _COMPARISONS and self._sources_of(arguments[:1]) == {"scores", "learned"}:
             self.is_mixed |= not _are_equal_scores(arguments[0])
+        if name in _COMPARISONS and not self._was_compared and "scores" in self._sources_of(arguments[:1]):
+            self._was_compared = True
+            self.is_mixed |= _blends(arguments[0], self.leaf)
         result = function(*arguments, **options)
         sources = self._sources_of([*arguments, options])
         if self.leaf is None and _may_be_scores(result):
@@ -136,6 +140,17 @@ class EqualScores(torch.overrides.TorchFunctionMode):
             for tensor in model_outputs.tensors_of(result).values():
                 self._sources[tensor] = sources
         return result
+
+
+def _blends(compared: Tensor, scores: Tensor) -> bool:
+    """Returns whether the first or last compared value rises with several scores. A normalised one rises with one."""
+    if not compared.requires_grad or compared.numel() == 0:
+        return False
+    for index in (0, -1):
+        (slopes,) = torch.autograd.grad(compared.flatten()[index], scores, retain_graph=True, allow_unused=True)
+        if slopes is not None and (slopes > 0).sum() > 1:
+            return True
+    return False
 
 
 def _are_equal_scores(scores: Tensor) -> bool:

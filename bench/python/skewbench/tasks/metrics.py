@@ -76,6 +76,24 @@ def _concatenate(name: str, values: list, counts: list[int], may_pad: bool) -> o
     return model_outputs.with_parts(values[0], joined) if joined else None
 
 
+def check_order(name: str, whole: object, parts: list, counts: list[int]) -> None:
+    """Raises Error if joining `parts` gives the values of `whole`, the same samples as one batch, in another order."""
+    tensors = [model_outputs.tensors_of(part) for part in parts]
+    for path, expected in model_outputs.tensors_of(whole).items():
+        pieces = [each[path] for each in tensors if path in each]
+        if len(pieces) < len(parts) or len({piece.shape[1:] for piece in pieces}) > 1:
+            continue
+        joined = _join(name, pieces, counts, may_pad=False)
+        if joined is None or joined.shape != expected.shape or _are_close(joined, expected):
+            continue
+        if _are_close(joined.flatten().sort().values, expected.flatten().sort().values):
+            raise Error(f"the {name} does not hold one sample after another along its first axis, {_ADVICE}")
+
+
+def _are_close(a: Tensor, b: Tensor) -> bool:
+    return torch.allclose(a.double(), b.double(), rtol=1e-4, atol=1e-5)
+
+
 def _number(name: str, value: object) -> float:
     if hasattr(value, "item") and getattr(value, "shape", None) in ((), (1,)):
         value = value.item()
@@ -97,7 +115,7 @@ class Metrics:
     def __init__(self, metrics: Mapping) -> None:
         self._metrics = metrics
         self._accumulators = {id(each): each for each in metrics.values() if _is_accumulator(each)}.values()
-        self._has_functions = not all(map(_is_accumulator, metrics.values()))
+        self.has_functions = not all(map(_is_accumulator, metrics.values()))
         self._outputs: list[object] = []
         self._targets: list[object] = []
         self._counts: list[int] = []
@@ -108,7 +126,7 @@ class Metrics:
         """Takes a batch of `count` samples."""
         for metric in self._accumulators:
             metric.update(_copy(output), _copy(target))
-        if self._has_functions:
+        if self.has_functions:
             self._outputs.append(_copy(output, "cpu"))
             self._targets.append(_copy(target, "cpu"))
             self._counts.append(count)

@@ -61,6 +61,13 @@ class ModelCaller:
             return self._call_with_whole(batch)
         return self._call(*batch)
 
+    def without_split_columns(self, samples: list) -> list[dict] | None:
+        """Returns the samples without the columns that only labels= or groups= use, or None if there are none."""
+        unused = self._split_columns - {*self._names, *batches.TARGET_KEYS}
+        if not unused or not isinstance(samples, list) or not isinstance(samples[0], Mapping):
+            return None
+        return [{key: value for key, value in sample.items() if key not in unused} for sample in samples]
+
     def _call(self, /, *inputs: object, **named: object) -> object:
         if self._passed is not None:
             self._passed.update(map(id, batches.columns([*inputs, named]).values()))

@@ -14,7 +14,7 @@ from torch import Tensor
 
 from skewbench.tasks import batches, class_scores, loss_terms, model_outputs
 from skewbench.tasks.loss_terms import Term
-from skewbench.tasks.metrics import Metrics
+from skewbench.tasks.metrics import Metrics, check_order
 from skewbench.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = (2, 5)  # unequal parts tell a mean over samples from a mean over batches
@@ -207,6 +207,11 @@ class Scorer:
         self.has_accuracy = self._place is not None or "accuracy" in task.metrics
         self.adds_up = not task.metrics and (self._rule != "divisors" or len(self._divided) == 1)
         self._reset()
+        if self._metrics.has_functions and len(task.test) > task.eval_batch:
+            counts = [part.count for part in parts]
+            outputs = [model_outputs.unwrap(part.output) for part in parts]
+            check_order("output", model_outputs.unwrap(whole.output), outputs, counts)
+            check_order("target", whole.target, [part.target for part in parts], counts)
 
     def _samples_with_targets(self, loader: Callable[..., Loader], count: int) -> list[int]:
         """Draws test samples until the loss counts one of their targets."""

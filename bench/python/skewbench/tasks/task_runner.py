@@ -161,7 +161,7 @@ class TaskRunner:
         if count == 0:
             raise Error("a worker has no samples for its batch")
         if isinstance(batch, Selection):
-            collate = self._task.collate or batches.collate
+            collate = self._collate if self._task.collate else batches.collate
             samples = collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
         elif self._task.collate:
             images, labels = batch
@@ -169,6 +169,17 @@ class TaskRunner:
         else:
             samples = batch
         return batches.apply(lambda tensor: tensor.to(self._device), samples), count
+
+    def _collate(self, samples: list) -> object:
+        """Calls collate=. If that fails, it tries again without the columns that only serve to split the data."""
+        collate = self._task.collate or batches.collate
+        bare = self._call_model.without_split_columns(samples)
+        try:
+            return collate(samples)
+        except Exception:  # a stock collator cannot turn a writer's name into a tensor
+            if bare is None:
+                raise
+            return collate(bare)
 
     def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
         """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
