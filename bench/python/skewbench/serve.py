@@ -97,7 +97,7 @@ class TaskServer:
 
     def _load(self, seed, threads, device, precision="fp32"):
         torch = configure_pytorch(int(threads), device, precision)
-        from skewbench import task_checksum
+        from skewbench.tasks import task_checksum
         from skewbench.tasks.suite_data import Data
         from skewbench.tasks.task_runner import TaskRunner
         from skewbench.tasks.torch_task import TorchTask

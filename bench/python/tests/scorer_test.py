@@ -125,6 +125,11 @@ def test_a_shift_inside_the_model_with_another_ignored_target_at_any_saturation(
     assert evaluate(runner, x, 7) == pytest.approx(expected, rel=1e-5)
 
 
+def own_entropy(scores, target):
+    of_target = scores.gather(2, target.clamp(min=0)[..., None])[..., 0]
+    return (scores.exp().sum(2).log() - of_target)[target >= 0].mean()
+
+
 WITHOUT_ACCURACY = {
     "regression": (same, lambda s, y: F.mse_loss(s.softmax(-1) @ torch.arange(6.0), y.float())),
     "masked regression": (same, lambda s, y: ((s[..., 0] - y).square() * (y > 3)).sum() / (y > 3).sum()),
@@ -135,6 +140,11 @@ WITHOUT_ACCURACY = {
     "some classes": (lambda s: torch.cat([s, 2 * s], 2), lambda s, y: entropy(s[..., :CLASSES], y)),
     "sum of heads": (lambda s: (s, F.linear(s, HEAD)), lambda out, y: entropy(out[0] + 0.1 * out[1], y)),
     "steps": (same, lambda s, y: entropy(s.cumsum(2), y)),
+    "factors": (same, lambda s, y: entropy(s * torch.linspace(1, 2, CLASSES), y)),
+    "squares": (same, lambda s, y: entropy(s.square(), y)),
+    "differences": (same, lambda s, y: entropy(s - 0.3 * s.roll(1, 2), y)),
+    "one mixed class": (same, lambda s, y: entropy(s + 0.3 * s.roll(1, 2) * (torch.arange(CLASSES) == 2), y)),
+    "own softmax": (same, lambda s, y: own_entropy(s + 0.3 * s.roll(1, 2), y)),
     "hardest": (same, lambda s, y: entropy(s, y, reduction="none").view(y.shape).topk(2).values.mean()),
 }
 
@@ -325,10 +335,27 @@ def test_a_read_only_mapping_as_output_scores_like_a_dict():
     assert evaluate(*read_only, COUNT) == evaluate(*plain, COUNT)
 
 
-def test_time_major_scores_are_not_joined_for_a_metric():
-    def loss(scores, target):
-        return F.cross_entropy(scores, target.t().flatten())
+def time_major_entropy(scores, target):
+    return F.cross_entropy(scores.reshape(-1, CLASSES), target.t().flatten())
 
-    with pytest.raises(Error, match="one sample after another"):
-        start(Net(lambda s: s.transpose(0, 1).flatten(0, 1)), loss, LABELS, metrics={"m": loss}, eval_batch=8)
-    start(Net(), entropy, LABELS, metrics={"m": entropy}, eval_batch=8)
+
+@pytest.mark.parametrize("layout", [lambda s: s.transpose(0, 1), lambda s: s.transpose(0, 1).flatten(0, 1)])
+def test_time_major_scores_are_not_joined_for_a_metric(layout):
+    runner, x = start(Net(layout), time_major_entropy, LABELS, metrics={"m": time_major_entropy})
+    length = LABELS.shape[1]  # batches of this size have the shape of batch-major ones
+    runner.evaluate(x, runner.batch("test", range(length)), is_last=False)
+    with pytest.raises(Error, match="the output does not hold one sample after another"):
+        runner.evaluate(x, runner.batch("test", range(length, 2 * length)))
+
+
+def test_a_time_major_part_stops_only_the_metric_that_reads_it():
+    def loss(output, target):
+        return F.cross_entropy(output[0], target.flatten())
+
+    def started(metric):
+        net = Net(lambda s: (s.flatten(0, 1), s.transpose(0, 1).flatten(0, 1)))
+        return start(net, loss, LABELS, metrics={"m": metric})
+
+    assert evaluate(*started(loss), 8) == pytest.approx(evaluate(*started(loss), COUNT))
+    with pytest.raises(Error, match=r"output\[1\] does not hold"):
+        evaluate(*started(lambda output, target: time_major_entropy(output[1], target)), 8)

@@ -40,6 +40,7 @@ class Predictions:
     target: Tensor  # [counted]
     is_counted: Tensor  # [positions]
     pull: Tensor  # [positions], see _pull()
+    are_classes_alike: bool  # for the loss; they are not if it has a prior over them, or mixes their scores
 
     def weigh_the_same(self) -> bool:
         """Returns whether the loss gives all counted targets the same weight."""
@@ -83,17 +84,20 @@ class EqualScores(torch.overrides.TorchFunctionMode):
 
     Attributes:
         is_mixed: whether something learned has made the scores unequal before the loss compared them, as a second head
-            or a bias does. They are then only a part of the prediction. Also whether the loss blends them.
+            or a bias does. They are then only a part of the prediction.
+        is_compared_as_given: whether the first comparison, such as a softmax, has received the scores themselves.
     """
 
-    def __init__(self, origin: int | None, noise: float) -> None:
+    def __init__(self, origin: int | None, noise: float, level: float) -> None:
         super().__init__()
         self._origin = origin
         self._noise = noise
+        self._level = level
         self._calls = 0
         self._sources = WeakIdKeyDictionary()  # of a tensor: "scores", "learned" or both
         self.leaf: Tensor | None = None
         self.is_mixed = False
+        self.is_compared_as_given = False
         self._was_compared = False
 
     def keep(self, output: Tensor) -> Tensor:
@@ -111,7 +115,7 @@ class EqualScores(torch.overrides.TorchFunctionMode):
 
     def replace(self, scores: Tensor) -> Tensor:
         """Returns the substitute. From here on, gradients are recorded."""
-        self.leaf = torch.full_like(scores, EQUAL_SCORE)
+        self.leaf = torch.full_like(scores, self._level)
         if self._noise:
             self.leaf += self._noise * torch.arange(scores.numel(), device=scores.device).sin().view(scores.shape)
         self._sources[self.leaf] = {"scores"}
@@ -127,7 +131,7 @@ class EqualScores(torch.overrides.TorchFunctionMode):
             self.is_mixed |= not _are_equal_scores(arguments[0])
         if name in _COMPARISONS and not self._was_compared and "scores" in self._sources_of(arguments[:1]):
             self._was_compared = True
-            self.is_mixed |= _blends(arguments[0], self.leaf)
+            self.is_compared_as_given = _is_scaled_copy(arguments[0], self.leaf)
         result = function(*arguments, **options)
         sources = self._sources_of([*arguments, options])
         if self.leaf is None and _may_be_scores(result):
@@ -142,15 +146,29 @@ class EqualScores(torch.overrides.TorchFunctionMode):
         return result
 
 
-def _blends(compared: Tensor, scores: Tensor) -> bool:
-    """Returns whether the first or last compared value rises with several scores. A normalised one rises with one."""
+def _is_scaled_copy(compared: Tensor, scores: Tensor) -> bool:
+    """Returns whether each compared value is one of the scores, times a common factor, plus any constant."""
     if not compared.requires_grad or compared.numel() == 0:
         return False
-    for index in (0, -1):
-        (slopes,) = torch.autograd.grad(compared.flatten()[index], scores, retain_graph=True, allow_unused=True)
-        if slopes is not None and (slopes > 0).sum() > 1:
-            return True
-    return False
+    ones = torch.ones_like(compared)
+    (slopes,) = torch.autograd.grad(compared, scores, ones, retain_graph=True, allow_unused=True)
+    if slopes is None:
+        return False
+    half = torch.randint(2, compared.shape, generator=torch.Generator().manual_seed(0)).to(compared)
+    (slopes_of_half,) = torch.autograd.grad(compared, scores, half, retain_graph=True)
+    factor = slopes.max()
+    return all(((each == 0) | (each == factor)).all() for each in (slopes, slopes_of_half))
+
+
+def _treats_classes_alike(gradient: Tensor) -> bool:
+    """Returns whether a gradient [counted, classes] at equal scores tells classes apart only by the target."""
+    if len(gradient) == 0:
+        return True
+    relative = gradient / _pull(gradient, 1)[:, None]
+    highest = relative.amax(1, keepdim=True)
+    if gradient.shape[1] == 2:  # there is one wrong class, so the targets are compared
+        return bool(highest.max() - highest.min() < 1e-2)
+    return bool((torch.isclose(relative, highest, rtol=1e-2, atol=1e-7).sum(1) == gradient.shape[1] - 1).all())
 
 
 def _are_equal_scores(scores: Tensor) -> bool:
@@ -213,7 +231,9 @@ def read_gradient(scores: Tensor, gradient: Tensor, axis: int, targets: list[Ten
     omits_classes = (highest > 0) & (gradient == 0).any(1)
     if not pull.isfinite().all() or (is_counted & (omits_classes | ~has_one_class)).any():
         return None
-    found = Predictions(scores[is_counted], wanted[is_counted], is_counted, pull)
+    found = Predictions(
+        scores[is_counted], wanted[is_counted], is_counted, pull, _treats_classes_alike(gradient[is_counted])
+    )
     return found if any(_confirms(target, found) for target in targets) else None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numbers
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import torch
 from torch import Tensor
@@ -36,12 +36,8 @@ def check_metrics(metrics: object) -> None:
             )
 
 
-def _join(name: str, tensors: list[Tensor], counts: list[int], may_pad: bool) -> Tensor | None:
-    """Concatenates a tensor's batches. Returns None if it does not have a part for each sample, as a loss does not."""
-    for tensor, count in zip(tensors, counts):
-        is_flattened = tensor.dim() in (1, 2) and len(tensor) % count == 0  # such as [samples * length, classes]
-        if tensor.shape[:1] != (count,) and not is_flattened:
-            return None
+def _join(name: str, tensors: list[Tensor], may_pad: bool) -> Tensor:
+    """Concatenates a tensor's batches along the first axis."""
     shapes = sorted({tuple(tensor.shape[1:]) for tensor in tensors})
     if len(shapes) == 1:
         return torch.cat(tensors)
@@ -63,37 +59,6 @@ def _lists_samples(value: object, count: int) -> bool:
     return count == 1 or not all(torch.is_tensor(entry) and entry.shape[:1] == (count,) for entry in value)
 
 
-def _concatenate(name: str, values: list, counts: list[int], may_pad: bool) -> object:
-    """Returns the outputs or targets of several batches as those of one. What is not per sample becomes None."""
-    if all(map(torch.is_tensor, values)):
-        return _join(name, values, counts, may_pad)
-    if all(map(_lists_samples, values, counts)):
-        return [entry for value in values for entry in value]
-    parts = [model_outputs.parts_of(value) for value in values]
-    if any(each.keys() != parts[0].keys() for each in parts):
-        raise Error(f"the {name} has other parts in one batch than in another, {_ADVICE}")
-    joined = {key: _concatenate(name, [each[key] for each in parts], counts, may_pad) for key in parts[0]}
-    return model_outputs.with_parts(values[0], joined) if joined else None
-
-
-def check_order(name: str, whole: object, parts: list, counts: list[int]) -> None:
-    """Raises Error if joining `parts` gives the values of `whole`, the same samples as one batch, in another order."""
-    tensors = [model_outputs.tensors_of(part) for part in parts]
-    for path, expected in model_outputs.tensors_of(whole).items():
-        pieces = [each[path] for each in tensors if path in each]
-        if len(pieces) < len(parts) or len({piece.shape[1:] for piece in pieces}) > 1:
-            continue
-        joined = _join(name, pieces, counts, may_pad=False)
-        if joined is None or joined.shape != expected.shape or _are_close(joined, expected):
-            continue
-        if _are_close(joined.flatten().sort().values, expected.flatten().sort().values):
-            raise Error(f"the {name} does not hold one sample after another along its first axis, {_ADVICE}")
-
-
-def _are_close(a: Tensor, b: Tensor) -> bool:
-    return torch.allclose(a.double(), b.double(), rtol=1e-4, atol=1e-5)
-
-
 def _number(name: str, value: object) -> float:
     if hasattr(value, "item") and getattr(value, "shape", None) in ((), (1,)):
         value = value.item()
@@ -110,38 +75,80 @@ def _copy(output: object, device: torch.device | str | None = None) -> object:
 
 
 class Metrics:
-    """One evaluation of the user's metrics. Each gets copies, so that it may change its arguments."""
+    """One evaluation of the user's metrics. Each gets copies, so that it may change its arguments.
+
+    Attributes:
+        joinable: the paths, from "output" or "target" on, of the tensors whose batches may be concatenated.
+    """
 
     def __init__(self, metrics: Mapping) -> None:
         self._metrics = metrics
         self._accumulators = {id(each): each for each in metrics.values() if _is_accumulator(each)}.values()
-        self.has_functions = not all(map(_is_accumulator, metrics.values()))
+        self._has_functions = not all(map(_is_accumulator, metrics.values()))
         self._outputs: list[object] = []
         self._targets: list[object] = []
         self._counts: list[int] = []
+        self.joinable: set[model_outputs.Path] = set()
+        self._left_out: list[model_outputs.Path] = []
         for metric in self._accumulators:
             metric.reset()
+
+    @property
+    def kept_batches(self) -> int:
+        """The number of batches that wait to be joined."""
+        return len(self._counts)
 
     def add(self, output: object, target: object, count: int) -> None:
         """Takes a batch of `count` samples."""
         for metric in self._accumulators:
             metric.update(_copy(output), _copy(target))
-        if self.has_functions:
+        if self._has_functions:
             self._outputs.append(_copy(output, "cpu"))
             self._targets.append(_copy(target, "cpu"))
             self._counts.append(count)
 
     def compute(self) -> dict[str, float]:
         """Returns the values by name. Raises Error if one is no number, or if the batches do not fit together."""
-        may_pad = any(isinstance(target, Tensor) and (target.long() == PADDING).any() for target in self._targets)
         values = {}
         for name, metric in self._metrics.items():
             if _is_accumulator(metric):
                 value = metric.compute()
             else:
-                output = _concatenate("output", self._outputs, self._counts, may_pad)
-                if output is None:
-                    raise Error(f"the model's output does not have the samples along its first axis, {_ADVICE}")
-                value = metric(output, _concatenate("target", self._targets, self._counts, may_pad))
+                value = self._on_all_batches(metric)
             values[name] = _number(name, value)
         return values
+
+    def _on_all_batches(self, metric: Callable) -> object:
+        may_pad = any(isinstance(target, Tensor) and (target.long() == PADDING).any() for target in self._targets)
+        output = self._concatenate(("output",), self._outputs, may_pad)
+        target = self._concatenate(("target",), self._targets, may_pad)
+        if output is None:
+            raise _not_joinable(("output",))
+        try:
+            return metric(output, target)
+        except Exception as error:
+            if self._left_out:  # the metric has probably met its None
+                raise _not_joinable(self._left_out[0]) from error
+            raise
+
+    def _concatenate(self, path: model_outputs.Path, values: list, may_pad: bool) -> object:
+        """Returns the outputs or targets of several batches as those of one. A part that cannot be joined is None."""
+        if all(map(torch.is_tensor, values)):
+            if any(value.dim() == 0 for value in values):
+                return None
+            if len(values) == 1 or path in self.joinable:
+                return _join(path[0], values, may_pad)
+            self._left_out.append(path)
+            return None
+        if all(map(_lists_samples, values, self._counts)):
+            return [entry for value in values for entry in value]
+        parts = [model_outputs.parts_of(value) for value in values]
+        if any(each.keys() != parts[0].keys() for each in parts):
+            raise Error(f"the {path[0]} has other parts in one batch than in another, {_ADVICE}")
+        joined = {key: self._concatenate((*path, key), [each[key] for each in parts], may_pad) for key in parts[0]}
+        return model_outputs.with_parts(values[0], joined) if joined else None
+
+
+def _not_joinable(path: model_outputs.Path) -> Error:
+    name = path[0] + "".join(f"[{key!r}]" for key in path[1:])
+    return Error(f"the {name} does not hold one sample after another along its first axis, {_ADVICE}")

@@ -14,7 +14,7 @@ from torch import Tensor
 
 from skewbench.tasks import batches, class_scores, loss_terms, model_outputs
 from skewbench.tasks.loss_terms import Term
-from skewbench.tasks.metrics import Metrics, check_order
+from skewbench.tasks.metrics import Metrics
 from skewbench.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = (2, 5)  # unequal parts tell a mean over samples from a mean over batches
@@ -56,16 +56,21 @@ class _Observation:
         self.predictions: class_scores.Predictions | None = None
         self.counted: float = 0  # NaN if the loss hides the targets
         self._mixed: set[model_outputs.Path] = set()  # the paths of outputs that are only a part of a prediction
+        self._compared_as_given: set[model_outputs.Path] = set()
 
-    def gradient(self, path: model_outputs.Path, noise: float) -> Tensor | None:
+    def gradient(
+        self, path: model_outputs.Path, noise: float, level: float = class_scores.EQUAL_SCORE
+    ) -> Tensor | None:
         """Returns the loss's gradient at equal scores in the place of an output, or None if it has none."""
         scores = model_outputs.tensors_of(self.output)[path]
-        equal = class_scores.EqualScores(self._watcher.origin_of(scores), noise)
+        equal = class_scores.EqualScores(self._watcher.origin_of(scores), noise, level)
         try:
             with torch.no_grad():
                 loss, substitute = self._loss_with(equal, path)
             if equal.is_mixed and not noise:
                 self._mixed.add(path)
+            if equal.is_compared_as_given:
+                self._compared_as_given.add(path)
             (gradient,) = torch.autograd.grad(loss, equal.leaf)
             in_order_of_leaf = torch.empty_like(equal.leaf).copy_(gradient)
             return in_order_of_leaf.as_strided(substitute.shape, substitute.stride())
@@ -87,11 +92,28 @@ class _Observation:
         scores = model_outputs.tensors_of(self.output).get(place.path)
         gradient = self.gradient(place.path, 0) if scores is not None and scores.dim() > place.axis else None
         if gradient is not None and place.path not in self._mixed:
-            self.predictions = class_scores.read_gradient(scores, gradient, place.axis, self.targets)
+            found = class_scores.read_gradient(scores, gradient, place.axis, self.targets)
+            if found and (found.are_classes_alike or place.path in self._compared_as_given):
+                self.predictions = found
         if self.predictions is None:
             return self.is_empty or self.loss == 0
         self.counted = len(self.predictions.target)
         return True
+
+    def rewards_low_scores(self, place: class_scores.Place) -> bool:
+        """Returns whether the loss wants a negative score of the target to fall, as it does if it squares scores."""
+        if self.predictions is None or not (self.predictions.scores < 0).any():
+            return False
+        above, below = self.gradient(place.path, 0), self.gradient(place.path, 0, -class_scores.EQUAL_SCORE)
+        if above is None or below is None:
+            return False
+        of_target = below.gather(place.axis, above.argmin(place.axis, keepdim=True)).flatten()
+        return bool((of_target[self.predictions.is_counted] > 0).all())
+
+    @property
+    def for_metrics(self) -> dict[str, object]:
+        """The arguments of a metric."""
+        return {"output": model_outputs.unwrap(self.output), "target": self.target}
 
     def scores_see_target(self, place: class_scores.Place) -> bool:
         """Returns whether a sample's scores change with its one target, as under ArcFace's margin."""
@@ -188,7 +210,7 @@ class Scorer:
         whole = self._observe(loader(probes[0] + probes[1]))
         if "accuracy" not in task.metrics:
             self._place = class_scores.find_place(whole.output, whole.targets, whole.gradient)
-        if self._place and not whole.read_scores(self._place):
+        if self._place and (not whole.read_scores(self._place) or whole.rewards_low_scores(self._place)):
             self._place = None
         if self._place and whole.scores_see_target(self._place):
             self._place = None
@@ -199,19 +221,35 @@ class Scorer:
             )
         parts = [self._observe(loader(indices)) for indices in probes]
         self._choose_weights(whole, parts)
-        if whole.counted > sum(part.counted for part in parts):
+        if self._place and whole.counted > sum(part.counted for part in parts):
             self.notes.append(
                 "the loss counts more targets in one batch than in its parts, so the accuracy depends on eval_batch "
                 "(let collate= pad the targets with a value that the loss ignores, such as -100)"
             )
         self.has_accuracy = self._place is not None or "accuracy" in task.metrics
         self.adds_up = not task.metrics and (self._rule != "divisors" or len(self._divided) == 1)
+        self._by_sample = set.intersection(*(_with_row_for_each_sample(seen) for seen in (whole, *parts)))
+        indices = probes[0] + probes[1]
+        self._probe, self._reversed_probe = loader(indices), loader(indices[::-1])
         self._reset()
-        if self._metrics.has_functions and len(task.test) > task.eval_batch:
-            counts = [part.count for part in parts]
-            outputs = [model_outputs.unwrap(part.output) for part in parts]
-            check_order("output", model_outputs.unwrap(whole.output), outputs, counts)
-            check_order("target", whole.target, [part.target for part in parts], counts)
+
+    def _joinable(self, seen: _Observation) -> set[model_outputs.Path]:
+        """Returns the paths of the tensors in `for_metrics` that hold one sample after another.
+
+        The shape [samples * length, classes] does not tell. Such a tensor must follow when the samples are reversed.
+        That is tried in each evaluation, because an untrained model may give all samples the same scores.
+        """
+        joinable = set(self._by_sample)
+        if all(
+            path in joinable or each.dim() == 0 for path, each in model_outputs.tensors_of(seen.for_metrics).items()
+        ):
+            return joinable
+        forwards = model_outputs.tensors_of(_clone(self._observe(self._probe).for_metrics))
+        backwards = model_outputs.tensors_of(self._observe(self._reversed_probe).for_metrics)
+        for path in forwards.keys() & backwards.keys():
+            if _are_reversed(forwards[path], backwards[path], sum(PROBE_SAMPLES)):
+                joinable.add(path)
+        return joinable
 
     def _samples_with_targets(self, loader: Callable[..., Loader], count: int) -> list[int]:
         """Draws test samples until the loss counts one of their targets."""
@@ -284,8 +322,9 @@ class Scorer:
             self._class_sizes.update(seen.predictions.target.tolist())
         elif "accuracy" in self._task.metrics and isinstance(seen.target, Tensor) and _is_one_class_each(seen.target):
             self._class_sizes.update(seen.target.tolist())
-        output = model_outputs.unwrap(seen.output)
-        self._metrics.add(output, seen.target, seen.count)
+        self._metrics.add(**seen.for_metrics, count=seen.count)
+        if self._metrics.kept_batches == 2:
+            self._metrics.joinable = self._joinable(seen)
 
     def finish(self) -> tuple[float, ...]:
         """Ends an evaluation. Returns the fields of Evaluation in bench/train/step/task.h, in their order."""
@@ -302,6 +341,20 @@ class Scorer:
             self.class_counts = [(label, size, self._class_hits[label]) for label, size in self._class_sizes.items()]
         self._reset()
         return loss_sum, top1, top5, loss_weight, targets, *values.values()
+
+
+def _with_row_for_each_sample(seen: _Observation) -> set[model_outputs.Path]:
+    tensors = model_outputs.tensors_of(seen.for_metrics)
+    return {path for path, tensor in tensors.items() if tensor.shape[:1] == (seen.count,)}
+
+
+def _are_reversed(a: Tensor, b: Tensor, count: int) -> bool:
+    """Returns whether the first axis of `b` has the `count` equal blocks of that of `a`, in reverse order."""
+    if a.shape != b.shape or a.dim() == 0 or a.numel() == 0 or len(a) % count != 0:
+        return False
+    a, b = a.double().reshape(count, -1), b.double().reshape(count, -1)
+    rounding = 1e-3 * a.nan_to_num(0, 0, 0).abs().median().item()
+    return torch.allclose(a.flip(0), b, rtol=1e-3, atol=rounding, equal_nan=True)
 
 
 def _is_one_class_each(target: Tensor) -> bool:
