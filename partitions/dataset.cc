@@ -86,7 +86,8 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
   Split& train = dataset.train;
   REQUIRE(count >= 1 && count < train.count, "cannot hold out {} of the {} training samples of {}", count, train.count,
           dataset.name);
-  const std::vector<int64_t> held = balanced_subset(train.labels, dataset.classes, count, seed);
+  const std::vector<int64_t> held =
+      stratified_subset(train.labels, dataset.classes, count, seed, /*leaves_each_class=*/true);
   const auto label = [&](int64_t i) { return train.labels[static_cast<std::size_t>(i)]; };
   const SampleShape from = dataset.train_shape();
   const int64_t height = dataset.shape.dims[0], row = dataset.shape.bytes() / height,

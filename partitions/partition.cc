@@ -285,18 +285,63 @@ double mean_skew(const Histogram& histogram) {
   return std::accumulate(distances.begin(), distances.end(), 0.0) / static_cast<double>(distances.size());
 }
 
-std::vector<int64_t> balanced_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed) {
+namespace {
+
+/// Divides `count` in proportion to the sizes of the classes. Each share is rounded up or down.
+std::vector<int64_t> proportional_shares(const std::vector<int64_t>& sizes, int64_t count, uint64_t seed) {
+  std::vector<int64_t> shares(sizes.size());
+  const auto [smallest, largest] = std::ranges::minmax(sizes);
+  const bool is_balanced = smallest > 1 && largest - smallest <= 1 && count <= smallest * std::ssize(sizes);
+  if (is_balanced) {
+    for (int64_t k = 0; k < count; ++k) ++shares[static_cast<std::size_t>(k) % shares.size()];
+    return shares;
+  }
+  // Systematic sampling: many small classes together get their share too.
+  const int64_t total = std::accumulate(sizes.begin(), sizes.end(), int64_t{0});
+  Random random(seed, 0, 1, Purpose::evaluation_subset);
+  auto carried = static_cast<int64_t>(random.below(static_cast<uint64_t>(total)));
+  for (std::size_t c = 0; c < sizes.size(); ++c) {
+    carried += sizes[c] * count;
+    shares[c] = carried / total;
+    carried %= total;
+  }
+  return shares;
+}
+
+/// Where a share is a whole class, one of its samples is taken from the class with the most left instead.
+void leave_one_of_each(const std::vector<int64_t>& sizes, std::vector<int64_t>& shares) {
+  for (std::size_t c = 0; c < sizes.size(); ++c) {
+    if (shares[c] < sizes[c]) continue;
+    std::size_t fullest = 0;
+    for (std::size_t other = 0; other < sizes.size(); ++other)
+      if (sizes[other] - shares[other] > sizes[fullest] - shares[fullest]) fullest = other;
+    --shares[c];
+    ++shares[fullest];
+  }
+}
+
+}  // namespace
+
+std::vector<int64_t> stratified_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed,
+                                       bool leaves_each_class) {
   REQUIRE(count >= 1 && count <= std::ssize(labels), "a subset of {} samples cannot be chosen from {}", count,
           labels.size());
   check_labels(labels, classes);
   const auto order = permutation(std::ssize(labels), Random(seed, 0, 0, Purpose::evaluation_subset));
-  const auto buckets = bucket_by_class(order, labels, classes);
-  std::vector<int64_t> chosen;
-  for (std::size_t round = 0; std::ssize(chosen) < count; ++round) {  // take one from each class that has any left
-    for (const auto& bucket : buckets) {
-      if (round < bucket.size() && std::ssize(chosen) < count) chosen.push_back(bucket[round]);
-    }
+  auto buckets = bucket_by_class(order, labels, classes);
+  std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });
+  std::vector<int64_t> sizes;
+  for (const auto& bucket : buckets) sizes.push_back(std::ssize(bucket));
+  std::vector<int64_t> shares = proportional_shares(sizes, count, seed);
+  if (leaves_each_class) {
+    REQUIRE(std::ssize(labels) - count >= std::ssize(sizes),
+            "holding out {} of {} samples would leave some of their {} classes without one", count, labels.size(),
+            sizes.size());
+    leave_one_of_each(sizes, shares);
   }
+  std::vector<int64_t> chosen;
+  for (std::size_t c = 0; c < buckets.size(); ++c)
+    chosen.insert(chosen.end(), buckets[c].begin(), buckets[c].begin() + shares[c]);
   std::sort(chosen.begin(), chosen.end());
   return chosen;
 }

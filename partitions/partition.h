@@ -54,8 +54,10 @@ std::vector<double> skew_per_worker(const Histogram& histogram);
 /// Returns the mean of skew_per_worker().
 double mean_skew(const Histogram& histogram);
 
-/// Returns `count` ascending indices whose class counts differ by at most one, unless a class has too few samples.
+/// Returns `count` ascending indices in which the classes have the proportions of `labels`.
 /// The choice is keyed by (seed, evaluation_subset). Throws unless 1 <= count <= labels.size().
-std::vector<int64_t> balanced_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed);
+/// With `leaves_each_class`, no class is taken whole, and it throws if `count` does not allow that.
+std::vector<int64_t> stratified_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed,
+                                       bool leaves_each_class = false);
 
 }  // namespace skewbench::partitions

@@ -371,24 +371,37 @@ TEST(BadInput, IsRejectedWithAMessage) {
   EXPECT_NE(refusal([&] { make_partition("iid", std::vector<int32_t>{}, 10, 1, 1); }), "");
 }
 
-TEST(BalancedSubset, BalancesTheClasses) {
+TEST(StratifiedSubset, KeepsBalancedClassesBalanced) {
   const auto labels = make_labels(10000, 10);
-  const auto subset = balanced_subset(labels, 10, 2003, 1);
+  const auto subset = stratified_subset(labels, 10, 2003, 1);
   ASSERT_EQ(std::ssize(subset), 2003);
   EXPECT_TRUE(std::ranges::is_sorted(subset));
   EXPECT_EQ(std::ranges::adjacent_find(subset), subset.end());
   const Histogram histogram = class_histogram({subset}, labels, 10);
   for (const int64_t count : histogram[0]) EXPECT_TRUE(count == 200 || count == 201) << count;
-  EXPECT_EQ(subset, balanced_subset(labels, 10, 2003, 1));
-  EXPECT_NE(subset, balanced_subset(labels, 10, 2003, 2));
+  EXPECT_EQ(subset, stratified_subset(labels, 10, 2003, 1));
+  EXPECT_NE(subset, stratified_subset(labels, 10, 2003, 2));
 }
 
-TEST(BalancedSubset, CompensatesForSmallClasses) {
+TEST(StratifiedSubset, KeepsTheShareOfARareClassAndOfALongTail) {
+  std::vector<int32_t> labels(1000, 0);
+  std::fill_n(labels.begin(), 50, 1);
+  std::iota(labels.begin() + 800, labels.end(), 2);
+  const auto counts = class_histogram({stratified_subset(labels, 202, 100, 1)}, labels, 202)[0];
+  EXPECT_EQ(counts[0], 75);
+  EXPECT_EQ(counts[1], 5);
+  EXPECT_EQ(std::count(counts.begin() + 102, counts.end(), 1), 10);
+}
+
+TEST(StratifiedSubset, CanLeaveASampleOfEachClass) {
   const std::vector<int32_t> labels = {0, 0, 0, 0, 0, 0, 1, 2, 2, 2};
-  EXPECT_EQ(class_histogram({balanced_subset(labels, 3, 7, 1)}, labels, 3)[0], (std::vector<int64_t>{3, 1, 3}));
-  EXPECT_EQ(std::ssize(balanced_subset(labels, 3, 10, 1)), 10);
-  EXPECT_NE(refusal([&] { balanced_subset(labels, 3, 11, 1); }), "");
-  EXPECT_NE(refusal([&] { balanced_subset(labels, 3, 0, 1); }), "");
+  for (uint64_t seed = 0; seed < 10; ++seed)
+    EXPECT_EQ(class_histogram({stratified_subset(labels, 3, 7, seed, true)}, labels, 3)[0],
+              (std::vector<int64_t>{5, 0, 2}));
+  EXPECT_NE(refusal([&] { stratified_subset(labels, 3, 8, 1, true); }), "");
+  EXPECT_EQ(std::ssize(stratified_subset(labels, 3, 10, 1)), 10);
+  EXPECT_NE(refusal([&] { stratified_subset(labels, 3, 11, 1); }), "");
+  EXPECT_NE(refusal([&] { stratified_subset(labels, 3, 0, 1); }), "");
 }
 
 }  // namespace skewbench::partitions::partition_test

@@ -80,10 +80,7 @@ Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int
       evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
       mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()) {
   const int64_t count = std::min(samples, dataset.test.count);
-  subset_.resize(static_cast<std::size_t>(count));  // a task without labels takes the first samples
-  std::iota(subset_.begin(), subset_.end(), int64_t{0});
-  if (classes() > 0)
-    subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
+  subset_ = partitions::stratified_subset(dataset.test.labels, std::max(dataset.classes, 1), count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
   for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);

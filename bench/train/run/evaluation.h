@@ -34,7 +34,7 @@ std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs,
 template <class T>
 class Evaluator {
  public:
-  /// `samples` is the size of the class-balanced test subset. If there are more than `workers` workers, the seed
+  /// `samples` is the size of the stratified test subset. If there are more than `workers` workers, the seed
   /// selects that many. `models` names the state vectors to evaluate. The references must outlive the evaluator.
   Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers,
             const std::string& models = "x");

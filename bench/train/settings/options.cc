@@ -82,7 +82,7 @@ const std::vector<OptionGroup>& case_options() {
          "| 3xtf32 (three tf32 products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1", "Epochs between evaluations. May be a fraction, steps (50steps) or virtual seconds (30s)."},
-        {"eval-samples", "2000", "Size of the class-balanced test subset for intermediate evaluations."},
+        {"eval-samples", "2000", "Size of the stratified test subset for intermediate evaluations."},
         {"eval-full", "1", "Number of evaluations at the end that use the whole test set. May be 0."},
         {"eval-workers", "64", "Maximum number of workers to evaluate. Larger runs evaluate a fixed sample."},
         {"eval-point", "after_mixing",
@@ -93,7 +93,7 @@ const std::vector<OptionGroup>& case_options() {
          "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share "
          "with its mix of labels."},
         {"holdout", "0",
-         "Size of a class-balanced validation set, held out from training and evaluated instead of the test set."},
+         "Size of a stratified validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
       {"Virtual clock",
        {{"sample-time", "0.001",
