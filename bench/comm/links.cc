@@ -45,6 +45,17 @@ std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& host
   return ranks;
 }
 
+/// Returns each rank's site. Hosts such as node3 and node1, in that order, become node3/0 and node1/1.
+std::vector<std::string> site_names(std::vector<std::string> hosts) {
+  const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
+  std::vector<topology::Site> sites;
+  for (const std::vector<int>& of_host : ranks) sites.push_back({hosts[static_cast<std::size_t>(of_host.front())]});
+  if (std::ranges::is_sorted(topology::order_of_sites(sites))) return hosts;
+  for (std::size_t site = 0; site < ranks.size(); ++site)
+    for (const int rank : ranks[site]) hosts[static_cast<std::size_t>(rank)] += fmt::format("/{}", site);
+  return hosts;
+}
+
 }  // namespace
 
 std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string>& hosts) {
@@ -75,13 +86,14 @@ std::string measure_links(const exchange::Communicator& all, const std::vector<s
                            all.handle()));
     for (std::size_t k = 0; k < pairs.size(); ++k) links.push_back({pairs[k], {figures[2 * k], figures[2 * k + 1]}});
   }
-  // A file numbers its sites as they first appear.
+  // The order of the rows is that of the sites, unless their names give another.
   std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
 
+  const std::vector<std::string> sites = site_names(hosts);
   std::string text = "from,to,latency,bandwidth\n";
   for (const auto& [pair, link] : links)
-    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", hosts[static_cast<std::size_t>(pair.first)],
-                        hosts[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
+    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", sites[static_cast<std::size_t>(pair.first)],
+                        sites[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
   return text;
 }
 

@@ -69,6 +69,8 @@ std::string with_file_prefix(const std::string& name);
 Sites read_sites(const std::string& path, int workers);
 /// Returns how many sites such a file names.
 int count_sites(const std::string& path);
+/// Returns the sites in the order of their numbers, if their names differ in nothing else. Otherwise the order stays.
+std::vector<int> order_of_sites(const std::vector<Site>& sites);
 
 /// Returns the text of such a file, in which every worker has a site of its own.
 std::string links_text(const Network& network, int workers);

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <fstream>
 #include <map>
+#include <numeric>
 
 #include "comm/topology/network.h"
 #include "kernels/base/error.h"
@@ -24,7 +25,31 @@ constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8},    {"kbit/s", 1e3 / 8}, {"Mbi
 constexpr const char* kAnySite = "*";
 const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
 
-/// The rows of a file. Sites are numbered in the order in which they first appear.
+/// A site's name, taken apart. Of a name such as "lima/3", only the number counts.
+struct NumberedName {
+  std::string pattern;  // with a # for each number
+  std::vector<double> numbers;
+
+  explicit NumberedName(std::string name) {
+    const std::size_t last_letter = name.find_last_not_of("0123456789");
+    if (last_letter != name.npos && name[last_letter] == '/') name.erase(0, last_letter + 1);
+    bool is_in_number = false;
+    for (const char letter : name) {
+      const bool is_digit = letter >= '0' && letter <= '9';
+      if (!is_digit) {
+        pattern += letter;
+      } else if (is_in_number) {
+        numbers.back() = 10 * numbers.back() + (letter - '0');
+      } else {
+        pattern += '#';
+        numbers.push_back(letter - '0');
+      }
+      is_in_number = is_digit;
+    }
+  }
+};
+
+/// The rows of a file. Here, sites are numbered as they first appear.
 class LinkRows {
  public:
   void add(std::vector<std::string> fields) {
@@ -54,11 +79,14 @@ class LinkRows {
     REQUIRE(!sites_.empty(), "lists no link");
     const int all = site_count(), used = std::min(all, workers);
     Sites network;
-    for (int from = 0; from < used; ++from) {
+    std::vector<int> order = order_of_sites(sites_);
+    order.resize(static_cast<std::size_t>(used));
+    for (const int from : order) {
+      const bool is_shared = std::ssize(network.sites) + all < workers;
       Site& site = network.sites.emplace_back(sites_[static_cast<std::size_t>(from)]);
-      for (int to = 0; to < used; ++to) {
+      for (const int to : order) {
         const Link* link = find_link(from, to);
-        const bool is_needed = from != to || from + all < workers;
+        const bool is_needed = from != to || is_shared;
         REQUIRE(
             link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
             from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all) : "");
@@ -133,6 +161,16 @@ double parse_bandwidth(std::string_view text, std::string_view what) {
   const double bandwidth = parse_quantity(text, what, kLinkSpeeds);
   REQUIRE(bandwidth >= 1, "{} must be at least 1B/s, not {}", what, text);
   return bandwidth;
+}
+
+std::vector<int> order_of_sites(const std::vector<Site>& sites) {
+  std::vector<NumberedName> names;
+  for (const Site& site : sites) names.emplace_back(site.name);
+  std::vector<int> order(sites.size());
+  std::iota(order.begin(), order.end(), 0);
+  if (std::ranges::count(names, names.front().pattern, &NumberedName::pattern) == std::ssize(names))
+    std::ranges::stable_sort(order, {}, [&](int site) { return names[static_cast<std::size_t>(site)].numbers; });
+  return order;
 }
 
 int count_sites(const std::string& path) { return read_link_rows(path).site_count(); }

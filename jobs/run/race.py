@@ -40,6 +40,8 @@ ALONG_A_TOUR = ("ring", "chain")
 TOUR_BYTES = 407_080  # the MLP
 TRIALS = 5  # of a usual search for a learning rate
 PROBE_STEPS = 10
+GRAPH_PROBE_STEPS = 100
+_TAKES_ONLY_MEANS: dict[str, bool] = {}  # by algorithm
 
 
 @dataclass(frozen=True)
@@ -52,6 +54,11 @@ class Network:
     def of(self, options: dict) -> str:
         """Returns the one for a case with these options."""
         return self.toured if options["topology"] in ALONG_A_TOUR else self.plain
+
+    def of_case(self, case: Case) -> str:
+        """The same, but an algorithm that only takes exact means sits where all-reduce does, whatever its graph."""
+        network = self.of(case.config)
+        return self.plain if network != self.plain and _only_takes_means(case) else network
 
 
 @dataclass
@@ -69,11 +76,9 @@ class Entry:
 def with_tour(network: str, workers: int, folder: Path) -> Network:
     """Writes the reordered links of a name or file to `folder`. Raises Error if the network is invalid."""
     order = by_delay.tour(by_delay.delays(network, workers, TOUR_BYTES))
-    header, *rows = programs.output("topology", "--network", network, "--workers", workers, "--links").splitlines()
-    uplinks = [row for row in rows if row.split(",")[1] == "*"]
-    others = [row for row in rows if row not in uplinks]
-    # Sites are numbered as they first appear.
-    text = "\n".join([header, *(uplinks[worker] for worker in order), *others, ""])
+    links = programs.output("topology", "--network", network, "--workers", workers, "--links")
+    place = {str(worker): position for position, worker in enumerate(order)}
+    text = re.sub(r"/(\d+),", lambda site: f"/{place[site[1]]},", links)  # a site is called NAME/WORKER
     path = folder / f"tour-{file_names.run_id(text)}.csv"
     folder.mkdir(parents=True, exist_ok=True)
     if not path.exists() or path.read_text(encoding="utf-8") != text:
@@ -173,7 +178,7 @@ def _tasks(file: SweepFile, entries: list[Entry], network: Network) -> dict[str,
     cases = [entry.case for entry in entries if entry.counts_on(network)]
     if not cases:
         return {}
-    placed = cases_of(file, [case.options | {"network": network.of(case.config)} for case in cases])
+    placed = cases_of(file, [case.options | {"network": network.of_case(case)} for case in cases])
     for case in placed:
         case.label = f"{race.entrant_name(case.config)}, seed {case.config['seed']}"
     return {case.name: Task(on_network, sweep_cases.RUNS / file.name) for case, on_network in zip(cases, placed)}
@@ -226,6 +231,29 @@ def _probe(case: Case) -> tuple[float, float]:
         totals = read_run(result).rows["seconds_total"]
     training = totals[-1] - totals[0]
     return seconds - training, training / PROBE_STEPS
+
+
+def _only_takes_means(case: Case) -> bool:
+    """Returns whether a user's algorithm sends as much on a chain as on a ring, and so nothing to its neighbours."""
+    algorithm = case.config["algorithm"]
+    if ".py" not in case.options["algorithm"]:
+        return False
+    if algorithm not in _TAKES_ONLY_MEANS:
+        with Waiting("Trying whether the entry uses its graph"):
+            _TAKES_ONLY_MEANS[algorithm] = _payload_on("ring", case) == _payload_on("chain", case) > 0
+    return _TAKES_ONLY_MEANS[algorithm]
+
+
+def _payload_on(topology: str, case: Case) -> float:
+    """Returns the bytes that a worker sends in the first steps, or NaN if the case fails on this graph."""
+    length = f"{min(GRAPH_PROBE_STEPS, _steps(case.config['epochs']))}steps"
+    with tempfile.TemporaryDirectory() as folder:
+        result = Path(folder) / "probe.h5"
+        try:
+            _drive(case, {"topology": topology, "epochs": length, "eval-every": length, "out": result})
+        except Error:
+            return math.nan
+        return read_run(result).payload_per_worker()[-1]
 
 
 def _drive(case: Case, changes: dict) -> str:

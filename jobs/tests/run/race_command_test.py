@@ -1,6 +1,7 @@
 """Tests `skewbench race`: the times of stored runs against real ones, and the training of a guest."""
 
 import csv
+import itertools
 import re
 
 import numpy as np
@@ -148,3 +149,13 @@ def test_the_page_follows_from_the_stored_runs_and_the_clock():
         pytest.skip(str(error))
     (row,) = report.overview(dict(zip(names, races)), "").rows
     assert f"| {' | '.join(row)} |" in PAGE.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("pattern", ["{}", "node{}.rack1", "site{0}x{0}/{0}"])
+def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
+    names = [pattern.format(number) for number in range(12)]
+    rows = [f"{a},{b},1ms,1GB/s" for a, b in itertools.combinations(names, 2)]
+    path = tmp_path / "links.csv"
+    path.write_text("\n".join(["from,to,latency,bandwidth", *sorted(rows)]))
+    links = race.programs.output("topology", "--network", path, "--workers", 12, "--links")
+    assert all(f"\n{name}/{worker},*," in links for worker, name in enumerate(names))

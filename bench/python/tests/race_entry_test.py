@@ -1,0 +1,16 @@
+"""Tests where the race seats the workers of a Python algorithm."""
+
+import pytest
+
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.run import race
+from skewbench.jobs.tests.run.race_command_test import TINY
+
+
+@pytest.mark.parametrize(("message", "seats"), [("w.mean(w.x)", "plain"), ("w.x", "toured")])
+def test_only_messages_to_neighbours_follow_the_tour(tmp_path, message, seats):
+    path = tmp_path / "entry.py"
+    path.write_text(f"def algorithm(w):\n    w.x = w.local_step()\n    yield {message}\n")
+    file = race.entry_list(SweepFile(TINY), "iid", [{"algorithm": str(path)}], {"lr": 0.1}, "nobody")
+    (entry,) = race.unstored(file)
+    assert race.Network("plain", "toured").of_case(entry.case) == seats
