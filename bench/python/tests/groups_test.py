@@ -2,6 +2,7 @@
 
 import h5py
 import numpy as np
+import pandas
 import pytest
 import torch
 from torch import nn
@@ -110,7 +111,8 @@ def test_a_container_of_groups_is_read_by_position_or_refused():
         return TaskRunner(NAMES["task"](None, groups=source)).groups("train")
 
     assert groups(dict(reversed(list(enumerate(TRAIN_WRITERS))))) == groups(TRAIN_WRITERS)
-    for source in (set(range(55)), dict(enumerate(TRAIN_WRITERS, 1))):
+    assert groups(pandas.Series(TRAIN_WRITERS, index=range(0, 110, 2))) == groups(TRAIN_WRITERS)
+    for source in (set(range(55)), dict(enumerate(TRAIN_WRITERS, 1)), pandas.Series(TRAIN_WRITERS)[::-1]):
         with pytest.raises(skewbench.Error, match="pass a list"):
             groups(source)
 

@@ -219,7 +219,9 @@ def _by_position(name: str, source: Iterable, noun: str) -> list:
         return [source[index] for index in range(len(source))]
     if hasattr(source, "keys"):
         keys = list(source.keys())
-        if keys != list(range(len(keys))):
+        positions = list(range(len(keys)))
+        may_be_reordered = keys != positions and set(keys) == set(positions)  # a Series, by index or by position
+        if isinstance(source, Mapping) or may_be_reordered:
             raise Error(f"{problem} whose keys {keys[:3]}... are not the positions 0, 1, 2..., {advice}")
     return as_list(source)
 
