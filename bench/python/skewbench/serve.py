@@ -185,6 +185,9 @@ class TaskServer:
             self._model_writer = saved_model.Writer(os.fsdecode(bytes.fromhex(path)))
         self._model_writer.write(group, self._runner.modules(tensor_at(x, self._size)))
 
+    def _decay_of_statistics(self):
+        return [self._runner.decay_of_statistics(self._size)]
+
     def _class_shares(self):
         return self._runner.class_shares
 

@@ -217,16 +217,17 @@ std::string Trainer<T>::warning_between_averages(int64_t steps) const {
 /// Collective. Empty unless workers that seldom took part are evaluated with running statistics of their own.
 template <class T>
 std::string Trainer<T>::warning_of_young_statistics() {
-  constexpr int64_t kEnoughBatches = 50;  // each keeps 0.9 of a statistic, so 0.5 % of the initial one is left
+  constexpr double kHarmlessShare = 0.005;  // of the initial value; at a momentum of 0.1, it is left after 50 batches
   const bool has_local_statistics = ctx_->exchanged() < ctx_->layout().size() && !settings_.hyper.freeze_statistics;
   if (!ctx_->samples().is_uneven() || !has_local_statistics) return "";
   const std::vector<int64_t> batches = ctx_->collect([&](int i) { return ctx_->updates_so_far(i); });
-  const auto young = std::ranges::count_if(batches, [](int64_t count) { return count < kEnoughBatches; });
+  const auto enough = static_cast<int64_t>(std::log(kHarmlessShare) / std::log(ctx_->task().decay_of_statistics()));
+  const auto young = std::ranges::count_if(batches, [&](int64_t count) { return count < enough; });
   if (young == 0) return "";
   return fmt::format(
       "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use "
       "--running-stats mixed",
-      young, settings_.workers, kEnoughBatches);
+      young, settings_.workers, enough);
 }
 
 template <class T>

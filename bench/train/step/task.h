@@ -92,6 +92,9 @@ class Task {
   /// Returns why evaluate() cannot take that many samples. Empty if it can.
   virtual std::string why_no_evaluation_of(int64_t /*samples*/) const { return ""; }
 
+  /// Returns the share of its old value that the slowest running statistic keeps in a batch.
+  virtual double decay_of_statistics() const { return 1 - sgd::Options{}.statistic_momentum; }
+
   /// Returns the minimum of the mean test loss, or NaN if it is unknown.
   virtual double lowest_loss() const { return std::numeric_limits<double>::quiet_NaN(); }
 

@@ -181,6 +181,11 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   return sums;
 }
 
+double PythonTask::decay_of_statistics() const {
+  std::istringstream reply = call("decay_of_statistics");
+  return next_number(reply);
+}
+
 /// The labels of a task may be anything to split by.
 /// They count as classes only if they are the targets that the loss has counted.
 void PythonTask::add_hits_by_class(const Batch& samples) {

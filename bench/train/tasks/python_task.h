@@ -40,6 +40,7 @@ class PythonTask : public Task<float> {
   bool evaluations_add_up() const override { return evaluations_add_up_; }
   std::string why_no_batch_of_one() const override { return why_not_train_one_; }
   std::string why_no_evaluation_of(int64_t samples) const override { return samples == 1 ? why_not_evaluate_one_ : ""; }
+  double decay_of_statistics() const override;
   Memory memory() const override { return memory_; }
   void use_memory(Memory memory) override { memory_ = memory; }
   void initial_parameters(uint64_t seed, float* parameters) const override;

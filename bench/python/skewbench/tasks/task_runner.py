@@ -19,13 +19,14 @@ from torch.overrides import TorchFunctionMode
 
 from skewbench import Error
 from skewbench.tasks import batches, loss_terms, model_outputs
-from skewbench.tasks.flat_module import FlatModule, Replay
+from skewbench.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Replay
 from skewbench.tasks.model_inputs import ModelCaller
 from skewbench.tasks.module_state import Modes
 from skewbench.tasks.scorer import ForwardPass, Loader, Scorer
 from skewbench.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
+SLOWEST_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
 
 
 @dataclass
@@ -296,6 +297,25 @@ class TaskRunner:
         if math.isnan(loss.item()) and self._excuse_empty_mean(x, batch, out, key):
             return None
         return loss.item()
+
+    def decay_of_statistics(self, size: int) -> float:
+        """Returns the share of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+
+        A moving average that sees one batch again and again moves less each time, by that factor. `size` is the
+        length of a vector.
+        """
+        x, of_batch = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
+        self.initial_parameters(x)
+        statistics = slice(self._parameter_range.stop, None)
+        batch = self.batch("train", [i * len(self._task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
+        moves = []
+        for _ in range(3):
+            self.gradient(x, batch, of_batch, self._probe_key)
+            moves.append(STATISTIC_MOMENTUM * (of_batch - x)[statistics])
+            x[statistics] += moves[-1]
+        first, second = moves[1] / moves[0], moves[2] / moves[1]
+        is_average = (second < SLOWEST_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
+        return max([1 - STATISTIC_MOMENTUM, *second[is_average].tolist()])
 
     def _excuse_empty_mean(
         self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
