@@ -133,8 +133,10 @@ struct HostKernel {
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter,
                           float* dbias);
   bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
-  double error = 4;             ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
-  double saving = 1;            ///< the direct algorithm's products divided by this version's
+  /// The bound for distinct samples, in epsilons of the sum of magnitudes. Above 4, small integers are not exact.
+  /// conv2d_winograd_wide.cc says how it applies to Winograd's filter gradient, and to repeated samples.
+  double error = 4;
+  double saving = 1;  ///< the direct algorithm's products divided by this version's
   /// Computes dx [n,h,w,c] from dy and the KRSC filter.
   /// If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;

@@ -289,6 +289,26 @@ TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   }
 }
 
+TEST(Conv2dHostUse, WideFilterGradientOfRepeatedSamplesIsWithinItsBound) {
+  constexpr int64_t kCopies = 128;  // a power of two, so that the mean over them is exact
+  for (const auto& [kernel, side] : {std::pair{&winograd_wide_2x2, 2}, {&winograd_wide_4x4, 4}}) {
+    const Problem problem{side, side, 128, 128, 3, 3, 1, 1};
+    const Inputs one{normals<float>(problem.x_size(1), 0), normals<float>(problem.filter_size(), 1),
+                     normals<float>(problem.k, 2), normals<float>(problem.y_size(1), 3)};
+    AlignedVector<float> x, dy;
+    for (int64_t copy = 0; copy < kCopies; ++copy) {
+      x.insert(x.end(), one.x.begin(), one.x.end());
+      for (const float slope : one.dy) dy.push_back(slope / kCopies);
+    }
+    Guarded<float> got(problem.filter_size());
+    kernel->backward_filter(problem, kCopies, x.data(), dy.data(), got.data(), nullptr);
+    const Outputs want = reference_outputs(problem, 1, one);
+    Outputs magnitude = reference_outputs(problem, 1, {magnitudes(one.x), one.filter, one.bias, magnitudes(one.dy)});
+    share_among_taps(problem, magnitude.dfilter.data());
+    EXPECT_TRUE(within(got.span(), want.dfilter.span(), magnitude.dfilter.span(), kernel->error * (1 + kCopies / 4)));
+  }
+}
+
 // Without bias, with ReLU.
 TEST_P(Conv2dHost, ReluAndNoBias) {
   const auto& [n, problem] = GetParam();

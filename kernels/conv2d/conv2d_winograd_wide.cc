@@ -6,8 +6,8 @@
 // each of which is used while it is in the cache.
 //
 // Numerics: as in conv2d_winograd.cc, but the filter gradient sums all patches in one chain. Deterministic.
-// Where samples repeat, that chain's errors add up and can exceed kError:
-// copies of three samples gave 81 and 25 epsilons, not 64 and 4.
+// Its error is relative to the largest sum of magnitudes among the nine taps, because all come from the same sums.
+// The errors of equal patches do not cancel. So with m copies of each patch, the bound is kError (1 + m / 4).
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>
