@@ -23,6 +23,8 @@ namespace skewbench::train {
 
 /// Data injection, a remedy for workers that see few classes. In each step, ceil(sharers n) random workers send the
 /// first ceil(shared b_i) samples of their batch to all others, at 8 bits per pixel and with labels.
+/// As published, such a sample counts n times in the mean gradient. With count=once, which is ours, it counts like any
+/// other, and so only changes the statistics of batch norm.
 template <class T>
 class Injection {
  public:
@@ -44,9 +46,11 @@ class Injection {
         ctx_.workers(), Random(ctx_.hyper().seed, 0, static_cast<uint32_t>(ctx_.step()), Purpose::injection));
     order.resize(static_cast<std::size_t>(std::ceil(sharers_ * ctx_.workers())));
     sent_.clear();
+    std::vector<int64_t> shared_counts;
     for (int i = ctx_.first(); i < ctx_.last(); ++i) {
       Batch part = own[index(i)];
       part.count = std::ranges::count(order, i) * std::llround(std::ceil(shared_ * static_cast<double>(part.count)));
+      shared_counts.push_back(part.count);
       sent_.push_back(messages_.encode(part));
       *bytes(i) += static_cast<double>((ctx_.workers() - 1) * std::ssize(sent_.back()));
     }
@@ -63,6 +67,7 @@ class Injection {
         const exchange::Slice slice = ctx_.exchange().received(channel_, j, i);
         messages_.decode({slice.template as<std::byte>(), static_cast<std::size_t>(slice.count)}, all);
       }
+      if (counts_once_) weigh(own[index(i)].count, shared_counts[index(i)], all);
       batches.push_back(all.batch());
       batches.back().worker = i;
       batches.back().before = own[index(i)].before;
@@ -71,11 +76,19 @@ class Injection {
   }
 
  private:
+  /// Gives 1/n to the first `shared` of the `own` samples, and to those received. The mean is over the own ones.
+  void weigh(int64_t own, int64_t shared, Samples& all) const {
+    const double whole = static_cast<double>(all.labels.size()) / static_cast<double>(own);
+    all.weights.assign(all.labels.size(), static_cast<float>(whole / ctx_.workers()));
+    std::fill(all.weights.begin() + shared, all.weights.begin() + own, static_cast<float>(whole));
+  }
+
   std::size_t index(int worker) const { return static_cast<std::size_t>(worker - ctx_.first()); }
   double* bytes(int worker) const { return ctx_.state().template worker<double>(bytes_, worker).data(); }
 
   Context<T>& ctx_;
   double sharers_, shared_;
+  const bool counts_once_ = ctx_.parameters().word("count") == "once";
   SampleMessages messages_;
   int channel_, bytes_;                       // handles
   std::vector<std::vector<std::byte>> sent_;  // the last round's messages, which local receivers read in place
@@ -205,17 +218,17 @@ const Registered<Scadles> scadles{
      .paper = "https://arxiv.org/abs/2301.08897",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters = {{"batch", "second", "second | arrived",
-                     "one second of the stream (published), or all buffered samples; 8 to 1024"},
-                    {"cap", "1", "(0, inf)",
-                     "limit on scaling the learning rate with the total batch size; published: none"},
-                    {"buffer", "kept", "kept | truncated",
-                     "keep or drop the samples that are left after drawing a batch"},
-                    {"sharers", "0", "[0, 1]", "fraction of the workers that send samples to all others"},
-                    {"shared", "0.5", "[0, 1]", "fraction of its batch that such a worker sends"},
-                    {"delta", "0", "[0, 1]", "error up to which gradients are sparsified; 0: never; published: 0.3"},
-                    {"share", "0.1", "(0, 1]", "fraction of each tensor's coordinates that a sparse step sends"},
-                    {"form", "paper", "paper | code", "definition of that error; code also adds error feedback"}},
+     .parameters =
+         {{"batch", "second", "second | arrived",
+           "one second of the stream (published), or all buffered samples; 8 to 1024"},
+          {"cap", "1", "(0, inf)", "limit on scaling the learning rate with the total batch size; published: none"},
+          {"buffer", "kept", "kept | truncated", "keep or drop the samples that are left after drawing a batch"},
+          {"sharers", "0", "[0, 1]", "fraction of the workers that send samples to all others"},
+          {"shared", "0.5", "[0, 1]", "fraction of its batch that such a worker sends"},
+          {"count", "each", "each | once", "a shared sample counts on each worker (published), or once in all"},
+          {"delta", "0", "[0, 1]", "error up to which gradients are sparsified; 0: never; published: 0.3"},
+          {"share", "0.1", "(0, 1]", "fraction of each tensor's coordinates that a sparse step sends"},
+          {"form", "paper", "paper | code", "definition of that error; code also adds error feedback"}},
      .has_own_weights = true,
      .uses_all_reduce = true,
      .shares_samples = "sharers"}};
