@@ -1,24 +1,27 @@
 // Workers send quantised samples instead of gradients. A parameter server, worker 0 of a star, computes all gradients:
 //   q_i = the worker's batch b_i at `bits` bits per value                     uplink, with the labels
-//   g   = 1/n sum_i grad f(x; q_i)                                            on worker 0
-//   x   = sgd_step(x, g)                                                      broadcast uncompressed
+//   g   = 1/n sum_i grad f(x; q_i)                                            on worker 0, which augments q_i
+//   x   = sgd_step(x, g)
 // --codec C: workers also compute and send C(grad f(x; b_i) - grad f(x; q_i)), whose mean is added to g.
 // select s < 1: a sample with loss l in a batch with mean loss m is sent with probability
 // p = min(1, s (1 + l/m) / 2) and weight 1/p.
 // cache=on: worker 0 caches the samples, and a repeated sample is sent as its index.
+// Only --codec and select need x on the workers, and only then is it broadcast in each step. Otherwise the workers are
+// evaluated with the server's model, which costs no bytes.
 //
 // Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv 2012.07913.
 // ONLY THE ABSTRACT WAS AVAILABLE. It describes quantised samples, an optional compressed gradient correction
 // and importance sampling. The levels (sample_messages.h), probabilities, protocol and cache are ours,
 // so this reproduces none of the paper's numbers.
 //
-// Worker 0 computes the running statistics as means over the workers' quantised batches, and always broadcasts them
-// with the model. Importance sampling would bias them, so it requires a network without running statistics.
+// Worker 0 computes the running statistics as means over the workers' quantised batches.
+// Importance sampling would bias them, so it requires a network without running statistics.
 #include <numeric>
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/parameter_server.h"
 #include "bench/train/algorithms/sample_messages.h"
+#include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/random.h"
 
 namespace skewbench::train {
@@ -31,18 +34,23 @@ struct DataQuantization : Algorithm {
     REQUIRE(share == 1 || ctx.task().why_no_batch_of_one().empty(),
             "data_quantization:select={} makes batches of one sample, where {}; use --norm group or none", share,
             ctx.task().why_no_batch_of_one());
-    REQUIRE(!has_cache || !ctx.feed().changes_samples(),
-            "data_quantization:cache=on needs unmodified samples, so it excludes --augment, feature skew and cropped "
-            "images");
+    REQUIRE(!has_cache || !ctx.feed().has_feature_skew(),
+            "data_quantization:cache=on needs the samples of the dataset, which a feature skew changes");
+    if (!workers_need_model) ctx.complete_models = [this] { show_server_model(); };
   }
   Context<T>& ctx;
   const partitions::Dataset& data = ctx.feed().dataset();
   const double share = ctx.parameters().number("select");
   const bool has_cache = ctx.parameters().word("cache") == "on", sends_difference = !ctx.hyper().codec.is_none();
-  SampleMessages samples{data.shape, data.classes, ctx.parameters().count("bits"), share < 1,
+  const bool workers_need_model = sends_difference || share < 1;
+  const int64_t original_bytes = data.train_shape().bytes();
+  SampleMessages samples{data.train_shape(), data.classes, ctx.parameters().count("bits"), share < 1,
                          has_cache ? &data.train : nullptr};
   LocalStep<T> local{ctx};
   ParameterServer<T> server{ctx};
+  exchange::Meter uncounted;
+  all_reduce::AllReduce<T> broadcast{ctx.exchange().transport(), ctx.exchange().placement(), uncounted,
+                                     ctx.layout().size()};
   Vectors<T> difference = ctx.vectors("difference", Keep::scratch), sum = ctx.vectors("sum", Keep::scratch);
   const int sent =
       ctx.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
@@ -55,14 +63,14 @@ struct DataQuantization : Algorithm {
 
   void step() override {
     ctx.for_each_worker([&](int i) {
-      const Batch& batch = ctx.draw(i);
+      const Batch& batch = ctx.feed().draw_originals(i, ctx.hyper().batch);
       std::vector<std::byte>& message = messages[static_cast<std::size_t>(i - ctx.first())];
       message =
           samples.encode(share < 1 ? chosen(i, batch).batch() : batch, ctx.state().template worker<int32_t>(sent, i));
       ctx.exchange().post(up, i, {message.data(), i == 0 ? 0 : std::ssize(message)});
       if (!sends_difference) return;
-      ctx.loss_and_gradient(i, ctx.x(i), batch, difference(i));
-      gradient_of(i, i, message, ctx.gradient());
+      gradient_of(i, i, copy_of(batch), difference(i));
+      gradient_of(i, i, decoded(message), ctx.gradient());
       ctx.combine_with_mixed_statistics({{1, difference(i)}, {-1, ctx.gradient()}}, difference(i));
     });
     ctx.exchange().run(/*phase=*/0, {up});
@@ -72,33 +80,55 @@ struct DataQuantization : Algorithm {
     for (int j = 0; server.is_here() && j < ctx.workers(); ++j) {
       const exchange::Slice message =
           j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : ctx.exchange().received(up, j, 0);
-      ctx.record_loss(
-          0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, ctx.gradient()));
+      Samples received = decoded({message.as<std::byte>(), static_cast<std::size_t>(message.count)});
+      ctx.record_loss(0, gradient_of(0, j, std::move(received), ctx.gradient()));
       ctx.combine_with_all_statistics({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient);
     }
     if (server.is_here()) local.update(0, gradient, ctx.x(0));
-    server.broadcast(ctx.layout().size());
+    if (workers_need_model) server.broadcast(ctx.layout().size());
   }
 
-  /// Loss and gradient on the samples of a message that `sender` wrote, computed by `worker`.
-  double gradient_of(int worker, int sender, std::span<const std::byte> message, T* gradient) {
+  void show_server_model() {
+    const T* model = broadcast.combine_among({0}, {1.0}, ctx.x);
+    ctx.for_each_worker([&](int i) { ctx.copy(model, ctx.x(i)); });
+  }
+
+  Samples decoded(std::span<const std::byte> message) const {
     Samples received;
     samples.decode(message, received);
-    Batch batch = received.batch();
+    return received;
+  }
+
+  Samples copy_of(const Batch& originals) const {
+    Samples copy;
+    copy.values.assign(originals.samples, originals.samples + originals.count * original_bytes);
+    copy.labels.assign(originals.labels, originals.labels + originals.count);
+    return copy;
+  }
+
+  /// Loss and gradient on samples of `sender`, computed by `worker`. Every worker augments them alike.
+  double gradient_of(int worker, int sender, Samples of_sender, T* gradient) {
+    if (of_sender.labels.empty()) {
+      ctx.zero(gradient, ctx.layout().size());
+      return 0;
+    }
+    ctx.feed().augment(sender, ctx.step(), of_sender.values);
+    Batch batch = of_sender.batch();
     batch.worker = sender;
     batch.before = ctx.step() * ctx.hyper().batch;
-    if (batch.count > 0) return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
-    ctx.zero(gradient, ctx.layout().size());
-    return 0;
+    return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
   }
 
   /// Samples a batch by importance. The weights make the mean over the selection an unbiased
   /// estimate of the batch mean.
   Samples chosen(int worker, const Batch& batch) {
+    Samples seen = copy_of(batch);
+    ctx.feed().augment(worker, ctx.step(), seen.values);
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)
       loss.push_back(
-          ctx.evaluate(worker, ctx.x(worker), {1, batch.samples + k * data.shape.bytes(), batch.labels + k}).loss_sum);
+          ctx.evaluate(worker, ctx.x(worker), {1, seen.values.data() + k * data.shape.bytes(), batch.labels + k})
+              .loss_sum);
     const double mean = std::accumulate(loss.begin(), loss.end(), 0.0) / static_cast<double>(batch.count);
     Random random(ctx.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx.step()),
                   Purpose::importance);
@@ -107,8 +137,8 @@ struct DataQuantization : Algorithm {
       const double probability =
           std::min(1.0, share * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);
       if (random.uniform() >= probability) continue;
-      some.values.insert(some.values.end(), batch.samples + k * data.shape.bytes(),
-                         batch.samples + (k + 1) * data.shape.bytes());
+      some.values.insert(some.values.end(), batch.samples + k * original_bytes,
+                         batch.samples + (k + 1) * original_bytes);
       some.labels.push_back(batch.labels[k]);
       some.numbers.push_back(batch.numbers[k]);
       some.weights.push_back(static_cast<float>(1 / probability / static_cast<double>(batch.count)));
@@ -120,7 +150,7 @@ struct DataQuantization : Algorithm {
 
 const Registered<DataQuantization> data_quantization{
     {.name = "data_quantization",
-     .sentence = "workers send quantised samples to a server, which broadcasts its model (from the abstract of Hanna "
+     .sentence = "workers send quantised samples to a server, which trains on them (from the abstract of Hanna "
                  "et al. 2020)",
      .paper = "https://arxiv.org/abs/2012.07913",
      .runs_on = star,

@@ -108,7 +108,7 @@ template <class T>
 void ResultWriter<T>::append_trajectory() {
   Context<T>& ctx = run_.ctx;
   const exchange::Placement& placement = ctx.exchange().placement();
-  if (ctx.samples().is_uneven()) ctx.complete_models();
+  ctx.complete_models();
   std::vector<double> local;
   std::vector<T> x(static_cast<std::size_t>(ctx.task().layout().size()));
   for (int i = placement.first(); i < placement.last(); ++i) {

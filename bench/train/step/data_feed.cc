@@ -1,5 +1,7 @@
 #include "bench/train/step/data_feed.h"
 
+#include <numeric>
+
 #include "kernels/augment/augment.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
@@ -28,6 +30,22 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
 }
 
 const Batch& DataFeed::draw(int worker, int64_t count) {
+  draw_originals(worker, count);
+  Feed& feed = feeds_[static_cast<std::size_t>(worker - state_.first())];
+  feed.changes = change(worker, augmentation_, task_changes_images_, feed.samples);
+  feed.batch.samples = feed.samples.data();
+  feed.batch.changes = feed.changes.empty() ? nullptr : feed.changes.data();
+  return feed.batch;
+}
+
+void DataFeed::augment(int worker, int64_t step, AlignedVector<std::byte>& samples) {
+  indices_.resize(samples.size() / static_cast<std::size_t>(dataset_.train_shape().bytes()));
+  std::iota(indices_.begin(), indices_.end(), int64_t{0});
+  passes_.assign(indices_.size(), step);
+  change(worker, augmentation_, /*is_left_to_task=*/false, samples);
+}
+
+const Batch& DataFeed::draw_originals(int worker, int64_t count) {
   if (streams_) streams_->take(worker, count);
   Feed& feed = feeds_[static_cast<std::size_t>(worker - state_.first())];
   const std::span<int64_t> place = state_.worker<int64_t>(place_, worker);
@@ -40,16 +58,13 @@ const Batch& DataFeed::draw(int worker, int64_t count) {
   place[0] = feed.sampler.pass();
   place[1] = feed.sampler.position();
   copy_samples(worker, feed);
-  feed.changes = change(worker, augmentation_, task_changes_images_, feed);
-  feed.batch = {count,
-                feed.samples.data(),
-                feed.labels.data(),
-                nullptr,
-                feed.changes.empty() ? nullptr : feed.changes.data(),
-                worker,
-                before,
-                feed.numbers.data(),
-                images_};
+  feed.batch = {.count = count,
+                .samples = feed.samples.data(),
+                .labels = feed.labels.data(),
+                .worker = worker,
+                .before = before,
+                .numbers = feed.numbers.data(),
+                .change = images_};
   return feed.batch;
 }
 
@@ -59,7 +74,7 @@ const Batch& DataFeed::batch_of(int worker, std::span<const int64_t> numbers) {
   passes_.assign(numbers.size(), 0);
   for (const int64_t number : numbers) indices_.push_back(sampler.sample(number));
   copy_samples(worker, indexed_);
-  change(worker, {}, false, indexed_);
+  change(worker, {}, false, indexed_.samples);
   indexed_batch_ = {std::ssize(numbers), indexed_.samples.data(), indexed_.labels.data()};
   return indexed_batch_;
 }
@@ -88,7 +103,7 @@ int64_t DataFeed::samples_drawn(int worker) const {
 }
 
 std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
-                                              Copies& of) {
+                                              AlignedVector<std::byte>& samples) {
   std::vector<augment::Change> changes;
   if (!how.any() && dataset_.larger.empty()) return changes;
   const auto number = [](int64_t value) { return static_cast<int32_t>(value); };
@@ -96,7 +111,7 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
        partitions::draw_changes(dataset_.shape, dataset_.larger, how, seed_, worker, indices_, passes_))
     changes.push_back({mirror, number(down), number(right), number(height), number(width)});
   if (is_left_to_task) return changes;
-  auto* images = reinterpret_cast<uint8_t*>(of.samples.data());
+  auto* images = reinterpret_cast<uint8_t*>(samples.data());
   if (images_.stretches()) {
     stretched_.resize(changes.size() * static_cast<std::size_t>(images_.image_bytes()));
     auto* out = reinterpret_cast<uint8_t*>(stretched_.data());
@@ -105,7 +120,7 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
       images += images_.bytes_in();
       out += images_.image_bytes();
     }
-    std::swap(stretched_, of.samples);
+    std::swap(stretched_, samples);
   } else {
     run_host(augment::Augment{images_, std::ssize(changes), images, changes.data(), images});
   }

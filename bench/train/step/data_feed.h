@@ -29,6 +29,11 @@ class DataFeed {
   /// Returns the worker's next `count` samples, valid until its next draw. An exhausted shard is reshuffled.
   const Batch& draw(int worker, int64_t count);
 
+  /// The same, but the samples are neither augmented nor cropped: they have the dataset's train_shape().
+  const Batch& draw_originals(int worker, int64_t count);
+  /// Augments and crops such samples in place. `worker`, which may be remote, and `step` choose the random numbers.
+  void augment(int worker, int64_t step, AlignedVector<std::byte>& samples);
+
   /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
   void arrive_as_streams(const SpreadValues& rates, exchange::VirtualClock& clock) {
     streams_.emplace(rates, clock, state_);
@@ -45,8 +50,7 @@ class DataFeed {
   /// Samples drawn so far by this rank's workers.
   int64_t samples_drawn() const;
   int64_t samples_drawn(int worker) const;
-  /// Returns whether drawn samples can differ from those in the training set.
-  bool changes_samples() const { return augmentation_.any() || !dataset_.larger.empty() || features_.any(); }
+  bool has_feature_skew() const { return features_.any(); }
   const partitions::Dataset& dataset() const { return dataset_; }
 
  private:
@@ -63,7 +67,7 @@ class DataFeed {
   void copy_samples(int worker, Copies& to);  ///< gathers indices_ and applies the worker's feature skew
   /// Draws the augmentation for indices_ and passes_. Returns it if `is_left_to_task`, and applies it otherwise.
   std::vector<augment::Change> change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
-                                      Copies& samples);
+                                      AlignedVector<std::byte>& samples);
 
   const partitions::Dataset& dataset_;
   StateTable& state_;

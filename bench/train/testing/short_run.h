@@ -58,7 +58,7 @@ inline Outcome train(const Settings& settings, const CaseData& data, const excha
   };
   outcome.initial = vectors();
   for (int step = 0; step < length.steps; ++step) trainer.step(static_cast<double>(step) / length.steps_per_epoch);
-  if (ctx.samples().is_uneven()) ctx.complete_models();
+  ctx.complete_models();
   outcome.x = vectors();
   outcome.train_loss = ctx.take_losses();
   for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.of);
