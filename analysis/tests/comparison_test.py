@@ -195,7 +195,7 @@ def test_a_diverged_run_counts_as_chance_accuracy(write):
 def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(write):
     name, cell = "skewscout-savings", "AlexNet/label 60 %"
     options = SETUP | {"model": "alexnet", "norm": "none", "skew": "label:60", "lr": "0.001"}
-    write(options | {"algorithm": "skewscout:updates=mean"}, 0.80, name, payload_per_step=100)
+    write(options | {"algorithm": "skewscout"}, 0.80, name, payload_per_step=100)
     write(options | {"seed": "2"}, 0.80, name)
     write(options | {"all-reduce": "library"}, 0.80, name)
     assert row(cell, name) == ["19.9", "-", "no baseline"]

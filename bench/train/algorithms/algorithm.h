@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -59,7 +60,8 @@ enum class Codecs {
 /// change it during training.
 struct TunableParameter {
   std::string parameter;
-  std::vector<std::string> values;  ///< ordered from most to least communication; includes the default
+  std::vector<std::string> values;                ///< ordered from most to least communication; includes the default
+  std::map<std::string, std::string> defaults{};  ///< of other parameters, while a controller tunes this one
 };
 
 /// An option that an algorithm does not support.

@@ -8,6 +8,7 @@
 //   S_i = the ceil(share n) largest |v_i| of each weight tensor, and all of biases and norms, whose m_i is not masked
 //   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j)    e_i: weight decay, with its own momentum unless AdamW
 //   v_i = m_i = 0 on S_i
+// top=model, which is ours, takes S_i from all parameters at once. With masking=off, it withstands label skew.
 //
 // Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml,
 // src/server/tablet-server.cpp), with tensors instead of table slices. It sums the updates, so n workers move n times
@@ -79,8 +80,14 @@ struct Dgc : Algorithm {
 
   std::vector<SparsePart> parts_of_step() const {
     std::vector<SparsePart> parts;
+    const bool has_one_top = ctx.parameters().word("top") == "model";
+    if (has_one_top) {
+      const auto k = static_cast<int64_t>(sent_share() * static_cast<double>(ctx.layout().parameters()));
+      parts.push_back({0, ctx.layout().statistics_begin(), std::max<int64_t>(1, k)});
+    }
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
+      if (has_one_top && tensor.kind != TensorKind::running_statistic) continue;
       const double wanted = sent_share() * static_cast<double>(tensor.length);
       const bool is_whole =
           tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
@@ -100,14 +107,17 @@ const Registered<Dgc> dgc{
      .own_topology = "complete",
      .parameters = {{"form", "quagmire", "quagmire | official",
                      "follow the skew study of Hsieh et al. 2020, or the authors' code"},
-                    {"share", "0.001", "(0, 1]", "fraction of each tensor's coordinates to send"},
+                    {"share", "0.001", "(0, 1]", "fraction of the coordinates to send"},
                     {"stage", "1", "[0, inf)", "epochs per warm-up stage; published: 1 (official), 2 to 16 (quagmire)"},
                     {"masking", "on", "on | off", "reset the momentum of the sent coordinates"},
                     {"updates", "published", "published | mean",
-                     "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"}},
+                     "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"},
+                    {"top", "tensor", "tensor | model",
+                     "choose the largest coordinates of each tensor (published), or of the whole model"}},
      .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"}},
      .has_own_weights = true,
-     // 8 to 1: SkewScout's list, from memory; the rest is for short runs.
-     .tunable = {"stage", {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};
+     .tunable = {"share",
+                 {"0.1", "0.04", "0.02", "0.01", "0.004", "0.002", "0.001"},
+                 {{"stage", "0"}, {"masking", "off"}, {"updates", "mean"}, {"top", "model"}}}}};
 
 }  // namespace skewbench::train

@@ -56,6 +56,8 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
     for (Parameter parameter : below ? below->parameters : std::vector<Parameter>()) {
       if (parameter.name == below->tunable.parameter)
         parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
+      if (below->tunable.defaults.contains(parameter.name))
+        parameter.standard = below->tunable.defaults.at(parameter.name);
       parameters.push_back(std::move(parameter));
     }
     return {entry, Parameters(entry.name, parameters, typed.argument), below};
