@@ -56,7 +56,7 @@ TEST(Random, StreamsDependOnEveryPartOfTheKey) {
   EXPECT_NE(base, first(1, 2, 3, Purpose::fault));
 }
 
-// Another number gives other draws, and committed results no longer repeat: see results/summaries/claims.md.
+// Another number gives other draws, and committed results no longer repeat.
 TEST(Random, PurposesKeepTheirNumbers) {
   using enum Purpose;
   uint32_t number = 0;

@@ -158,7 +158,7 @@ class Training(TaskTest):
 
     def test_the_feed_and_a_model_from_another_ranks_memory(self):
         options = {
-            "algorithm": "skewscout:over=fedavg,every=5,travel=3,probe=20",
+            "algorithm": "skewscout:over=fedavg,travel=3,probe=20",
             "topology": "complete",
             "augment": "mirror+crop:1",
         }

@@ -97,6 +97,29 @@ TEST(Algorithms, ScadlesParametersWorkTogether) {  // most of them have an effec
   }
 }
 
+TEST(Algorithms, SkewScoutParametersWorkTogether) {  // with ten parameters, the default budget sends only one
+  for (const std::string parts : {"spend=4,travel=4", "spend=9,travel=20", "over=gaia,controller=climb,travel=2",
+                                  "over=fedavg,controller=climb,travel=3,every=5"}) {
+    Problem problem(case_of(find_algorithm("skewscout").entry, "skewscout:" + parts, 3,
+                            "0.03/lr=0.02/lr-schedule=warmup:2,decay:4:0.5"),
+                    3);
+    SCOPED_TRACE(problem.settings.case_string);
+    expect_equal(problem.run(30), problem.formula(formulas::table().at("skewscout"), 30));
+  }
+}
+
+TEST(Algorithms, InjectionThatCountsOnceLeavesTheMeanGradientAsItIs) {
+  const auto models = [](const std::string& algorithm) {
+    const Settings settings = parse_case("train:synthetic:6x6x1,4,200,40/mlp/none/complete/n4/label:100/" + algorithm +
+                                         "/seed1/stream=8,9,20,13");
+    return train(settings, *exchange::test_communicator(), {.evaluate = false}).x[0];
+  };
+  const std::vector<float> plain = models("scadles");
+  const std::vector<float> once = models("scadles:sharers=0.5,count=once"), each = models("scadles:sharers=0.5");
+  EXPECT_TRUE(compare(std::span(once), std::span(plain), 1e-6, 0).ok);
+  EXPECT_FALSE(compare(std::span(each), std::span(plain), 1e-3, 0).ok);
+}
+
 TEST(Algorithms, PushSumNeedsNoDoublyStochasticWeights) {
   AlgorithmEntry entry = find_algorithm("sgp").entry;
   for (const char* graph : {"star", "binary_tree"}) {  // out-degrees differ, so the push-sum weights are not 1
@@ -271,6 +294,7 @@ TEST(Algorithms, SparseMessagesHaveTheExpectedSize) {
   for (const auto& [algorithm, doubles] :
        {std::pair{"dgc:share=0.5,stage=0", 4 + 2},           // 3 and 1, with 4 indices
         {"dgc:form=official,share=0.5,stage=0", 4 + 3 + 2},  // 4, and all of a bias without indices
+        {"dgc:share=0.5,stage=0,top=model", 5 + 3},          // 5 of all 10
         {"gaia:threshold=0", 32},                            // the whole flat vector
         {"gaia:threshold=1e30", 0}}) {
     Problem problem(case_of(find_algorithm(algorithm).entry, algorithm, 8, "0"), 3);

@@ -119,18 +119,33 @@ TEST(DataQuantization, EightBitsLoseNothing) {
     const Outcome samples = outcome_of(settings_of("data_quantization:bits=8", model)),
                   gradients = outcome_of(settings_of("central_sgd", model));
     expect_same_models(samples, gradients);
-    EXPECT_EQ(samples.payload[0], gradients.payload[0]) << "downlink";
   }
 }
 
-TEST(DataQuantization, WorkersSendSamplesAndTheServerItsModel) {
+TEST(DataQuantization, WorkersSendSamplesAndTheServerNothing) {
   for (const int bits : {1, 5, 8}) {
     const Outcome outcome = outcome_of(settings_of("data_quantization:bits=" + std::to_string(bits)));
     const int64_t up = (12 * (36 * bits + 2) + 7) / 8;  // 3 classes in 2 bits
-    const int64_t down = 4 * 4 * 128;                   // floats to 4 workers: 108 weights and 3 biases, padded to 16
-    EXPECT_EQ(outcome.payload,
-              (std::vector<int64_t>{kSteps * down, kSteps * up, kSteps * up, kSteps * up, kSteps * up}));
+    EXPECT_EQ(outcome.payload, (std::vector<int64_t>{0, kSteps * up, kSteps * up, kSteps * up, kSteps * up}));
   }
+}
+
+TEST(DataQuantization, SelectionAndCorrectionNeedTheBroadcast) {
+  const int64_t down = 4 * 4 * 128;  // floats to 4 workers: 108 weights and 3 biases, padded to 16
+  EXPECT_EQ(outcome_of(settings_of("data_quantization:select=0.5")).payload[0], kSteps * down);
+  EXPECT_EQ(outcome_of(settings_of("data_quantization", "logistic/none", "sign")).payload[0], kSteps * down);
+}
+
+TEST(DataQuantization, TheServerAugmentsCachedSamplesToo) {
+  const auto run = [](const std::string& parameters, const std::string& augment, const std::string& codec = "none") {
+    return outcome_of(settings_of("data_quantization:" + parameters, "logistic/none", codec, "/augment=" + augment));
+  };
+  const Outcome cached = run("bits=8,cache=on", "mirror+crop:1"), plain = run("bits=8,cache=on", "none");
+  expect_same_models(cached, run("bits=8", "mirror+crop:1"));
+  EXPECT_NE(cached.x, plain.x);
+  EXPECT_EQ(cached.payload, plain.payload);
+  const Outcome corrected = run("bits=1", "mirror+crop:1", "top_k:share=1");
+  for (std::size_t e = 0; e < cached.x[0].size(); ++e) EXPECT_NEAR(corrected.x[0][e], cached.x[0][e], 1e-5);
 }
 
 TEST(DataQuantization, ACachedSampleIsSentOnce) {

@@ -8,7 +8,7 @@ namespace skewbench::train::build_hash_test {
 
 TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   const std::string before =
-      "1  bench/train/algorithms/d_psgd.cc\n1  bench/train/algorithms/gaia.cc\n1  "
+      "1  bench/train/algorithms/d_psgd.cc\n1  bench/train/algorithms/dgc.cc\n1  "
       "bench/train/algorithms/relaysgd.cc\n1  "
       "bench/train/models/lenet.cc\n1  kernels/mix/mix.h\n";
   const auto is_same_after = [&](const std::string& path, const std::string& algorithm) {
@@ -18,8 +18,8 @@ TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   };
   EXPECT_TRUE(is_same_after("bench/train/algorithms/relaysgd.cc", "d_psgd"));
   EXPECT_FALSE(is_same_after("bench/train/algorithms/relaysgd.cc", "relaysgd"));
-  EXPECT_TRUE(is_same_after("bench/train/algorithms/gaia.cc", "skewscout:over=fedavg"));
-  EXPECT_FALSE(is_same_after("bench/train/algorithms/gaia.cc", "skewscout")) << "skewscout runs on top of gaia";
+  EXPECT_TRUE(is_same_after("bench/train/algorithms/dgc.cc", "skewscout:over=fedavg"));
+  EXPECT_FALSE(is_same_after("bench/train/algorithms/dgc.cc", "skewscout")) << "skewscout runs on top of dgc";
   EXPECT_FALSE(is_same_after("bench/train/models/lenet.cc", "d_psgd"));
   EXPECT_FALSE(is_same_after("kernels/mix/mix.h", "d_psgd"));
   EXPECT_NE(std::string(driver_sources).find("  bench/train/algorithms/d_psgd.cc\n"), std::string::npos);

@@ -47,10 +47,11 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
 
 /// Returns DGC's mask: the k largest of each tensor, compared as floats, with ties going to the lower index.
 /// With `is_official`, the second tensor (a bias) is sent whole.
-inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official) {
+inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official, bool is_one_tensor = false) {
   Matrix sent = all.zeros();
-  const std::size_t second = static_cast<std::size_t>(
+  std::size_t second = static_cast<std::size_t>(
       std::ranges::find_if(all.position, [](int64_t at) { return at >= 16; }) - all.position.begin());
+  if (is_one_tensor) second = all.position.size();
   for (const auto& [begin, end] : {std::pair{std::size_t{0}, second}, {second, all.position.size()}}) {
     const double wanted = share * static_cast<double>(end - begin);
     const auto k = begin > 0 && is_official
@@ -86,7 +87,7 @@ inline void dgc(World& all) {
   } else {
     v = v + (is_mean ? 1.0 / all.n() : 1.0) * all.update(all.gradient(all.x), m);
   }
-  const Matrix chosen = largest(all, v, share, is_official),
+  const Matrix chosen = largest(all, v, share, is_official, all.parameters().word("top") == "model"),
                sent = v.each([&](auto i, auto k, double value) { return chosen[i][k] * value; });
   for (const Vector& row : chosen) all.count_sparse(std::ranges::count(row, 1.0));
   v = v - sent;

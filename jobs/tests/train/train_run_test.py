@@ -50,7 +50,7 @@ class Length(RunTest):
             "fedavg": "before its first average",
             "slowmo:every=7": "^$",
             "slowmo:every=4": "last at step 5",
-            "skewscout:over=fedavg,every=5": "last at step 5",
+            "skewscout:over=fedavg,controller=climb,every=5": "last at step 5",
             "streaming_diloco:every=8,fragments=2": "^$",
             "streaming_diloco:every=9,fragments=3": "only 2 of 3 fragments",
         }
