@@ -72,7 +72,8 @@ struct Dataset {
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);
 
 /// Replaces the test set with a validation set of `count` samples removed from the training set.
-/// They are chosen by `seed` in the proportions of the classes, but no class goes whole. Larger images are centre-cropped.
+/// They are chosen by `seed` in the proportions of the classes, but no class goes whole.
+/// Larger images are centre-cropped.
 /// Channel means and standard deviations are not recomputed. Throws if no training sample would remain.
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
 

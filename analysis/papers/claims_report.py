@@ -32,9 +32,9 @@ def report(claims: list[Claim], format: str = "text") -> list[str | layout.Block
     if format == "text":
         return [*map(_as_text, claims), f"{tally(claims)}\n{CAVEAT}"]
     if format == "csv":
-        rows = [[claim.name, *row] for claim in claims for row in _as_block(claim).rows]
-        return [layout.Block("", ["claim", *_as_block(claims[0]).header], rows)]
-    return [tally(claims), *map(_as_block, claims)]
+        rows = [[claim.name, *_as_row(finding)] for claim in claims for finding in claim.findings]
+        return [layout.Block("", ["claim", "finding", "verdict", "on", "mean (95 % interval)"], rows)]
+    return [_as_block(claim) for claim in claims]
 
 
 def overview(claims: list[Claim]) -> layout.Block:
@@ -80,11 +80,36 @@ def _as_text(claim: Claim) -> str:
     return "\n".join(lines)
 
 
+def _as_row(finding: Finding) -> list[str]:
+    return [finding.statement, finding.effect.verdict, scope_text(finding), effect_text(finding)]
+
+
 def _as_block(claim: Claim) -> layout.Block:
-    rows = []
-    for finding in claim.findings:
-        rows.append([finding.statement, finding.effect.verdict, scope_text(finding), effect_text(finding)])
-    return layout.Block(_title(claim), ["finding", "verdict", "on", "mean (95 % interval)"], rows, 4, _notes(claim))
+    rows = [[finding.statement, finding.effect.verdict, *_measured(finding)] for finding in claim.findings]
+    scopes = dict.fromkeys(f"{_measure_text(finding)}: {scope_text(finding)}" for finding in claim.findings)
+    header = ["finding", "verdict", "measured", "95 % interval"]
+    return layout.Block(f"Claim: {claim.statement}", header, rows, 2, [*scopes, *_notes(claim)])
+
+
+def _measured(finding: Finding) -> list[str]:
+    """Returns the mean effect with its unit, and its interval."""
+    if finding.effect.reason:
+        return [finding.effect.reason, ""]
+    middle, low, high = _interval_texts(finding)
+    unit = {"ratio": " times", POINTS: " points"}.get(_unit(finding), "")
+    return [middle + unit, f"{low} to {high}"]
+
+
+def _interval_texts(finding: Finding) -> list[str]:
+    unit = "ratio" if finding.is_ratio else finding.metric
+    return [_number_text(value, unit) for value in finding.effect.interval]
+
+
+def _measure_text(finding: Finding) -> str:
+    if finding.target is None:
+        return metrics.label(finding.metric)
+    unit = " %" if finding.target >= 1 else ""  # or else a distance from the lowest loss
+    return f"{metrics.label(finding.metric)} until {finding.target:g}{unit}"
 
 
 def _notes(claim: Claim) -> list[str]:
@@ -125,10 +150,7 @@ def scope_text(finding: Finding) -> str:
 
 def effect_text(finding: Finding) -> str:
     """Formats an effect, as in "accuracy in %: 81.20 - 75.10 = 6.10 (4.90 to 7.30), claimed above 2"."""
-    what = metrics.label(finding.metric)
-    if finding.target is not None:
-        unit = " %" if finding.target >= 1 else ""  # or else a distance from the lowest loss
-        what += f" until {finding.target:g}{unit}"
+    what = _measure_text(finding)
     for option, value in finding.effect.variant.items():
         what += f", rival's {option} {value}"
     side = "above" if finding.is_above else "below"
@@ -136,15 +158,13 @@ def effect_text(finding: Finding) -> str:
 
 
 def _calculation(finding: Finding) -> str:
-    unit = "ratio" if finding.is_ratio else finding.metric
-    middle, low, high = (_number_text(value, unit) for value in finding.effect.interval)
+    """Shows the terms only if there are two."""
+    middle, low, high = _interval_texts(finding)
     result = f"{middle} ({low} to {high})"
-    first, *others = (_number_text(mean, finding.metric) for mean in finding.effect.means)
-    if not others:
+    if list(finding.signs) != [1, -1]:
         return result
-    operators = {1: "*", -1: "/"} if finding.is_ratio else {1: "+", -1: "-"}
-    rest = " ".join(f"{operators[sign]} {mean}" for sign, mean in zip(finding.signs[1:], others))
-    return f"{first} {rest} = {result}"
+    own, rival = (_number_text(mean, finding.metric) for mean in finding.effect.means)
+    return f"{own} {'/' if finding.is_ratio else '-'} {rival} = {result}"
 
 
 def _number_text(value: float, metric: str) -> str:

@@ -184,7 +184,7 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
         return write_example(folder, options, accuracy=[[0.1, 0.1], [accuracy] * 2])
 
     def page():
-        _, block = claims_report.report([paper_runs.judged_claim(path)], "markdown")
+        (block,) = claims_report.report([paper_runs.judged_claim(path)], "markdown")
         return layout.as_markdown(block)
 
     for seed in (1, 2, 3, 4):

@@ -2,6 +2,7 @@
 
 A block lies between the lines `<!-- output of: COMMAND -->` and `<!-- end -->`. COMMAND is a shell pipeline.
 The page shows it below the output, unless the last line is `<!-- end quietly -->`.
+With `<!-- end folded -->`, the notes below each table are folded away.
 """
 
 from __future__ import annotations
@@ -23,9 +24,10 @@ from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
 
 BLOCK = re.compile(
-    r"^<!-- output of: (?P<command>.+) -->\n(?:(?!<!--).*\n)*<!-- end(?P<quietly> quietly)? -->$", re.MULTILINE
+    r"^<!-- output of: (?P<command>.+) -->\n(?:(?!<!--).*\n)*<!-- end(?P<manner> quietly| folded|) -->$", re.MULTILINE
 )
 MARKDOWN_TABLE = re.compile(r"^\|[-:| ]+\|$", re.MULTILINE)
+NOTES = re.compile(r"(?:^- .*\n)*^- .*", re.MULTILINE)
 # Both names mean this interpreter, whatever PATH holds.
 SHELL_PREAMBLE = f"""set -o pipefail
 python() {{ command {shlex.quote(sys.executable)} "$@"; }}
@@ -61,15 +63,17 @@ def output_of(command: str, view: Path) -> str:
     return "\n".join(line.rstrip() for line in done.stdout.strip("\n").splitlines())
 
 
-def generate_block(command: str, view: Path, is_quiet: bool) -> str:
+def generate_block(command: str, view: Path, manner: str) -> str:
     """Returns a whole block with its markers. Output that is not Markdown is fenced."""
     text = output_of(command, view)
     if "markdown" not in command and not MARKDOWN_TABLE.search(text):
         text = f"```\n{text}\n```"
-    if is_quiet:
+    if manner == " folded":
+        text = NOTES.sub(r"<details><summary>Notes</summary>\n\n\g<0>\n\n</details>", text)
+    if manner == " quietly":
         return f"<!-- output of: {command} -->\n{text}\n\n<!-- end quietly -->"
     shown = re.sub("^python ", "build/venv/bin/python ", command)
-    return f"<!-- output of: {command} -->\n{text}\n\n<sub>From `{shown}`</sub>\n<!-- end -->"
+    return f"<!-- output of: {command} -->\n{text}\n\n<sub>From `{shown}`</sub>\n<!-- end{manner} -->"
 
 
 def update_page(page: Path, view: Path, check: bool) -> list[str]:
@@ -84,7 +88,7 @@ def update_page(page: Path, view: Path, check: bool) -> list[str]:
 
     def regenerate(block: re.Match) -> str:
         try:
-            generated = generate_block(block["command"], view, is_quiet=bool(block["quietly"]))
+            generated = generate_block(block["command"], view, block["manner"])
         except Error as error:
             report(block.start(), error)
             return block[0]

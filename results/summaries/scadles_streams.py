@@ -1,4 +1,4 @@
-"""ScaDLES's Figs. 6 and 9 beside our stored runs: the tables of results/summaries/scadles-streams.md."""
+"""ScaDLES's Figs. 6 and 9 beside our stored runs: the tables of results/summaries/scadles.md."""
 
 from __future__ import annotations
 

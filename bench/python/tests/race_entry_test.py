@@ -4,7 +4,14 @@ import pytest
 
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.run import race
-from skewbench.jobs.tests.run.race_command_test import TINY
+
+TINY = {
+    "name": "tiny",
+    "reason": "a test",
+    "defaults": {"dataset": "synthetic", "model": "logistic", "workers": 4, "epochs": "4steps"},
+    "tune": {"lr": [0.1, 0.2], "holdout": 40, "epochs": "4steps"},
+    "grid": [{"algorithm": "d_psgd", "topology": "ring", "lr": 0.1, "seed": 1}],
+}
 
 
 @pytest.mark.parametrize(("message", "seats"), [("w.mean(w.x)", "plain"), ("w.x", "toured")])

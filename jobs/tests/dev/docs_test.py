@@ -57,6 +57,12 @@ def test_a_quiet_block_does_not_show_its_command(clone):
     assert page.read_text() == "<!-- output of: echo a -->\n```\na\n```\n\n<!-- end quietly -->\n"
 
 
+def test_notes_can_be_folded_away(clone):
+    page = write_file(clone / "README.md", "<!-- output of: printf '|--|\\n\\n- a\\n- b' -->\n<!-- end folded -->\n")
+    assert docs.update_pages(clone, [page], check=False) == docs.update_pages(clone, [page], check=True) == []
+    assert "|--|\n\n<details><summary>Notes</summary>\n\n- a\n- b\n\n</details>\n" in page.read_text()
+
+
 def test_commands_do_not_see_the_runs_of_the_user(clone):
     write_file(clone / "results/runs/a.h5", "")
     write_file(clone / "results/stored/a.csv", "")

@@ -49,7 +49,7 @@ def test_claims_are_counted_then_named_then_given_with_numbers():
     assert len(overview) < 24
     assert ["streams", "Tyagi", "and", "Swany", "1", "0", "1"] in [line.split() for line in overview]
     named = paper("claims", "Streams")
-    assert "NOT SEEN   ScaDLES needs less time than waiting on fast streams" in named and "claimed" not in named
+    assert "NOT SEEN   ScaDLES is over 3 times sooner than waiting on fast streams" in named and "claimed" not in named
     assert "claimed" in paper("claims", "streams", "--details")
 
 
@@ -94,7 +94,7 @@ def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
 def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
     done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
     assert "NOT SEEN" in done.stdout and "missing" not in done.stdout
-    assert "ScaDLES needs less time" in (tmp_path / "claims.svg").read_text()
+    assert "ScaDLES is over 3 times sooner" in (tmp_path / "claims.svg").read_text()
 
 
 def test_an_unknown_claim_is_refused_with_a_near_one_or_with_all():

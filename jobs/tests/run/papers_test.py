@@ -144,7 +144,7 @@ def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, coun
 
 
 def test_figure_4_has_two_runs_in_the_authors_set_up(configs_of):
-    page = (paths.ROOT / "results/summaries/papers.md").read_text(encoding="utf-8")
+    page = (paths.ROOT / "results/summaries/relaysum.md").read_text(encoding="utf-8")
     only = re.search(r"--variant relaysum-figure4\W+--only '(.*)'", page)[1]
     configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), only)
     names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")

@@ -1,7 +1,4 @@
-"""Injects a fault into a run, repeats the command, and expects the bits of an undisturbed run.
-
-`make test-full` lists the outcomes in build/faults.md, of which results/summaries/faults.md is a copy.
-"""
+"""Injects a fault into a run, repeats the command, and expects the bits of an undisturbed run."""
 
 import contextlib
 import os
@@ -12,7 +9,6 @@ import shutil
 import signal
 import struct
 import time
-import unittest
 from pathlib import Path
 
 from skewbench.analysis.runs.results_file import read_run
@@ -20,7 +16,6 @@ from skewbench.analysis.tests.fixture import wait_for
 from skewbench.jobs.cases.driver import unwrapped
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation, rows_of
-from skewbench.paths import BUILD
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
@@ -34,28 +29,10 @@ IGNORING_XFSZ = (
     str(TRAIN),
 )  # writes past the file size limit fail instead of killing it
 KILLS = 200 if IS_FULL else 10
-started_tests = set()
-outcomes = []  # (fault, the run's response, the effect of repeating the command)
-
-
-def tearDownModule():
-    table = "".join(
-        f"| {' | '.join(row)} |\n"
-        for row in [("Fault", "Response", "Repeating the command"), ("---",) * 3, *sorted(outcomes)]
-    )
-    if IS_FULL and started_tests == set(unittest.defaultTestLoader.getTestCaseNames(Restart)):
-        (BUILD / "faults.md").write_text(
-            "# Fault tolerance\n\n"
-            "`make test-full ONLY=train_restart_test` writes this page to `build/faults.md`.\n"
-            "Each fault hits a run of 7 workers on 2 ranks.\n"
-            "The command is then repeated on one rank. Every result is bit-identical to that of an undisturbed\n"
-            "run, and no stray files remain.\n\n" + table
-        )
 
 
 class Restart(RunTest):
     def setUp(self):
-        started_tests.add(self._testMethodName)
         self.want, _ = contents(self.result(1, *CASE.items()))
         self.out = self.folder / self._testMethodName / "run.h5"
         self.out.parent.mkdir()
@@ -100,7 +77,7 @@ class Restart(RunTest):
         self.assert_same_bits(rows, rows_of(self.want, run.evaluations))
         return run.evaluations
 
-    def restart(self, fault, message, options=ON_REQUEST, left=()):
+    def restart(self, options=ON_REQUEST, left=()):
         """Repeats the command on one rank and returns its output. Only the result and the files `left` may remain."""
         output = self.run_train(options, 1, self.out)
         arrays, texts = contents(self.out)
@@ -109,14 +86,6 @@ class Restart(RunTest):
         self.assertEqual(sorted(path.name for path in self.out.parent.iterdir()), sorted(["run.h5", *left]))
         place = re.search(r"^resuming after step [1-9]\d*", output, re.MULTILINE)
         self.assertEqual(place is None, bool(left), output)
-        message = message.replace(f"{self.out.parent}/", "").replace(str(self.out.parent), "FOLDER")
-        outcomes.append(
-            (
-                fault,
-                re.sub(r"(step|within) [\d.]+", r"\1 N", message),
-                "resumes after step N" if place else "starts again",
-            )
-        )
         return output
 
     def request_stop(self, process):
@@ -143,51 +112,41 @@ class Restart(RunTest):
             resource.prlimit(rank, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
 
     def test_a_stop_request(self):
-        self.restart("SIGUSR1", f"exit code 42: {self.stop()}")
+        self.stop()
+        self.restart()
 
     def test_a_kill_before_the_first_checkpoint(self):
         self.kill(self.begin(ON_REQUEST), "job")
         rows = self.count_rows()
         self.assertGreaterEqual(rows, 20)
-        self.restart(
-            "SIGKILL to the job before the first checkpoint",
-            "the rows are kept in run.interrupted-1.txt",
-            left=["run.interrupted-1.txt"],
-        )
+        self.restart(left=["run.interrupted-1.txt"])
 
     def test_random_kills(self):
-        moments, seed, rows, ended = random.Random(), random.randrange(10**6), 0, 0
+        moments, seed, rows = random.Random(), random.randrange(10**6), 0
         moments.seed(seed)
-        kill_counts = dict.fromkeys(("rank", "launcher", "job"), 0)
         self.stop()
         for _ in range(KILLS):
-            lines, victim = moments.randrange(30), moments.choice(list(kill_counts))
+            lines, victim = moments.randrange(30), moments.choice(["rank", "launcher", "job"])
             process = self.begin(OFTEN, lines)
             time.sleep(moments.random() * (0.02 if lines else 0.5))
             self.kill(process, victim)
-            kill_counts[victim] += 1
             if self.out.exists():
                 self.assert_same_bits(contents(self.out)[0], self.want)
-                ended += 1
                 shutil.rmtree(self.out.parent)
                 self.out.parent.mkdir()
                 self.stop()
                 rows = 0
             before, rows = rows, self.count_rows()
             self.assertGreaterEqual(rows, before, f"evaluations were lost; seed {seed}")
-        victims = ", ".join(f"{count} to a {victim}" for victim, count in kill_counts.items())
-        self.restart(
-            f"{KILLS} x SIGKILL at random moments: {victims}",
-            f"no evaluation lost or unreadable; {ended} runs finished in between, all correct",
-        )
+        self.restart()
 
     def test_a_full_disk_while_writing_a_result(self):
         self.stop()
         process = self.begin(ON_REQUEST, train=IGNORING_XFSZ)
         self.limit_files(process, self.out.with_suffix(".running.txt").stat().st_size)
-        message = re.search(r"^train: .*run\.running\.txt: .*", self.ended(process, 1), re.MULTILINE)[0]
+        self.assertRegex(self.ended(process, 1), r"(?m)^train: .*run\.running\.txt: ")
         self.count_rows()
-        self.restart("The disk fills up while writing a result", message)
+        self.restart()
 
     def test_a_full_disk_while_writing_a_checkpoint(self):
         rare = {"epochs": "500", "eval-every": "500"}
@@ -201,14 +160,8 @@ class Restart(RunTest):
             line = unwrapped(line + rest)
         self.assertRegex(line, "no checkpoint was written after step .*: File too large")
         self.request_stop(process)
-        message = re.search(
-            "^train: no checkpoint could be written after step .*", self.ended(process, 1), re.MULTILINE
-        )[0]
-        self.restart(
-            "The disk fills up while writing a checkpoint",
-            f"{line.strip()}; on request: {message}",
-            {**ON_REQUEST, **rare},
-        )
+        self.assertRegex(self.ended(process, 1), "(?m)^train: no checkpoint could be written after step ")
+        self.restart({**ON_REQUEST, **rare})
 
     def test_a_folder_without_write_permission(self):
         places = (*launch.PLACES, "TMPDIR")  # private to this user
@@ -230,10 +183,10 @@ class Restart(RunTest):
         self.out.parent.chmod(0o755)
         process = self.begin(OFTEN, train=(program,), **user)
         self.out.parent.chmod(0o555)
-        later = re.search(r"^train: (.*)", self.ended(process, 1), re.MULTILINE)[1]
+        self.assertRegex(self.ended(process, 1), "(?m)^train: ")
         self.out.parent.chmod(0o755)
         self.assertEqual(self.count_rows(), len(self.want["epoch"]))
-        self.restart("The results folder cannot be written", f"at the start: {message}; during a run: {later}")
+        self.restart()
 
     def test_damaged_checkpoints(self):
         for damage in ("truncated", "corrupted in one bit"):
@@ -246,7 +199,7 @@ class Restart(RunTest):
             else:
                 content[len(content) // 2] ^= 1
             newer.write_bytes(content)
-            output = self.restart(f"A checkpoint is {damage}", "the previous one is used")
+            output = self.restart()
             self.assertRegex(
                 output, rf"(?m)^WARNING: {re.escape(str(newer))} is damaged \(its checksum is .*\) and was skipped$"
             )
@@ -263,7 +216,7 @@ class Restart(RunTest):
         )
         self.assertIn("move it away", self.ended(self.start({**ON_REQUEST, "trajectory": ""}, 1, self.out), 1))
         path.unlink()
-        self.restart("A checkpoint of another case", "the run fails and names the file", left=["run.interrupted-1.txt"])
+        self.restart(left=["run.interrupted-1.txt"])
 
     def test_two_jobs_with_the_same_case(self):
         self.stop()
@@ -277,9 +230,6 @@ class Restart(RunTest):
         )
         self.assert_same_bits(contents(self.out)[0], self.want)
         self.assertEqual([path.name for path in self.out.parent.iterdir()], ["run.h5"])
-        outcomes.append(
-            ("Two jobs with the same case", "one resumes; the other reports that the result is locked", "not needed")
-        )
 
     def test_data_that_changed(self):
         images = self.folder / "images"
@@ -300,4 +250,4 @@ class Restart(RunTest):
         self.assertIn("the data have changed since", message)
         self.assertIn("--if-changed resume to use it anyway", message)
         changed.write_bytes(content)
-        self.restart("The data change between two starts", message, options)
+        self.restart(options)
