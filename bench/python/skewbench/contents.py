@@ -119,9 +119,11 @@ def _parts_of_function(function: types.FunctionType) -> list:
 
 @functools.cache
 def names_in(code: types.CodeType) -> tuple[list[str], list[str]]:
-    """Returns the globals, modules and attributes that code names, and the attributes that it assigns to."""
+    """Returns the globals, modules and attributes that code names, and the attributes that it may assign to."""
     names = list(code.co_names)
     assigned = [step.argval for step in dis.get_instructions(code) if step.opname == "STORE_ATTR"]
+    if {"setattr", "vars", "__dict__"} & set(names):
+        assigned += [constant for constant in code.co_consts if isinstance(constant, str)]
     for inner in code.co_consts:
         if isinstance(inner, types.CodeType):
             names += names_in(inner)[0]

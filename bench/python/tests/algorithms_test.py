@@ -225,6 +225,7 @@ def test_a_slip_gets_a_sentence(body, sentence):
         "class Box: __slots__ = ['n']\nkept = Box()\ndef algorithm(w): kept.n = 1",
         "import threading\nkept = threading.local()\ndef algorithm(w): kept.n = 1",
         "def algorithm(w): functools.kept_by_a_test = w.step",
+        "def algorithm(w): setattr(functools, 'set_by_a_test', w.step)",
     ],
 )
 def test_a_value_that_workers_would_share_is_refused(source):
