@@ -7,6 +7,7 @@ of the task. The pickle's own bytes would not do: they contain addresses, line n
 from __future__ import annotations
 
 import abc
+import argparse
 import ctypes
 import enum
 import functools
@@ -18,7 +19,7 @@ import pickle
 import re
 import sys
 import types
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from skewbench import Error, user_sources
@@ -41,6 +42,7 @@ from skewbench import pickled_task
 """
 _EXPECTED = {"task": "a function, a TorchTask or a file name", "algorithm": "a function, a name or a file name"}
 _LARGEST_EXACT = 2**53  # the driver reads numbers as doubles
+_DEEPEST_SETTING = 4  # keys from a module to a value; containers may form a circle
 _CODE_FIELDS = (
     "code",
     "consts",
@@ -88,22 +90,61 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     return f"{path}{arguments}"
 
 
-def _settings_around(value: object) -> list[tuple[object, str, object]]:
-    """Returns (module or class, name, value) for the variables of the user's modules that a value leads to.
+def _settings_around(value: object) -> list[tuple[object, tuple, object]]:
+    """Returns (module or class, keys, value) for the variables of the user's modules that a value leads to.
 
     The ranks import these modules from their files, and would miss a cell's `settings.NOISE = 10`.
     """
     owners = _OwnerFinder.search(value)
     settings = []
     for owner in owners:  # it grows
-        for name, setting in sorted(contents.variables(owner).items()):
+        waiting: list[tuple[tuple, object]] = []
+        for name, variable in sorted(contents.variables(owner).items()):
+            waiting += [((name,), variable), *_defaults((name,), variable)]
+        for keys, setting in waiting:  # it grows too
             try:
                 owners += [found for found in _OwnerFinder.search(setting) if found not in owners]
-            except Exception:  # such as an open file, which the ranks' import makes anew
+            except Exception:  # such as an open file, which the ranks' import makes anew; what lies beside it is sent
+                if len(keys) < _DEEPEST_SETTING:
+                    waiting += [((*keys, key), part) for key, part in _entries(setting).items() if type(key) is str]
                 continue
-            if _is_setting(owner, name, setting):
-                settings.append((owner, name, setting))
+            if _is_setting(owner, keys[-1], setting):
+                settings.append((owner, keys, setting))
     return settings
+
+
+def _defaults(keys: tuple, function: object) -> Iterator[tuple[tuple, object]]:
+    """Yields a function's default arguments. In `def f(config=CONFIG)`, both names must stay one object."""
+    if isinstance(function, (staticmethod, classmethod)):
+        yield from _defaults((*keys, "__func__"), function.__func__)
+    elif isinstance(function, types.FunctionType) and contents.is_users(sys.modules.get(function.__module__)):
+        yield from _defaults((*keys, "__wrapped__"), vars(function).get("__wrapped__"))
+        for name in ("__defaults__", "__kwdefaults__"):
+            if getattr(function, name):
+                yield (*keys, name), getattr(function, name)
+
+
+def _entries(holder: object) -> dict:
+    """Returns the dict in which a configuration keeps its values. It is empty for a library's objects."""
+    if isinstance(holder, dict):
+        return holder
+    is_namespace = isinstance(holder, (argparse.Namespace, types.SimpleNamespace))
+    if is_namespace or contents.is_users(sys.modules.get(type(holder).__module__)):
+        return getattr(holder, "__dict__", {})
+    return {}
+
+
+def _assign(holder: object, keys: tuple, setting: object) -> None:
+    """Sets a value of _settings_around(). A cache that the import has left empty is not filled in part."""
+    for key in keys[:-1]:
+        if isinstance(holder, (staticmethod, classmethod)):
+            holder = holder.__func__
+        else:
+            holder = (holder if isinstance(holder, dict) else getattr(holder, "__dict__", {})).get(key)
+    if len(keys) == 1 or isinstance(holder, types.FunctionType):
+        setattr(holder, keys[-1], setting)
+    elif _entries(holder):
+        _entries(holder)[keys[-1]] = setting
 
 
 def _require_reloaded(module: types.ModuleType) -> None:
@@ -177,8 +218,8 @@ def load(path: str) -> Callable:
         sys.path[:] = pickle.load(file)
         user_sources.RECORDER.folders = user_sources.interpreter_folders()
         value, settings = pickle.load(file)
-    for owner, name, setting in settings:
-        setattr(owner, name, setting)
+    for owner, keys, setting in settings:
+        _assign(owner, keys, setting)
     if isinstance(value, TorchTask):
         return lambda data: value
     return value
@@ -190,7 +231,23 @@ class _Pickler(cloudpickle.CloudPickler):
     def reducer_override(self, value: object) -> object:
         if isinstance(value, types.CodeType):
             return _load_code, (marshal.dumps(value), linecache.getlines(value.co_filename))
+        kind = type(value)
+        home = sys.modules.get(kind.__module__)
+        if contents.is_library(home):
+            if kind.__dictoffset__ and not getattr(value, "__dict__", True):  # a marker, such as dataclasses.MISSING
+                for name, variable in vars(home).items():
+                    if variable is value:
+                        return getattr, (home, name)
+        elif hasattr(kind, "__getattr__") and not hasattr(kind, "__setstate__") and not isinstance(value, type):
+            make, arguments, state, items, pairs = (*value.__reduce_ex__(4), None, None, None)[:5]
+            if isinstance(state, dict):
+                return make, arguments, state, items, pairs, _set_state
         return super().reducer_override(value)
+
+
+def _set_state(value: object, state: dict) -> None:
+    """Pickle itself would ask the empty object for __setstate__, on which a simple __getattr__ recurses for ever."""
+    vars(value).update(state)
 
 
 def _load_code(marshalled, lines):

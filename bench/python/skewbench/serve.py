@@ -117,7 +117,7 @@ class TaskServer:
             saved_model.start_from(self._initial_model, task.model, task.loss)
         self._runner = TaskRunner(task, device)
         seed_generators(self._seed)
-        of_samples = task_checksum.of_samples(task) if self._runner.samples_repeat else 0
+        of_samples = task_checksum.of_samples(task, self._runner.samples_repeat)
         user_sources.RECORDER.note_task(f"{of_modules ^ of_samples:08x}")
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None

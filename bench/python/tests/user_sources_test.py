@@ -149,6 +149,51 @@ def test_a_setting_in_memory_or_in_the_environment_trains_again(project, monkeyp
         loss()
 
 
+@pytest.mark.parametrize(
+    "source",
+    [
+        "def read(config=CONFIG): return config['n']",
+        "class A:\n @classmethod\n def f(cls, *, c=CONFIG): return c['n']\ndef read(): return A.f()",
+        "AUTO = object()\ndef read(n=AUTO): return CONFIG['n'] if n is AUTO else 0",
+        "import threading\nCONFIG['lock'] = threading.Lock()\ndef read(): return CONFIG['n']",
+        "class A:\n def __getattr__(self, key): return self.d[key]\na = A()\na.d = CONFIG\ndef read(): return a.n",
+        "import dataclasses as d\n@d.dataclass\nclass A: n: int = d.field(default_factory=int)\n"
+        "def read(config=CONFIG): return A().n + config['n']",
+    ],
+)
+def test_a_rank_sees_a_module_as_the_caller_does(project, monkeypatch, source):
+    from skewbench import pickled_task
+
+    write_file(project / "dials.py", f"CONFIG = dict(n=1)\n{source}")
+    monkeypatch.syspath_prepend(project)
+    import dials
+
+    try:
+        dials.CONFIG["n"] = 2
+        file = pickled_task.write(dials.read, project)
+        del sys.modules["dials"]  # a rank imports it anew
+        assert pickled_task.load(file)() == 2
+    finally:
+        sys.modules.pop("dials", None)
+
+
+def test_the_checksum_sees_every_sample_of_a_split_but_not_the_clock(monkeypatch):
+    torch = pytest.importorskip("torch")
+    from skewbench.tasks import task_checksum
+
+    def checksums(values, began=1.8e9, samples_repeat=True):
+        data = torch.utils.data
+        samples = data.Subset(data.TensorDataset(torch.tensor(values)), range(len(values)))
+        task = skewbench.TorchTask(torch.nn.Identity(), None, samples, samples)
+        task.model.began = began
+        return task_checksum.of_modules(task), task_checksum.of_samples(task, samples_repeat)
+
+    monkeypatch.setattr(task_checksum, "MOST_SAMPLES", 1)
+    assert checksums([0, 0]) == checksums([0, 0], began=1.9e9)
+    assert checksums([0, 0]) not in (checksums([1, 0]), checksums([0, 1]))
+    assert checksums([0], samples_repeat=False) != checksums([0, 0], samples_repeat=False)
+
+
 def test_a_checkpoint_knows_a_module_that_is_imported_later(project, monkeypatch):
     options = OPTIONS | dict(out="a.h5", epochs=20, eval_every=20)
     with monkeypatch.context() as patch, pytest.raises(skewbench.Error, match="asked to stop"):
