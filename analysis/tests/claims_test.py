@@ -193,7 +193,8 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
     write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
     assert re.search(r"(?s)good \| UNDECIDED .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
     write(no_runs / "claim", 5, 0.9)
-    assert "| good | SEEN | fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds | accuracy in %: 90.00 (90.00" in page()
+    assert "| good | SEEN | 90.00 points | 90.00 to 90.00 |" in page()
+    assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
     assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()
 
 

@@ -47,9 +47,9 @@ def test_the_summary_of_every_table_fits_one_screen(name):
 def test_claims_are_counted_then_named_then_given_with_numbers():
     overview = paper("claims").splitlines()
     assert len(overview) < 24
-    assert ["streams", "Tyagi", "and", "Swany", "1", "0", "1"] in [line.split() for line in overview]
-    named = paper("claims", "Streams")
-    assert "NOT SEEN   ScaDLES is over 3 times sooner than waiting on fast streams" in named and "claimed" not in named
+    assert ["gossip", "Lin", "et", "al.", "4", "1", "3"] in [line.split() for line in overview]
+    named = paper("claims", "Gossip")
+    assert "NOT SEEN   Quasi-global beats D2 at Dirichlet 0.1" in named and "claimed" not in named
     assert "claimed" in paper("claims", "streams", "--details")
 
 
