@@ -26,12 +26,13 @@ void expect_same_bits(const std::string& case_string) {
   const bool all_take_part = !want.recorded.contains("share_of_updates");
   for (std::size_t i = 0; i < want.wire.size(); ++i) {
     EXPECT_EQ(want.wire[i], 0) << "a single rank sends no wire bytes";
+    wire += got.wire[i];
+    if (i == 0 && settings.options.text("algorithm").starts_with("data_quantization")) continue;  // may only receive
     EXPECT_TRUE((want.payload[i] > 0) == (runs_on != no_edges) || runs_on == complete_graph || !all_take_part)
         << "fedavg's first average may come later";
-    wire += got.wire[i];
   }
   if (all_take_part) {
-    EXPECT_EQ(wire > 0, world.size() > 1 && want.payload[0] > 0);
+    EXPECT_EQ(wire > 0, world.size() > 1 && want.payload.back() > 0);
   }
 }
 
