@@ -93,6 +93,9 @@ int run(int argc, char** argv) {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
+    settings.threads = line.threads;
+    settings.timetable = line.timetable || !line.time_on.empty();
+    if (line.timetable) agreed([&] { check_can_be_replayed(settings, communicator, "--timetable"); });
     if (!line.time_on.empty()) {
       fmt::print("{}", agreed([&] { return time_on_networks(settings, line.time_on, communicator); }));
       return 0;
@@ -100,7 +103,6 @@ int run(int argc, char** argv) {
     settings.variant = line.variant;
     settings.save_model = line.save_model;
     settings.preflight = line.preflight;
-    settings.threads = line.threads;
     settings.cuda_graph = line.cuda_graph;
     settings.cuda_streams = line.cuda_streams;
     std::optional<Trace> trace;

@@ -4,6 +4,8 @@
 
 namespace skewbench::exchange {
 
+using EventKind = topology::Timetable::Kind;
+
 void VirtualClock::start(StateTable& state, const Communicator& communicator, const Placement& placement,
                          const Speeds& speeds) {
   speeds_ = &speeds;
@@ -71,7 +73,8 @@ void VirtualClock::wait_until(int worker, double seconds) {
 }
 
 void VirtualClock::compute(int worker, double samples) {
-  if (events_) events_->push_back([=](VirtualClock& clock) { clock.compute(worker, samples); });
+  if (timetable_)
+    timetable_->add({EventKind::compute, {static_cast<double>(worker), samples * speeds_->sample_time(worker)}});
   if (runs()) times(worker)[0] += seconds_for(worker, samples);
 }
 
@@ -80,13 +83,17 @@ double VirtualClock::seconds_for(int worker, double samples) const {
 }
 
 void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
-  if (events_) events_->push_back([from, messages](VirtualClock& clock) mutable { clock.send(from, messages); });
+  if (timetable_) {
+    std::vector<double> numbers = {static_cast<double>(from)};
+    for (const auto [to, bytes] : messages) numbers.insert(numbers.end(), {static_cast<double>(to), bytes});
+    timetable_->add({EventKind::send, numbers});
+  }
   double& left = busy_until(from);
   left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
 }
 
 void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
-  if (events_) events_->push_back([](VirtualClock& clock) { clock.end_round(); });
+  if (timetable_) timetable_->add({EventKind::round});
   const auto local = static_cast<std::size_t>(state_->last() - state_->first());
   for (int to = state_->first(); to < state_->last(); ++to) {
     topology::Incoming incoming = sent_[static_cast<std::size_t>(to)];
@@ -107,7 +114,10 @@ const topology::TimedRoute& VirtualClock::route_of(topology::Collective collecti
 
 void VirtualClock::run_collective(topology::Collective collective, double bytes, Waiting waiting) {
   if (!runs()) return;
-  if (events_) events_->push_back([=](VirtualClock& clock) { clock.run_collective(collective, bytes, waiting); });
+  if (timetable_) {
+    const EventKind of_mean = waiting == Waiting::now ? EventKind::mean : EventKind::start_mean;
+    timetable_->add({collective == topology::Collective::mean ? of_mean : EventKind::gather, {bytes}});
+  }
   const double end = start_of_collective() + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
     if (waiting == Waiting::now)
@@ -119,20 +129,20 @@ void VirtualClock::run_collective(topology::Collective collective, double bytes,
 
 void VirtualClock::await_collective() {
   if (!runs()) return;
-  if (events_) events_->push_back([](VirtualClock& clock) { clock.await_collective(); });
+  if (timetable_) timetable_->add({EventKind::await});
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
 }
 
 void VirtualClock::run_mean_among(const std::vector<int>& members, double bytes) {
   if (!runs()) return;
-  if (events_) events_->push_back([=](VirtualClock& clock) { clock.run_mean_among(members, bytes); });
+  if (timetable_) {
+    std::vector<double> numbers = {bytes};
+    numbers.insert(numbers.end(), members.begin(), members.end());
+    timetable_->add({EventKind::mean_among, numbers});
+  }
   const int hub = route_of(topology::Collective::mean, bytes).route.hub.value_or(0);  // a single worker has no route
   const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, bytes);
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
-}
-
-void VirtualClock::repeat(const std::vector<Event>& events) {
-  for (const Event& event : events) event(*this);
 }
 
 }  // namespace skewbench::exchange

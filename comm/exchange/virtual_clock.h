@@ -5,7 +5,6 @@
 // Messages, lost ones included, take the time that comm/topology/timing.h gives them.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <memory>
 #include <vector>
@@ -13,6 +12,7 @@
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/rank_times.h"
+#include "comm/topology/timetable.h"
 #include "comm/topology/timing.h"
 #include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
@@ -69,16 +69,13 @@ class VirtualClock {
   void await_collective();
   /// Collective. The same for a mean of some workers, through the hub of the speeds' route. The other workers wait too.
   void run_mean_among(const std::vector<int>& members, double bytes);
-  /// Returns the route that such a collective takes, and its time. The clock must run.
-  const topology::TimedRoute& route_of(topology::Collective collective, double bytes);
 
-  /// A computation, a round of messages or a collective, on a single rank.
-  using Event = std::function<void(VirtualClock&)>;
-  /// Appends those calls to `events` from now on, so that a clock with other speeds can repeat them. Null ends that.
-  void record_into(std::vector<Event>* events) { events_ = events; }
-  void repeat(const std::vector<Event>& events);
+  /// Adds computations, messages and collectives to the timetable from now on. This rank must host all workers.
+  void record_into(topology::Timetable& timetable) { timetable_ = &timetable; }
 
  private:
+  /// Returns the route that a collective takes, and its time.
+  const topology::TimedRoute& route_of(topology::Collective collective, double bytes);
   double start_of_collective();  // the latest of the announced times
   double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, busy_until}
   /// When the worker's last bytes have left, or when the collective ends that it has started.
@@ -92,7 +89,7 @@ class VirtualClock {
   bool has_announced_ = false;
   int times_ = 0;  // state handle
   std::vector<topology::Incoming> sent_;
-  std::vector<Event>* events_ = nullptr;
+  topology::Timetable* timetable_ = nullptr;
   std::map<std::pair<topology::Collective, double>, topology::TimedRoute> routes_;  // by bytes
 };
 

@@ -1,15 +1,19 @@
 // Describes a topology: `topology NAME WORKERS [--weights RULE] [--edges]`, `topology --list`. Also predicts the cost
 // of all topologies: `topology --compare --workers 1000000 --latency 25us --bandwidth 10GB/s --model 40MB`.
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <cmath>
 #include <cstdio>
+#include <iostream>
+#include <iterator>
 #include <optional>
+#include <sstream>
 
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
 #include "comm/topology/plan_table.h"
+#include "comm/topology/timetable.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
 #include "kernels/base/version.h"
@@ -95,15 +99,34 @@ void run(const std::string& name, int workers, const std::string& weights, bool 
   }
 }
 
+/// Reads timetables, each followed by a line of ascending steps. Prints a line for each: the seconds of one exact mean
+/// of the model, and then the seconds after each of those steps.
+void replay(std::istream& input, const PlanOptions& options, const std::string& mean_route) {
+  const Network network = make_network(options.network, options.workers);
+  const Route route = parse_route(mean_route, options.workers);
+  while (!(input >> std::ws).eof()) {
+    const Timetable timetable(input);
+    REQUIRE(timetable.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
+            timetable.workers(), options.workers);
+    std::string line;
+    std::getline(input, line);
+    std::istringstream words(line);
+    const std::vector<int64_t> steps(std::istream_iterator<int64_t>(words), {});
+    REQUIRE(words.eof() && !steps.empty(), "a timetable must be followed by its steps, not by '{}'", line);
+    const TimedRoute mean = time_collective(network, options.workers, Collective::mean, timetable.model_bytes(), route);
+    fmt::print("{} {}\n", mean.seconds, fmt::join(timetable.replay(network, route, steps), " "));
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
   CLI::App app("Prints edges, degrees, diameter, spectral gap and period of a topology.");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   app.option_defaults()->ignore_case();
-  std::string name;
+  std::string name, mean_route = "fastest";
   PlanOptions options;
-  bool with_edges = false, with_list = false, with_all = false, with_links = false;
+  bool with_edges = false, with_list = false, with_all = false, with_links = false, with_replay = false;
   const auto* name_option = app.add_option("name", name, "Topology; see --list");
   const auto* workers_option = app.add_option("workers,--workers", options.workers, "Number of workers");
   app.add_option("--weights", options.weights, "Rule for the mixing weights; see --list");
@@ -115,6 +138,9 @@ int main(int argc, char** argv) {
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
   app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
       ->needs("--network");
+  app.add_flag("--replay", with_replay, "Time the timetables of the standard input,\neach followed by a line of steps")
+      ->needs("--network");
+  app.add_option("--mean-route", mean_route, "Way of their exact means, as in training")->needs("--replay");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
       "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); },
@@ -124,8 +150,9 @@ int main(int argc, char** argv) {
                  "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
   for (const char* option : {"--latency", "--bandwidth", "--model", "--accuracy", "--compute", "--hub"})
     app.get_option(option)->needs("--compare");
-  app.get_option("--compare")->excludes("--edges", "--links");
-  app.get_option("--links")->excludes("--edges");
+  app.get_option("--compare")->excludes("--edges", "--links", "--replay");
+  app.get_option("--links")->excludes("--edges", "--replay");
+  app.get_option("--replay")->excludes("--edges");
   CLI11_PARSE(app, argc, argv);
   try {
     name = as_listed(name, list_topologies());
@@ -147,11 +174,15 @@ int main(int argc, char** argv) {
       fmt::print("{}", links_text(make_network(options.network, options.workers), options.workers));
       return 0;
     }
+    if (with_replay) {
+      replay(std::cin, options, mean_route);
+      return 0;
+    }
     if (with_all) {
       print_plans(name, options);
       return 0;
     }
-    REQUIRE(options.network.empty(), "--network {} needs --compare or --links", options.network);
+    REQUIRE(options.network.empty(), "--network {} needs --compare, --links or --replay", options.network);
     REQUIRE(*name_option && (*workers_option || size), "give a topology and a number of workers, or --list");
     run(name, options.workers, options.weights, with_edges);
     return 0;

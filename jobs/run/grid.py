@@ -17,7 +17,8 @@ from skewbench.jobs.cases import driver
 from skewbench.jobs.cases.case import Case
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
-SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "trace")  # off unless they are given
+# These are off unless they are given.
+SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "timetable", "trace")
 
 
 @dataclass

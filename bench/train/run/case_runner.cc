@@ -61,6 +61,7 @@ class TypedCaseRunner : public CaseRunner {
   }
 
   void end_step() override {
+    run_.trainer.end_step();
     ++step_;
     if (settings_.trajectory) result_.append_trajectory();
     progress_.step(step_);
@@ -105,8 +106,12 @@ class TypedCaseRunner : public CaseRunner {
 
   /// Returns whether the evaluation after this step meets --stop-at. A resumed run may already have later rows.
   bool has_reached_target() const {
-    if (!settings_.stop_at || last_row().step != step_) return false;
-    return last_row().loss_of_average - run_.ctx.task().lowest_loss() <= *settings_.stop_at;
+    constexpr double kRounding = 1e-12;  // 87 / 100 need not equal 4,350 / 5,000
+    if (last_row().step != step_) return false;
+    if (settings_.stop_at_accuracy) return last_row().accuracy_of_average >= *settings_.stop_at_accuracy - kRounding;
+    if (!settings_.stop_at_loss) return false;
+    const double lowest = run_.ctx.task().lowest_loss();
+    return last_row().loss_of_average - (std::isnan(lowest) ? 0 : lowest) <= *settings_.stop_at_loss;
   }
 
   void save_if_due() {

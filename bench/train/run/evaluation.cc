@@ -73,6 +73,17 @@ std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs,
   return at;
 }
 
+std::vector<int64_t> growing_evaluation_steps(double growth, int64_t steps) {
+  std::vector<int64_t> at = {steps};
+  double exact = static_cast<double>(steps);
+  while (at.back() > 1) {
+    exact = std::min(exact / (1 + growth), exact - 1);
+    at.push_back(std::llround(exact));
+  }
+  std::ranges::reverse(at);
+  return at;
+}
+
 template <class T>
 Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers,
                         const std::string& models)

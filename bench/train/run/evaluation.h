@@ -30,6 +30,9 @@ struct EvaluationNumbers {
 std::vector<int64_t> evaluation_steps(double interval, int64_t steps);
 /// The same every so many `epochs`, if the steps draw unequal numbers of samples.
 std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs, int64_t steps);
+/// The same if each evaluation comes later than the one before by the share `growth` > 0, up to rounding.
+/// They count back from the last step, so runs of equal samples are evaluated at equal samples, whatever their batch.
+std::vector<int64_t> growing_evaluation_steps(double growth, int64_t steps);
 
 template <class T>
 class Evaluator {

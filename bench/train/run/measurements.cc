@@ -25,6 +25,8 @@ Measurements<T>::Measurements(const LoadedCase<T>& run, const Timers& timers)
     if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
     if (settings_.eval_own) own_scores_.emplace(settings_, run.data, ctx_);
     if (settings_.eval_gossip > 0) add_gossip_column();
+    REQUIRE(!settings_.stop_at_accuracy || ctx_.task().has_classes(), "--stop-at {} is an accuracy, but {} has none",
+            settings_.options.text("stop-at"), settings_.options.text("model"));
   });
 }
 

@@ -47,7 +47,7 @@ RunDescription description_of(const LoadedCase<T>& run, const Evaluator<T>& eval
   description.case_string = settings.case_string;
   for (const auto& option : config_of(settings)) description.config.push_back(option);
   description.topology = run.topology_texts;
-  if (const std::string route = run.trainer.mean_route(run.ctx.clock()); !route.empty())
+  if (const std::string route = run.trainer.mean_route(run.settings.speeds.network); !route.empty())
     description.topology.emplace_back("mean_route", route);
   description.model = facts_of_model(run.ctx.task());
   description.edges = edges_to_store(settings.topology);
@@ -132,6 +132,7 @@ void ResultWriter<T>::finish(const std::string& verdict, const std::string& reas
   const std::string sources = agreed([&] { return run_.user_sources(); });  // with what was imported during the run
   write([&](ResultFile& file) {
     if (!sources.empty()) file.set_environment("user_sources", sources);
+    if (run_.trainer.timetable()) file.set_environment("timetable", run_.trainer.timetable()->text());
     file.finish(verdict, reason, edges, warning);
   });
 }

@@ -1,4 +1,4 @@
-// --time-on: the virtual times of a case on several networks, without gradients.
+// --time-on: the virtual times of a case on several networks, from one run.
 #pragma once
 
 #include <string>
@@ -8,12 +8,13 @@
 
 namespace skewbench::train {
 
-/// Runs the algorithm once with gradients of zero, and repeats its computations and messages
-/// on a clock for each network. Returns CSV with a row for each network and evaluation.
-/// Its times are the largest virtual_seconds of the case with that --network.
-/// The progress and the chosen defaults go to the standard error, because programs read the table.
-/// Throws on several ranks, and if the case's messages may depend on its data.
-std::string time_on_networks(const Settings& settings, const std::vector<std::string>& networks,
+/// Throws unless the timetable of a run gives its time on any network. `option` is the one that asks for it.
+void check_can_be_replayed(const Settings& settings, const exchange::Communicator& communicator, const char* option);
+
+/// Runs the algorithm once, and replays its timetable on each network. Returns CSV with a row for each network and
+/// evaluation. A built-in algorithm gets gradients of zero, so this throws unless its messages have fixed sizes.
+/// The settings must ask for a timetable.
+std::string time_on_networks(const Settings& settings, const std::vector<std::string>& names,
                              const exchange::Communicator& communicator);
 
 }  // namespace skewbench::train

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <map>
+#include <sstream>
 
 #include "bench/train/algorithms/python_algorithm.h"
 #include "bench/train/results/saved_model.h"
@@ -70,6 +71,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       task_(std::move(task)) {
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, communicator, placement_, settings_.speeds);
+  if (settings.timetable) start_timetable();
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   const int ranks_on_host =
@@ -103,10 +105,29 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     else
       algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
     record_samples();
+    if (timetable_) timetable_->set_model_bytes(static_cast<double>(ctx_->exchanged()) * sizeof(T));
     if (queue_)
       add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()),
                   task_->bytes_per_stream(settings.hyper.batch), ranks_on_host);
   });
+}
+
+/// A checkpoint holds the timetable with worker 0: the number of steps, and then a word for each character.
+template <class T>
+void Trainer<T>::start_timetable() {
+  meter_.clock.record_into(timetable_.emplace(settings_.workers));
+  const auto write = [this](int worker) {
+    std::vector<int64_t> words = {state_.global<int64_t>(steps_)[0]};
+    if (worker == 0) std::ranges::copy(timetable_->text(), std::back_inserter(words));
+    return words;
+  };
+  const auto read = [this](int worker, std::span<const int64_t> words) {
+    if (worker != 0) return;
+    std::istringstream text(std::string(words.begin() + 1, words.end()));
+    *timetable_ = topology::Timetable(text);
+    timetable_->set_steps(words[0]);
+  };
+  state_.declare_growing({"timetable", write, read});
 }
 
 /// Sends the dataset's one-time messages to worker 0, and the replies back (tasks/collaboration.h).
@@ -183,6 +204,7 @@ std::vector<int64_t> Trainer<T>::evaluation_steps() const {
   const int64_t steps = planned_steps();
   const Duration& every = settings_.eval_every;
   if (settings_.eval_seconds) return {steps};
+  if (settings_.eval_growth) return growing_evaluation_steps(*settings_.eval_growth, steps);
   if (every.is_steps || !ctx_->samples().is_uneven()) return train::evaluation_steps(steps_in(every), steps);
   return train::evaluation_steps(ctx_->samples(), every.count, steps);
 }
@@ -231,10 +253,12 @@ std::string Trainer<T>::warning_of_young_statistics() {
 }
 
 template <class T>
-std::string Trainer<T>::mean_route(exchange::VirtualClock& clock) const {
+std::string Trainer<T>::mean_route(const topology::Network& network) const {
   if (!takes_exact_means(settings_)) return "";
   const auto elements = static_cast<double>(algorithm_->length_of_mean(ctx_->exchanged()));
-  return clock.route_of(topology::Collective::mean, elements * sizeof(T)).route.name();
+  const topology::TimedRoute timed = topology::time_collective(network, settings_.workers, topology::Collective::mean,
+                                                               elements * sizeof(T), settings_.speeds.route);
+  return timed.route.name();
 }
 
 template class Trainer<float>;

@@ -23,11 +23,15 @@ class Trainer {
           std::shared_ptr<Task<T>> = nullptr) = delete;
 
   /// Advances the step counter and sets the learning rate for `epoch`.
-  /// Call algorithm().step() next, or step() to do both.
+  /// Call algorithm().step() and end_step() next, or step() to do all three.
   void begin_step(double epoch);
+  void end_step() {
+    if (timetable_) timetable_->end_step();
+  }
   void step(double epoch) {
     begin_step(epoch);
     algorithm_->step();
+    end_step();
   }
 
   /// Not rounded.
@@ -46,9 +50,12 @@ class Trainer {
   /// Some entries may be empty.
   std::vector<std::string> closing_warnings(int64_t steps);
 
-  /// Returns the route by which the exact mean of the models travels on that clock, such as "hub:3".
+  /// Returns the route by which the exact mean of the models travels on that network, such as "hub:3".
   /// Empty if the run takes none.
-  std::string mean_route(exchange::VirtualClock& clock) const;
+  std::string mean_route(const topology::Network& network) const;
+
+  /// The steps so far, if the settings ask for them.
+  const std::optional<topology::Timetable>& timetable() const { return timetable_; }
 
   Context<T>& context() { return *ctx_; }
   Algorithm& algorithm() const { return *algorithm_; }
@@ -58,6 +65,7 @@ class Trainer {
   void exchange_setup_messages(const partitions::Dataset& dataset);
   int64_t samples_of_present_workers(int64_t step) const;
   void record_samples();
+  void start_timetable();
   std::string warning_between_averages(int64_t steps) const;
   std::string warning_of_young_statistics();
   void set_clocks_of_returning_workers();
@@ -65,6 +73,7 @@ class Trainer {
   const Settings& settings_;
   const exchange::Placement placement_;
   exchange::Meter meter_;
+  std::optional<topology::Timetable> timetable_;
   const std::unique_ptr<device::Queue> queue_;
   const std::unique_ptr<Arena> arena_;  // null on a device, and where no other process maps the vectors
   StateTable state_;

@@ -67,8 +67,6 @@ void check_ranges(const Options& options) {
           options.text("weight-decay"));
   REQUIRE(options.text("clip-norm") == "none" || options.number("clip-norm") > 0,
           "--clip-norm must be positive or none, not {}", options.text("clip-norm"));
-  REQUIRE(options.text("stop-at") == "none" || options.number("stop-at") > 0, "--stop-at must be positive, not {}",
-          options.text("stop-at"));
 }
 
 /// Rejects the options that a PyTorch task decides by itself.
@@ -230,9 +228,11 @@ void check_evaluation(const Settings& settings, const AlgorithmEntry& algorithm)
           algorithms_with(&AlgorithmEntry::before_mixing));
   if (settings.eval_gossip > 0) check_gossip_after_training(settings, algorithm);
   if (settings.eval_own) check_own_test_samples(options, settings);
-  REQUIRE(!settings.stop_at || settings.is_quadratics,
-          "--stop-at {} is for quadratics, whose optimum is known, not for {}", options.text("stop-at"),
-          options.text("model"));
+  REQUIRE(!settings.stop_at_loss || *settings.stop_at_loss > 0, "--stop-at must be positive, not {}",
+          options.text("stop-at"));
+  REQUIRE(options.is_default("stop-at") || settings.eval_gossip == 0,
+          "--eval-gossip {} needs to know the last step in advance, which --stop-at {} does not", settings.eval_gossip,
+          options.text("stop-at"));
 }
 
 void check_message_loss(const Settings& settings, const ChosenAlgorithm& algorithm) {

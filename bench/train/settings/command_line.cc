@@ -41,6 +41,8 @@ const OptionGroup kExecution = {
      {"preflight", "false",
       "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the "
       "exchange."},
+     {"timetable", "false",
+      "Store what each step computes and sends, so that the run can be timed on other networks. Needs one rank."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
       "Minutes between checkpoints. 0: only on SIGUSR1."},
      {"if-changed", "refuse",
@@ -258,6 +260,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   const std::vector<std::string> saved = {"none", "average", "all"};
   if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
   line.preflight = given["preflight"] != "false";
+  line.timetable = given["timetable"] != "false";
   line.patience = parse_number(given["patience"], "--patience");
   REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);
   const int64_t threads = parse_integer(given["threads"], "--threads");

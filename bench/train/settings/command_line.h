@@ -14,7 +14,7 @@ struct CommandLine {
   double patience = 0;
   int threads = 1, cuda_streams = 1;
   bool cuda_graph = true;
-  bool preflight = false;
+  bool preflight = false, timetable = false;
   CheckpointRules checkpoints;
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
 };

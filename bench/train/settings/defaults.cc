@@ -89,8 +89,6 @@ Fit fit_dataset(const Wishes& wishes) {
   if (!options.is_default("dataset")) return {};
   if (wishes.is_file("skew"))
     return {{partitions::read_partition_file(wishes.path("skew")).dataset, "as in the file of --skew"}};
-  if (!options.is_default("stop-at") && !wishes.named.contains("model"))
-    return {{"quadratics", "because --stop-at needs a known optimum"}};
   if (options.text("pixels") == "imagenet" || options.text("pixels") == "relaysum")
     return {{"cifar10", "which has the colours for " + option_text(options, "pixels")}};
   return {};

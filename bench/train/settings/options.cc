@@ -70,7 +70,8 @@ const std::vector<OptionGroup>& case_options() {
          "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
          "and any averaging."},
         {"stop-at", "none",
-         "Quadratics only: stop at the first evaluation where the mean model's loss is this close to the optimum."},
+         "End at the first evaluation where the averaged model has this accuracy (87%) or this loss (2.2). On "
+         "quadratics, the loss counts from the optimum."},
         {"seed", "1", "Seed of all random numbers. Covers the initial parameters, the split and the sample order.",
          kCommon},
         {"device", "host", "Compute device: host (or cpu) | cuda (or gpu).", kCommon},
@@ -81,7 +82,9 @@ const std::vector<OptionGroup>& case_options() {
          "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) "
          "| 3xtf32 (three tf32 products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
-       {{"eval-every", "1", "Epochs between evaluations. May be a fraction, steps (50steps) or virtual seconds (30s)."},
+       {{"eval-every", "1",
+         "Epochs between evaluations. May be a fraction, steps (50steps), virtual seconds (30s), or a share of the "
+         "steps so far (10%)."},
         {"eval-samples", "2000", "Size of the stratified test subset for intermediate evaluations."},
         {"eval-full", "1", "Number of evaluations at the end that use the whole test set. May be 0."},
         {"eval-workers", "64", "Maximum number of workers to evaluate. Larger runs evaluate a fixed sample."},

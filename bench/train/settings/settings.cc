@@ -29,6 +29,13 @@ double positive_seconds(const Options& options, const std::string& name) {
   return seconds;
 }
 
+/// "10%" -> 0.1.
+double positive_share(const Options& options, const std::string& name) {
+  const double percent = parse_quantity(options.text(name), "--" + name, std::array{Unit{"%", 1}});
+  REQUIRE(percent > 0 && percent <= 100, "--{} must be above 0% and at most 100%, not {}", name, options.text(name));
+  return percent / 100;
+}
+
 /// "group:8" has the groups behind the name; the other names are the network's.
 std::string parse_norm_option(const std::string& text, int64_t& groups) {
   const auto [name, argument, has_argument] = split_argument(text);
@@ -111,7 +118,10 @@ void copy_training(Settings& settings) {
   settings.hyper.is_adamw = options.text("optimizer") == "adamw";
   settings.hyper.weight_decay = options.number("weight-decay");
   if (options.text("clip-norm") != "none") settings.hyper.clip_norm = options.number("clip-norm");
-  if (options.text("stop-at") != "none") settings.stop_at = options.number("stop-at");
+  if (options.text("stop-at").ends_with('%'))
+    settings.stop_at_accuracy = positive_share(options, "stop-at");
+  else if (options.text("stop-at") != "none")
+    settings.stop_at_loss = options.number("stop-at");
 }
 
 void copy_communication(const ChosenAlgorithm& algorithm, Settings& settings) {
@@ -138,7 +148,9 @@ void copy_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
 void copy_evaluation(const AlgorithmEntry& algorithm, Settings& settings) {
   const Options& options = settings.options;
   const std::string& every = options.text("eval-every");
-  if (every.ends_with('s') && !every.ends_with("steps"))
+  if (every.ends_with('%'))
+    settings.eval_growth = positive_share(options, "eval-every");
+  else if (every.ends_with('s') && !every.ends_with("steps"))
     settings.eval_seconds = positive_seconds(options, "eval-every");
   else
     settings.eval_every = positive_duration(options, "eval-every");

@@ -37,10 +37,12 @@ struct Settings {
   bool on_device = false;
   device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
-  std::optional<double> eval_seconds{};  ///< --eval-every in virtual seconds, which then replaces eval_every
-  std::optional<double> stop_at{};       ///< suboptimality at which the run ends early
-  std::string evaluated = "x";           ///< name of the vectors in the state that are evaluated
-  int64_t eval_gossip = 0;               ///< rounds of averaging after the last step
+  std::optional<double> eval_seconds{};      ///< --eval-every in virtual seconds, which then replaces eval_every
+  std::optional<double> eval_growth{};       ///< --eval-every in %, as a fraction; it replaces eval_every too
+  std::optional<double> stop_at_loss{};      ///< ends the run early; it counts from the optimum, if that is known
+  std::optional<double> stop_at_accuracy{};  ///< likewise, as a fraction
+  std::string evaluated = "x";               ///< name of the vectors in the state that are evaluated
+  int64_t eval_gossip = 0;                   ///< rounds of averaging after the last step
   int64_t eval_samples = 2000, eval_full = 1;
   int eval_workers = 64;
   bool eval_own = false;
@@ -52,6 +54,7 @@ struct Settings {
   bool trajectory = false;
   std::string save_model = "none";     ///< or average, or all; not part of the case
   bool preflight = false;              ///< not part of the case
+  bool timetable = false;              ///< record the steps for a replay; not part of the case
   bool cuda_graph = true;              ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;     ///< at most; not part of the case
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case

@@ -1,0 +1,64 @@
+// What the workers of a run compute and send in each step, apart from any network. Replaying it gives the run's virtual
+// time on every network, without its model, data or algorithm. As text:
+//
+//   timetable 2 4000      workers, and the bytes of a model
+//   step                  starts a kind of step; the kinds count from 0
+//   compute 0 0.032       a worker, and its seconds before the slowdown of its site
+//   send 0 1 4000         a sender, then the receiver and the bytes of each message
+//   round                 everybody waits for their messages
+//   mean 4000             an exact mean of that many bytes; `gather` is an all-gather
+//   start_mean 4000       the same, but the workers go on until `await`
+//   mean_among 4000 0 1   a mean of the listed workers, through a hub
+//   cycle 0 0 1           the kinds of the run's steps; the list repeats
+#pragma once
+
+#include <cstdint>
+#include <istream>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "comm/topology/timing.h"
+
+namespace skewbench::topology {
+
+class Timetable {
+ public:
+  enum class Kind { compute, send, round, mean, gather, start_mean, await, mean_among };
+  struct Event {
+    Kind kind;
+    std::vector<double> numbers{};  ///< as in the text
+    auto operator<=>(const Event&) const = default;
+  };
+
+  explicit Timetable(int workers) : workers_(workers) {}
+  /// Reads a text(), up to and including its line `cycle`. Throws for any other text.
+  explicit Timetable(std::istream& text);
+
+  void set_model_bytes(double bytes) { model_bytes_ = bytes; }
+  void add(Event event) { present_step_.push_back(std::move(event)); }
+  void end_step();
+
+  int workers() const { return workers_; }
+  double model_bytes() const { return model_bytes_; }
+  /// Writes the shortest cycle that the steps follow.
+  std::string text() const;
+  /// Repeats the cycle, or cuts it, so that there are that many steps. Further steps can then be added.
+  void set_steps(int64_t steps);
+
+  /// Returns the time of the latest worker after each of the `steps`, in seconds. They must ascend.
+  /// `route` is that of the collectives.
+  std::vector<double> replay(const Network& network, const Route& route, const std::vector<int64_t>& steps) const;
+
+ private:
+  using Step = std::vector<Event>;
+
+  int workers_ = 0;
+  double model_bytes_ = 0;
+  std::map<Step, std::size_t> numbers_;  // of the kinds
+  std::vector<Step> kinds_;
+  std::vector<std::size_t> steps_;  // their kinds
+  Step present_step_;
+};
+
+}  // namespace skewbench::topology
