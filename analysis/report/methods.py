@@ -23,6 +23,7 @@ NAMES = {
     "fedbuff": "FedBuff",
     "gaia": "Gaia",
     "gradient_tracking": "Gradient tracking",
+    "local_relaysgd": "Local RelaySGD",
     "no_communication": "No communication",
     "powersgd": "PowerSGD",
     "qg_dsgdm_n": "QG-DSGDm-N",
