@@ -26,7 +26,8 @@ from skewbench.worker import Worker
 
 SIDE = 64  # of a full chunk
 BIN_EDGES = torch.tensor([-2.25, -0.75, 0.75])  # in standard deviations from the mean
-BINS = len(BIN_EDGES) + 1
+BIN_BITS = 2
+BINS = 2**BIN_BITS
 
 
 def algorithm(
@@ -44,8 +45,8 @@ def algorithm(
     all_places = torch.arange(len(error), dtype=torch.float64)
     layout = [cut_into_chunks(matrix.long()) for matrix in w.tensors(all_places).values()]
     codes, levels = zip(*(encode(error[chunks], k) for chunks in layout))
-    own = (*codes, torch.stack(levels))
-    places, values = decode([own], layout)
+    own = torch.cat([code.flatten() for code in codes]), torch.stack(levels)
+    places, values = decode([own], layout, k)
     error[places] -= values
 
     inbox = yield own
@@ -53,7 +54,7 @@ def algorithm(
         raise Error(f"SparseLoCo needs --topology complete, but a worker hears {len(inbox)} of {w.workers - 1} others")
     messages = {sender: message for sender, (_, message) in zip(w.senders, inbox)}
     messages[w.id] = own
-    places, values = decode([messages[sender] for sender in range(w.workers)], layout)  # one order, so equal bits
+    places, values = decode([messages[sender] for sender in range(w.workers)], layout, k)  # one order, so equal bits
     start -= outer_rate * mean_at(places, values, len(start))
     w.x = start
 
@@ -64,23 +65,29 @@ def cut_into_chunks(matrix: Tensor) -> Tensor:
     return matrix.unfold(0, height, height).unfold(1, width, width).reshape(-1, height * width)
 
 
+def kept_of(chunks: Tensor, k: int) -> int:
+    """Returns how many entries each of these chunks sends."""
+    return max(1, round(k * chunks.shape[1] / SIDE**2))
+
+
 def encode(chunks: Tensor, k: int) -> tuple[Tensor, Tensor]:
     """Returns the codes [chunks, kept] of one tensor's largest entries, and the mean value [BINS] of each bin."""
-    kept = max(1, round(k * chunks.shape[1] / SIDE**2))
-    indices = chunks.abs().topk(kept).indices
+    indices = chunks.abs().topk(kept_of(chunks, k), sorted=False).indices
     values = chunks.gather(1, indices)
     deviation = values.std() if values.numel() > 1 else 0
     bins = torch.bucketize(values, values.mean() + deviation * BIN_EDGES)
     return (indices * BINS + bins).short(), mean_at(bins.flatten(), values.flatten(), BINS)
 
 
-def decode(messages: list[tuple[Tensor, ...]], layout: list[Tensor]) -> tuple[Tensor, Tensor]:
+def decode(messages: list[tuple[Tensor, Tensor]], layout: list[Tensor], k: int) -> tuple[Tensor, Tensor]:
     """Returns the places in the flat vector, and the values, of all entries of these messages."""
+    codes, levels = (torch.stack(parts) for parts in zip(*messages))  # [messages, entries], [messages, tensors, BINS]
+    lengths = [len(chunks) * kept_of(chunks, k) for chunks in layout]
     places, values = [], []
-    for *codes, levels in messages:
-        for chunks, code, level in zip(layout, codes, levels):
-            places.append(chunks.gather(1, code.long() // BINS).flatten())
-            values.append(level[code.long() % BINS].flatten())
+    for chunks, code, level in zip(layout, codes.split(lengths, dim=1), levels.unbind(dim=1)):
+        indices = (code >> BIN_BITS).long().view(len(messages), len(chunks), -1)
+        places.append(chunks.expand(len(messages), -1, -1).gather(2, indices).flatten())
+        values.append(level.gather(1, (code & (BINS - 1)).long()).flatten())
     return torch.cat(places), torch.cat(values)
 
 
