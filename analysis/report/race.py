@@ -1,202 +1,208 @@
-"""When each entrant of a race reaches the target, and the tables of that. results/summaries/race.md has the rules."""
+"""Judges the runs of a race, and makes its tables. jobs/race/rules.toml has the rules."""
 
 from __future__ import annotations
 
 import math
+import statistics
 from dataclasses import dataclass
 
 import numpy as np
 
-from skewbench.analysis.report import layout, methods
+from skewbench import Error
+from skewbench.analysis.report import layout
 from skewbench.analysis.runs.results_file import Run
-
-IN_A_ROW = 3  # evaluations at or above the target. A single one would reward noise.
-LONGEST_NAME = 34  # with which the ranking fits into 80 columns
-ALL_REDUCE = "All-reduce"
-SHORT_GRAPHS = {"complete": "", "double_binary_trees": "two trees", "exponential_one_peer": "one peer"}
+from skewbench.analysis.sweeps.race_rules import Rules, Target, Workload, setting_text
 
 
-def entrant_name(options: dict) -> str:
-    """Returns a name such as "FedAvg (every=10)" for an entrant's options. A long one omits the parameters."""
-    algorithm, _, parameters = options["algorithm"].partition(":")
-    algorithm = algorithm.rpartition("/")[2]
-    graph = SHORT_GRAPHS.get(options["topology"], options["topology"].replace("stl_fw:", "STL-FW "))
-    codec = options.get("codec", "none")
-    details = [graph, "" if codec == "none" else codec]
-    name = methods.name(f"{algorithm}:{parameters}", details)
-    return name if len(name) <= LONGEST_NAME else methods.name(algorithm, details)
+def scores(run: Run, is_loss: bool) -> np.ndarray:
+    """Returns the averaged model's loss, or its accuracy in %, at each evaluation."""
+    return run.rows["loss_of_average"] if is_loss else run.accuracy_percent("average")
 
 
-def counted(run: Run) -> np.ndarray:
-    """Returns the indices of the evaluations that count: the first, and those of a new model after new communication.
+def arrival(run: Run, target: Target) -> int | None:
+    """Returns the index of the first evaluation that meets the target. None is a miss."""
+    indices = np.flatnonzero(target.is_met_by(scores(run, target.is_loss)))
+    return int(indices[0]) if len(indices) else None
 
-    Between two averages, the workers of FedAvg drift apart. While its buffer fills, FedBuff keeps its model. If a run
-    sends nothing, all evaluations count.
+
+def best_score(run: Run, is_loss: bool, samples: float = math.inf) -> float:
+    """Returns the best of scores() within that many samples of all workers."""
+    early = scores(run, is_loss)[run.rows["samples"] <= samples]
+    return float(np.nanmin(early) if is_loss else np.nanmax(early))
+
+
+def reached(runs: list[Run], is_loss: bool, samples: float) -> float:
+    """Returns the best score that the median run has within that many samples."""
+    return statistics.median(best_score(run, is_loss, samples) for run in runs)
+
+
+def target_from(runs: list[Run], workload: Workload) -> Target:
+    """Returns what the reference's runs reach midway between a quarter and a half of the budget, to three digits.
+
+    It is a loss if the workload's present target is one, or if the runs have no accuracy. Raises Error if they do not
+    improve on the initial model.
     """
-    sent = run.payload_per_worker()
-    if not sent.any():
-        return np.arange(run.evaluations)
-    has_sent = np.diff(sent, prepend=-1) > 0
-    has_changed = np.diff(run.rows["loss_of_average"], prepend=math.nan) != 0
-    return np.flatnonzero(has_sent & has_changed)
-
-
-def arrival(run: Run, target: float) -> int | None:
-    """Returns the index of the first of IN_A_ROW counted evaluations at `target` % or above. None is a miss."""
-    indices = counted(run)
-    is_above = run.accuracy_percent()[indices] >= target - 1e-5  # stored accuracies have 8 digits
-    for first in range(len(indices) - IN_A_ROW + 1):
-        if is_above[first : first + IN_A_ROW].all():
-            return int(indices[first])
-    return None
-
-
-def last_needed(run: Run, target: float) -> int:
-    """Returns the index of the evaluation at which a run arrives or, if it misses, ends."""
-    index = arrival(run, target)
-    return run.evaluations - 1 if index is None else index
+    is_loss = workload.target.is_loss or math.isnan(runs[0].accuracy_percent("average")[0])
+    value = reached(runs, is_loss, workload.samples * 3 / 8)
+    target = Target(float(f"{value:.3g}"), is_loss)
+    if value <= 0 or value == reached(runs, is_loss, samples=0):
+        raise Error(f"all-reduce gets no further than {target}, so the race has no target; pass --target or --samples")
+    return target
 
 
 @dataclass
-class TimedRun:
-    """One seed of an entrant on one network, up to its arrival or its end."""
+class Attempt:
+    """The run of one setting with one seed."""
 
+    setting: dict
+    seed: int
     run: Run
-    seconds: np.ndarray  # virtual time of the evaluations up to last_needed()
-    has_arrived: bool
-    route: str  # of its exact means on the clock, such as "hub:3"; empty if it takes none
-
-    @property
-    def time(self) -> float:
-        """Virtual seconds to the target; infinite for a miss."""
-        return float(self.seconds[-1]) if self.has_arrived else math.inf
-
-    @property
-    def steps(self) -> int:
-        return int(self.run.rows["step"][len(self.seconds) - 1])
-
-    @property
-    def sent(self) -> float:
-        """Bytes, as the mean over the workers."""
-        return float(self.run.payload_per_worker()[len(self.seconds) - 1])
-
-    @property
-    def best_accuracy(self) -> float:
-        """In %, over the counted evaluations of the whole run."""
-        return float(np.nan_to_num(self.run.accuracy_percent()[counted(self.run)]).max())
-
-
-def timed(run: Run, seconds: np.ndarray, target: float, route: str = "") -> TimedRun:
-    """`seconds` has the virtual time of the run's evaluations, at least up to last_needed()."""
-    return TimedRun(run, seconds[: last_needed(run, target) + 1], arrival(run, target) is not None, route)
+    arrival: int | None  # as from arrival()
+    seconds: dict[str, float]  # to the target, with the closing mean, by network; infinite for a miss
 
 
 @dataclass
 class Entrant:
-    """A method's runs on one network, in the order of the seeds."""
+    """An entry's runs on one workload."""
 
     name: str
-    runs: list[TimedRun]
+    attempts: list[Attempt]
+
+    def by_seed(self) -> list[list[Attempt]]:
+        seeds = dict.fromkeys(attempt.seed for attempt in self.attempts)
+        return [[attempt for attempt in self.attempts if attempt.seed == seed] for seed in seeds]
+
+    def fastest_by_seed(self, network: str) -> list[Attempt]:
+        return [min(attempts, key=lambda attempt: attempt.seconds[network]) for attempts in self.by_seed()]
+
+    def counted(self, network: str) -> Attempt:
+        """Returns the fastest run of the median seed."""
+        ranked = sorted(self.fastest_by_seed(network), key=lambda attempt: attempt.seconds[network])
+        return ranked[len(ranked) // 2]
+
+    def seconds(self, network: str) -> float:
+        return self.counted(network).seconds[network]
+
+
+@dataclass
+class Race:
+    """All entrants on one workload, timed on some networks."""
+
+    workload: Workload
+    networks: list[str]
+    entrants: list[Entrant]
+    rules: Rules
+
+    def entrant(self, name: str) -> Entrant | None:
+        return next((entrant for entrant in self.entrants if entrant.name == name), None)
 
     @property
-    def median(self) -> TimedRun:
-        """The run with the median time, or the later of the middle two. Misses come last, by their best accuracy."""
-        return sorted(self.runs, key=_rank)[len(self.runs) // 2]
+    def reference(self) -> Entrant:
+        reference = self.entrant(self.rules.reference)
+        assert reference, "every race has the reference"
+        return reference
 
     @property
-    def arrivals(self) -> int:
-        return sum(run.has_arrived for run in self.runs)
+    def can_be_scored(self) -> bool:
+        """Whether the reference arrives, which does not depend on the network."""
+        return math.isfinite(self.reference.seconds(self.networks[0]))
 
-    def ends_before(self, seconds: float) -> bool:
-        """Returns whether longer runs could give an entrant that missed a median time below `seconds`."""
-        earliest = sorted(run.time if run.run.diverged else run.seconds[-1] for run in self.runs)
-        return not self.median.has_arrived and earliest[len(earliest) // 2] < seconds
+    def winner(self, network: str) -> Entrant | None:
+        first = min(self.entrants, key=lambda entrant: entrant.seconds(network))
+        return first if math.isfinite(first.seconds(network)) else None
+
+    def speed_up(self, seconds: float, network: str) -> float:
+        """Returns how many times sooner than the reference that is. To arrive late is no worse than to miss."""
+        return max(self.rules.miss, self.reference.seconds(network) / seconds)
+
+    def speed_ups(self, name: str) -> list[float]:
+        """Returns those of an entry on each network. If it has not entered this workload, they count as misses."""
+        entrant = self.entrant(name)
+        return [self.speed_up(entrant.seconds(each) if entrant else math.inf, each) for each in self.networks]
+
+    def speed_ups_of_seed(self, name: str, position: int) -> list[float]:
+        """The same, if only the seed at this position in the rules counted for the entry."""
+        entrant = self.entrant(name)
+        if not entrant:
+            return self.speed_ups(name)
+        return [self.speed_up(entrant.fastest_by_seed(each)[position].seconds[each], each) for each in self.networks]
 
 
-def _rank(run: TimedRun) -> tuple[float, float]:
-    return run.time, -run.best_accuracy
+def score(name: str, races: list[Race]) -> float:
+    """Returns the geometric mean of an entry's speed-ups over all workloads and networks."""
+    return statistics.geometric_mean([factor for race in races for factor in race.speed_ups(name)])
 
 
-def in_order(entrants: list[Entrant]) -> list[Entrant]:
-    """Returns the entrants by their median time, the winner first."""
-    return sorted(entrants, key=lambda entrant: _rank(entrant.median))
-
-
-def undecided(entrants: list[Entrant]) -> list[Entrant]:
-    """Returns the entrants that missed, but whose runs ended before the winner arrived."""
-    winner = in_order(entrants)[0].median
-    return [entrant for entrant in entrants if winner.has_arrived and entrant.ends_before(winner.time)]
-
-
-def table(entrants: list[Entrant], title: str) -> layout.Block:
-    """Returns the ranking on one network."""
+def board(races: list[Race], title: str) -> layout.Block:
+    """Returns the entries by their scores. The reference must have arrived in all the races."""
+    rules = races[0].rules
+    names = dict.fromkeys(entrant.name for race in races for entrant in race.entrants)
+    winners = [race.winner(network) for race in races for network in race.networks]
     rows = []
-    for entrant in in_order(entrants):
-        median = entrant.median
-        time = _seconds_text(median.time)
-        rows.append([entrant.name, time, _range_text(entrant), median.steps, layout.bytes_text(median.sent)])
-    seeds = len(entrants[0].runs)
-    chosen = f"the median of {seeds} seeds" if seeds > 1 else "one seed"
-    notes = [f"seconds, steps and bytes sent per worker: of {chosen}, or of its whole run if it missed"]
-    for entrant in in_order(entrants):
-        median = entrant.median
-        if not median.has_arrived:
-            end = "diverged after" if median.run.diverged else "ended after"
-            seconds = _seconds_text(median.seconds[-1])
-            notes.append(f"{entrant.name}: at best {median.best_accuracy:.1f} %, {end} {seconds} s")
-    for entrant in undecided(entrants):
-        notes.append(f"{entrant.name} ended before the winner arrived, so a longer run might win")
-    return layout.Block(title, ["method", "seconds", "all seeds", "steps", "sent"], rows, notes=notes)
+    for name in sorted(names, key=lambda name: -score(name, races)):
+        of_seeds = [_score_of_seed(name, races, position) for position in range(len(rules.seeds))]
+        of_workloads = [f"{score(name, [race]):.2f}" if race.entrant(name) else "-" for race in races]
+        wins = sum(winner is not None and winner.name == name for winner in winners)
+        seeds = f"{min(of_seeds):.2f}-{max(of_seeds):.2f}"
+        rows.append([name, f"{score(name, races):.2f}", seeds, wins, *of_workloads])
+    notes = [
+        f"score: how many times sooner than {rules.reference.lower()}, as the geometric mean over the workloads and "
+        f"networks; a miss counts as {rules.miss:g}",
+        "by seed: the lowest and the highest score that a single seed gives",
+        f"wins: of the {len(winners)} pairs of a workload and a network",
+    ]
+    header = ["entry", "score", "by seed", "wins", *(race.workload.name for race in races)]
+    return layout.Block(title, header, rows, notes=notes)
 
 
-def overview(races: dict[str, list[Entrant]], title: str) -> layout.Block:
-    """Returns the median times of {network: its entrants}, which are the same methods in the same order."""
-    winning_times = [in_order(entrants)[0].median.time for entrants in races.values()]
+def times(race: Race) -> layout.Block:
+    """Returns each entrant's seconds on each network. The notes name the settings that win."""
     rows = []
-    for on_networks in zip(*races.values()):
+    for entrant in sorted(race.entrants, key=lambda entrant: _rank(entrant, race)):
         cells = []
-        for entrant, winning_time in zip(on_networks, winning_times):
-            time = entrant.median.time
-            if math.isinf(time):
-                mark = "?" if math.isfinite(winning_time) and entrant.ends_before(winning_time) else ""
-            else:
-                mark = "→ " if time == winning_time else ""
-            cells.append(mark + _seconds_text(time))
-        arrivals = [entrant.arrivals for entrant in on_networks]  # they differ for an asynchronous method
-        ends = dict.fromkeys([str(min(arrivals)), str(max(arrivals))])
-        rows.append([entrant.name, f"{'-'.join(ends)} of {len(entrant.runs)}", *cells])
-    notes = ["seconds of the median seed; → marks the winner"]
-    if any(undecided(entrants) for entrants in races.values()):
-        notes.append("?: its runs ended before the winner arrived, so a longer run might win")
-    return layout.Block(title, ["method", "arrived", *races], rows, notes=notes)
+        for network in race.networks:
+            mark = "→ " if entrant is race.winner(network) else ""
+            cells.append(mark + _seconds_text(entrant.seconds(network)))
+        rows.append([entrant.name, *cells, _own_text(entrant, race)])
+    notes = ["own: the accuracy of the workers' own models on arrival; for a miss, the averaged model's best score"]
+    for network in race.networks:
+        winner = race.winner(network)
+        if winner:
+            notes.append(f"first on {network}: {setting_text(winner.counted(network).setting)}")
+    title = f"{race.workload.name}: simulated seconds to {race.workload.target}"
+    return layout.Block(title, ["entry", *race.networks, "own"], rows, notes=notes)
 
 
-def route_note(network: str, entrants: list[Entrant]) -> str:
-    """Returns which routes the exact means took, and who left the usual one. It is empty if nobody takes any."""
-    takers: dict[str, list[str]] = {}
-    for entrant in entrants:
-        if entrant.median.route:
-            takers.setdefault(entrant.median.route, []).append(entrant.name)
-    if not takers:
-        return ""
-    usual, *others = sorted(takers, key=lambda route: -len(takers[route]))
-    exceptions = [f"; {route} for {', '.join(takers[route])}" for route in others]
-    return f"route of the exact means on {network}: {usual}{''.join(exceptions)}"
+def _score_of_seed(name: str, races: list[Race], position: int) -> float:
+    return statistics.geometric_mean([factor for race in races for factor in race.speed_ups_of_seed(name, position)])
+
+
+def _best_of_median_seed(entrant: Entrant, is_loss: bool) -> float:
+    best_of = min if is_loss else max
+    return statistics.median(best_of(best_score(each.run, is_loss) for each in seed) for seed in entrant.by_seed())
+
+
+def _rank(entrant: Entrant, race: Race) -> tuple[float, float]:
+    """Orders by the product of the times, and misses by how close they came."""
+    is_loss = race.workload.target.is_loss
+    best = _best_of_median_seed(entrant, is_loss)
+    return math.prod(entrant.seconds(network) for network in race.networks), best if is_loss else -best
+
+
+def _own_text(entrant: Entrant, race: Race) -> str:
+    """The accuracy is a mean over each seed's fastest run on each network."""
+    is_loss = race.workload.target.is_loss
+    if math.isinf(entrant.seconds(race.networks[0])):
+        best = _best_of_median_seed(entrant, is_loss)
+        return f"({best:.3g})" if is_loss else f"({best:.1f} %)"
+    fastest = [attempt for network in race.networks for attempt in entrant.fastest_by_seed(network)]
+    percent = statistics.fmean(
+        each.run.accuracy_percent()[each.arrival] for each in fastest if each.arrival is not None
+    )
+    return "-" if math.isnan(percent) else f"{percent:.1f} %"
 
 
 def _seconds_text(seconds: float) -> str:
     if math.isinf(seconds):
         return "missed"
-    return f"{seconds:.1f}" if seconds < 99.95 else f"{seconds:.0f}"
-
-
-def _range_text(entrant: Entrant) -> str:
-    """Returns "4.2-6.1", or "4.2-6.1, 2 missed"."""
-    times = [run.time for run in entrant.runs if run.has_arrived]
-    parts = []
-    if times:
-        ends = dict.fromkeys([_seconds_text(min(times)), _seconds_text(max(times))])
-        parts.append("-".join(ends))
-    if len(times) < len(entrant.runs):
-        parts.append(f"{len(entrant.runs) - len(times)} missed")
-    return ", ".join(parts)
+    return f"{seconds:.3g}" if seconds < 999.5 else f"{seconds:.0f}"

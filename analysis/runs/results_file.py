@@ -15,7 +15,7 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench import Error, user_sources
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.runs.liveness import writer_may_live
 from skewbench.analysis.sweeps.file_names import full_name, run_id
 
@@ -130,6 +130,13 @@ class Run:
     def mean_route(self) -> str:
         """The way of its exact means on the virtual clock, such as "hub:3". Empty without any, and for a stored run."""
         return self.topology.get("mean_route", "")
+
+    @property
+    def timetable(self) -> str:
+        """What --timetable has recorded, as in comm/topology/timetable.h. Raises Error for a run without it."""
+        if "timetable" not in self.environment:
+            raise Error(f"{paths.relative(self.path)} lacks the timetable of the run {self.id}; train it again")
+        return self.environment["timetable"]
 
     @property
     def oversubscribed(self) -> bool:

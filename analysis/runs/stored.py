@@ -11,6 +11,7 @@ import fcntl
 import functools
 import hashlib
 import io
+import json
 import os
 import shlex
 from collections.abc import Iterable
@@ -30,6 +31,7 @@ from skewbench.analysis.sweeps.sweep_file import EXAMPLES
 FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
 
+TIMETABLES = ".timetables.jsonl"  # beside the CSV of runs that have them
 # {column: its key in Run.environment}
 ENVIRONMENT = {"revision": "git_revision"} | {
     key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")
@@ -100,6 +102,13 @@ class StoredRun(Run):
             self.model["lowest_loss"] = str(float(row["lowest_loss"]))
         if row["class_histogram"]:
             self.class_histogram = np.array([counts.split() for counts in row["class_histogram"].split(";")], int)
+
+    @functools.cached_property
+    def timetable(self) -> str:
+        for text, ids in _read_timetables(self.path).items():
+            if self.id in ids:
+                return text
+        return super().timetable
 
     def metric_of_workers(self, name: str) -> np.ndarray:
         return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
@@ -201,12 +210,42 @@ def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
             if any((other.name, other.started) == (run.name, run.started) for other in read(path)):
                 return
             before = path.read_text(encoding="utf-8").rstrip("\n") or before
-        with open(path.with_suffix(".partial"), "w", newline="", encoding="utf-8") as file:
-            file.write(before + "\n")
-            csv.DictWriter(file, COLUMNS, lineterminator="\n").writerow(row)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(file.name, path)
+        if "timetable" in run.environment:
+            _add_timetable(path, run)
+        line = io.StringIO()
+        csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(row)
+        _replace(path, f"{before}\n{line.getvalue()}")
+
+
+def _replace(path: Path, text: str) -> None:
+    with open(path.with_suffix(".partial"), "w", newline="", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    os.replace(file.name, path)
+
+
+def _add_timetable(rows: Path, run: Run) -> None:
+    """Many runs share a timetable, so it is kept once, with their IDs."""
+    timetables = _read_timetables(rows)
+    if not any(run.id in ids for ids in timetables.values()):  # the first run of a case counts
+        timetables = timetables | {run.timetable: [*timetables.get(run.timetable, []), run.id]}
+    lines = [json.dumps({"runs": ids, "timetable": text}) + "\n" for text, ids in timetables.items()]
+    _replace(rows.with_suffix(TIMETABLES), "".join(lines))
+
+
+def _read_timetables(rows: Path) -> dict[str, list[str]]:
+    """Returns {timetable: the IDs of its runs} for a CSV of stored runs. Callers must not change it."""
+    path = rows.with_suffix(TIMETABLES)
+    return _parse_timetables(path, path.read_bytes()) if path.exists() else {}
+
+
+@functools.lru_cache(maxsize=8)
+def _parse_timetables(path: Path, content: bytes) -> dict[str, list[str]]:
+    try:
+        return {line["timetable"]: line["runs"] for line in map(json.loads, content.splitlines())}
+    except (ValueError, KeyError, TypeError) as error:
+        raise Error(f"{paths.relative(path)} is damaged: {error}") from None
 
 
 def differences(stored_run: StoredRun, run: Run) -> list[str]:

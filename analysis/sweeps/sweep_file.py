@@ -26,7 +26,6 @@ KEYS: dict[str, type | tuple[type, ...]] = {
     "target": dict,
     "mpi": dict,
     "brief": str,
-    "on_request": str,  # for the race
     "source": str,  # this and the next make a sweep file a claim file
     "finding": list,
 }
@@ -37,7 +36,7 @@ KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
     *LAUNCH,
     *("device", "threads", "kernels", "exchange"),
-    *("checkpoint-every", "if-changed", "preflight", "save-model", "trace"),
+    *("checkpoint-every", "if-changed", "preflight", "save-model", "timetable", "trace"),
 }
 
 

@@ -7,10 +7,10 @@ import subprocess
 from skewbench import Error, paths
 
 
-def output(program: str, *arguments: object) -> str:
-    """Returns what a program such as "topology" prints. Raises Error with its message if it fails."""
+def output(program: str, *arguments: object, given: str = "") -> str:
+    """Returns what a program such as "topology" prints for the input `given`. Raises Error if it fails."""
     command = [str(paths.program(program)), *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="surrogateescape")
+    done = subprocess.run(command, input=given, capture_output=True, encoding="utf-8", errors="surrogateescape")
     if done.returncode:
         lines = done.stderr.strip().splitlines() or [f"{program} ended with exit code {done.returncode}"]
         raise Error(lines[-1].removeprefix(f"{program}: "))

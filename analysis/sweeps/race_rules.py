@@ -1,0 +1,191 @@
+"""Reads the rules and the entries of the race. jobs/race/rules.toml explains them."""
+
+from __future__ import annotations
+
+import math
+import shlex
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import numpy as np
+
+from skewbench import Error, paths
+from skewbench.analysis.names import unknown
+from skewbench.analysis.sweeps.toml_file import read_toml
+
+RULES = paths.ROOT / "jobs/race/rules.toml"
+ENTRIES = paths.ROOT / "jobs/race/entries.toml"
+
+
+@dataclass(frozen=True)
+class Target:
+    """What the averaged model must reach: an accuracy in %, or a loss."""
+
+    value: float
+    is_loss: bool = False
+
+    @staticmethod
+    def parse(text: str) -> Target:
+        """Reads "87%" or "2.2", as --stop-at does. Raises Error for anything else."""
+        is_loss = not text.endswith("%")
+        try:
+            value = float(text.removesuffix("%"))
+        except ValueError:
+            value = math.nan
+        if not 0 < value < math.inf or (value > 100 and not is_loss):
+            raise Error(f"a target is an accuracy such as 87%, or a positive loss such as 2.2, not '{text}'")
+        return Target(value, is_loss)
+
+    def __str__(self) -> str:
+        return f"a loss of {self.value:g}" if self.is_loss else f"{self.value:g} %"
+
+    @property
+    def option(self) -> str:
+        """The value of --stop-at."""
+        return f"{self.value:g}" if self.is_loss else f"{self.value:g}%"
+
+    def is_met_by(self, scores: np.ndarray) -> np.ndarray:
+        """`scores` are in the target's unit. NaN meets no target."""
+        if self.is_loss:
+            return scores <= self.value
+        return scores >= self.value - 1e-5  # stored accuracies have 8 digits
+
+
+@dataclass(frozen=True)
+class Workload:
+    """A model, its data and its workers."""
+
+    name: str
+    options: dict  # of the driver; a setting may override the free ones
+    samples: int  # the budget, of all workers together
+    target: Target
+    rates: list[float]  # for an entry that states no settings
+
+    @property
+    def workers(self) -> int:
+        return int(self.options["workers"])
+
+    @property
+    def sweep(self) -> str:
+        """The name under which its runs are kept."""
+        return f"race-{self.name}"
+
+    def case(self, setting: dict, seed: int) -> dict:
+        """Returns the driver's options for a run that ends at the target, or with the budget."""
+        return self._case(setting, seed, self.samples) | {"stop-at": self.target.option}
+
+    def case_for_target(self, setting: dict, seed: int) -> dict:
+        """Returns the driver's options for a run that takes half of the budget, whatever it reaches."""
+        return self._case(setting, seed, self.samples // 2)
+
+    def with_options(self, options: dict) -> Workload:
+        """Returns a changed workload. A task brings its own model and data, and a model replaces a task."""
+        replaced = ()
+        if "task" in options:
+            replaced = ("model", "dataset")
+        elif "model" in options:
+            replaced = ("task",)
+        kept = {name: value for name, value in self.options.items() if name not in replaced}
+        return replace(self, options=kept | options)
+
+    def _case(self, setting: dict, seed: int, samples: int) -> dict:
+        options = self.options | setting
+        if not str(options["batch"]).isdecimal() or int(options["batch"]) < 1:
+            raise Error(f"--batch must be a positive whole number, not '{options['batch']}'")
+        steps = samples // (self.workers * int(options["batch"]))
+        if steps < 1:
+            raise Error(
+                f"{samples} samples are less than one step of {self.workers} workers with batches of {options['batch']}"
+            )
+        return options | {"seed": seed, "epochs": f"{steps}steps"}
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A method with its settings, each of which is a table of the driver's options."""
+
+    name: str
+    settings: dict[str, list[dict]]  # by the name of the workload
+
+
+@dataclass(frozen=True)
+class Rules:
+    """The contents of the rules file."""
+
+    version: int
+    free_options: list[str]
+    settings: int
+    seeds: list[int]
+    target_seed: int
+    networks: list[str]
+    mean_route: str
+    reference: str
+    miss: float
+    workloads: dict[str, Workload]
+
+    def workload(self, name: str) -> Workload:
+        """Raises Error for an unknown name."""
+        if name not in self.workloads:
+            raise unknown("workload", name, self.workloads)
+        return self.workloads[name]
+
+
+def read_rules(path: Path = RULES) -> Rules:
+    """Returns the rules in one of the suite's own files."""
+    content = read_toml(path)
+    shared = content.pop("options")
+    workloads = {}
+    for name, table in content.pop("workloads").items():
+        target = Target.parse(table["target"])
+        workloads[name] = Workload(name, shared | table["options"], table["samples"], target, table["rates"])
+    return Rules(**content, workloads=workloads)
+
+
+def read_entries(path: Path | str, rules: Rules) -> list[Entry]:
+    """Returns the entries of a file such as ENTRIES. Raises Error if one is malformed, or breaks the rules."""
+    entries = []
+    for name, table in read_toml(path).items():
+        where = f'{path} ["{name}"]'
+        if not isinstance(table, dict) or not table:
+            raise Error(f"{where} must be a table with a list of settings for each workload, as in {ENTRIES.name}")
+        settings = {}
+        for workload, lines in table.items():
+            if workload not in rules.workloads:
+                raise unknown(f"workload in {where}", workload, rules.workloads)
+            if not isinstance(lines, list) or not all(isinstance(line, str) for line in lines):
+                raise Error(f"{where}: {workload} must be a list of texts, each with options of `skewbench train`")
+            if not 1 <= len(lines) <= rules.settings:
+                raise Error(f"{where}: {workload} may have 1 to {rules.settings} settings, not {len(lines)}")
+            settings[workload] = [_parse_setting(line, where, rules) for line in lines]
+        entries.append(Entry(name, settings))
+    if not entries:
+        raise Error(f"{path} has no entry")
+    return entries
+
+
+def entry_with_rates(name: str, options: dict, rules: Rules) -> Entry:
+    """Returns an entry whose settings are these options, with each of the workload's learning rates."""
+    settings = {each.name: [options | {"lr": rate} for rate in each.rates] for each in rules.workloads.values()}
+    return Entry(name, settings)
+
+
+def setting_text(setting: dict) -> str:
+    """Returns a setting as it stands in a file of entries."""
+    return " ".join(f"--{name} {shlex.quote(str(value))}" for name, value in setting.items())
+
+
+def _parse_setting(line: str, where: str, rules: Rules) -> dict:
+    malformed = Error(f"{where}: '{line}' must be pairs of --OPTION VALUE, with --algorithm, and no option twice")
+    try:
+        words = shlex.split(line)
+    except ValueError:
+        raise malformed from None
+    names, values = words[::2], words[1::2]
+    are_options = all(name.startswith("--") for name in names)
+    if not are_options or len(set(names)) != len(values) or len(names) != len(values) or "--algorithm" not in names:
+        raise malformed
+    setting = {name.removeprefix("--"): value for name, value in zip(names, values)}
+    for name in setting:
+        if name not in rules.free_options:
+            raise Error(f"{where}: an entry cannot set --{name}; it may set {', '.join(rules.free_options)}")
+    return setting
