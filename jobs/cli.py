@@ -18,7 +18,7 @@ from skewbench.jobs.commands.shared import Group, error_text
 # In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
 COMMANDS = {
     "train": "Train one case.",
-    "race": "Rank the methods by their time to an accuracy on a network.",
+    "race": "Show the leaderboard, on any network and with your entry.",
     "list": "List algorithms, topologies, skews, codecs and models.",
     "data": "Fetch, prepare or split a dataset.",
     "sweep": "Run a grid of cases, here or through Slurm.",

@@ -199,7 +199,7 @@ def _own_text(entrant: Entrant, race: Race) -> str:
     percent = statistics.fmean(
         each.run.accuracy_percent()[each.arrival] for each in fastest if each.arrival is not None
     )
-    return "-" if math.isnan(percent) else f"{percent:.1f} %"
+    return "-" if math.isnan(percent) else f"{percent:.0f} %"
 
 
 def _seconds_text(seconds: float) -> str:

@@ -1,71 +1,124 @@
-"""Tests who arrives when in a race, and its tables, on runs with chosen accuracies."""
+"""Tests the race's rules, and who arrives when, on runs with chosen scores."""
 
 import math
+from dataclasses import replace
 from types import SimpleNamespace
 
 import numpy as np
+import pytest
 
+from skewbench import Error
 from skewbench.analysis.report import race
+from skewbench.analysis.sweeps import race_rules
+from skewbench.analysis.sweeps.race_rules import Target
+
+RULES = race_rules.read_rules()
+WORKLOAD = replace(RULES.workloads["mlp16"], samples=800, target=Target(80))
+MISS = math.inf
 
 
-def run_of(accuracy, period=1, diverged=False):
-    """Has an evaluation every 10 steps, and sends 1,000 bytes before every `period`-th."""
-    index = np.arange(len(accuracy))
+def run_of(accuracy, own=50.0):
+    """Has an evaluation every 100 samples. Its loss is 100 minus the averaged model's accuracy."""
+    average = np.array(accuracy, float)
     return SimpleNamespace(
-        evaluations=len(accuracy),
-        rows={"step": 10 * index, "loss_of_average": -1.0 * index},
-        diverged=diverged,
-        accuracy_percent=lambda: np.array(accuracy, float),
-        payload_per_worker=lambda: 1000.0 * (index // period),
+        rows={"samples": 100 * np.arange(len(average)), "loss_of_average": 100 - average},
+        accuracy_percent=lambda metric="mean": average if metric == "average" else np.full(len(average), own),
     )
 
 
-def entrant(name, seconds_between, *runs):
-    return race.Entrant(name, [race.timed(run, seconds_between * np.arange(run.evaluations), 80) for run in runs])
+def entrant(name, *of_seeds):
+    """Each seed has a list of (seconds on network a, seconds on b), one for each setting."""
+    attempts = []
+    for seed, settings in enumerate(of_seeds):
+        for number, seconds in enumerate(settings):
+            has_arrived = seconds[0] != MISS
+            run = run_of([10, 80 if has_arrived else 70 + seed])
+            attempts.append(
+                race.Attempt({"lr": number}, seed, run, 1 if has_arrived else None, dict(zip("ab", seconds)))
+            )
+    return race.Entrant(name, attempts)
 
 
-EARLY, LATE, NEVER = run_of([10, 80, 80, 80]), run_of([10, 70, 75, 81, 82, 83]), run_of([10, 70, 79, 78])
+def race_of(*entrants):
+    reference = entrant(RULES.reference, *[[(8, 8)]] * 3)
+    return race.Race(WORKLOAD, ["a", "b"], [reference, *entrants], RULES)
 
 
-def test_a_lucky_evaluation_is_no_arrival():
-    assert race.arrival(run_of([10, 81, 79, 81, 81, 79, 80, 81, 82, 70]), 80) == 6
-    assert race.arrival(run_of([10, 70, 81, 81]), 80) is None
-    assert race.arrival(run_of([10, 81, 81, math.nan]), 80) is None
+def test_the_averaged_model_arrives_at_its_first_score_that_meets_the_target():
+    run = run_of([10, math.nan, 79.99, 80, 60, 90], own=99)
+    assert [race.arrival(run, Target(value)) for value in (80, 85, 95)] == [3, 5, None]
+    assert [race.arrival(run, Target(value, is_loss=True)) for value in (20, 15, 5)] == [3, 5, None]
 
 
-def test_only_evaluations_after_communication_count():
-    assert race.arrival(run_of([10, 85, 70, 85, 81, 40, 81, 40, 81], period=2), 80) == 4
-    assert race.arrival(run_of([10, 81, 81, 81], period=100), 80) == 1  # it never sends
+def test_each_network_takes_the_fastest_setting_of_a_seed_and_then_the_median_seed():
+    each = entrant("E", [(1, 9), (5, 2)], [(7, 7), (3, 8)], [(MISS, MISS), (4, 30)])
+    assert (each.seconds("a"), each.seconds("b")) == (3, 7)
+    assert (each.counted("a").setting, each.counted("b").setting) == ({"lr": 1}, {"lr": 0})
 
 
-def test_a_model_that_has_not_changed_counts_once():
-    run = run_of([10, 81, 81, 81, 70, 82, 83, 84])
-    run.rows["loss_of_average"][1:4] = 0.5
-    assert race.arrival(run, 80) == 5
-
-
-def test_the_overview_counts_arrivals_on_every_network():
-    races = {"a": [entrant("asynchronous", 1, EARLY, NEVER, NEVER)], "b": [entrant("asynchronous", 1, *[EARLY] * 3)]}
-    assert race.overview(races, "").rows == [["asynchronous", "1-3 of 3", "missed", "→ 1.0"]]
-
-
-def test_the_table_ranks_by_the_median_seed_and_shows_every_miss():
-    entrants = [
-        entrant("lucky once", 5, EARLY, NEVER, NEVER),
-        entrant("slow", 4, EARLY, LATE, NEVER),
-        entrant("quick", 2, EARLY, LATE, LATE),
+def test_the_score_is_a_geometric_mean_in_which_nothing_is_worse_than_a_miss():
+    lucky_once = entrant("lucky", [(1, 1)], [(MISS, MISS)], [(MISS, MISS)])
+    races = [race_of(entrant("quick", *[[(1, 4)]] * 3), entrant("late", *[[(2, 800)]] * 3), lucky_once)]
+    assert race.board(races, "").rows == [
+        ["quick", "4.00", "4.00-4.00", 2, "4.00"],
+        [RULES.reference, "1.00", "1.00-1.00", 0, "1.00"],
+        ["late", "1.00", "1.00-1.00", 0, "1.00"],
+        ["lucky", "0.25", "0.25-8.00", 0, "0.25"],
     ]
-    block = race.table(entrants, "")
+    assert race.score("quick", [*races, race_of()]) == pytest.approx(1), "a workload that is not entered is a miss"
+
+
+def test_the_times_mark_the_winner_and_say_how_close_a_miss_came():
+    block = race.times(race_of(entrant("never", *[[(MISS, MISS)]] * 3), entrant("quick", *[[(9, 99), (1.5, 16)]] * 3)))
     assert block.rows == [
-        ["quick", "6.0", "2.0-6.0", 30, "3 kB"],
-        ["slow", "12.0", "4.0-12.0, 1 missed", 30, "3 kB"],
-        ["lucky once", "missed", "5.0, 2 missed", 30, "3 kB"],
+        ["quick", "→ 1.5", "16", "50 %"],
+        [RULES.reference, "8", "→ 8", "50 %"],
+        ["never", "missed", "missed", "(71.0 %)"],
     ]
-    assert block.notes[1:] == ["lucky once: at best 79.0 %, ended after 15.0 s"]
+    assert block.notes[1:] == ["first on a: --lr 1", "first on b: --lr 0"]
 
 
-def test_a_miss_that_ends_before_the_winner_arrives_is_not_beaten():
-    entrants = [entrant("winner", 2, LATE), entrant("short", 1, NEVER), entrant("long", 3, NEVER)]
-    entrants.append(entrant("diverged", 1, run_of([10, math.nan], diverged=True)))
-    assert [each.name for each in race.undecided(entrants)] == ["short"]
-    assert [row[2] for row in race.overview({"net": entrants}, "").rows] == ["→ 6.0", "?missed", "missed", "missed"]
+def test_a_target_is_the_median_settings_best_score_within_three_eighths_of_the_budget():
+    runs = [run_of([10, 50, 71.26, 60, 99]), run_of([10, 20, 30, 40, 99]), run_of([10, 90, 90, 90, 99])]
+    assert race.target_from(runs, WORKLOAD) == Target(71.3)
+    assert race.target_from(runs, replace(WORKLOAD, target=Target(1, is_loss=True))) == Target(28.7, is_loss=True)
+    with pytest.raises(Error, match="no further than 10 %"):
+        race.target_from([run_of([10, 9, 10, 8, 99])], WORKLOAD)
+
+
+def test_the_budget_is_in_samples():
+    assert [WORKLOAD.case({"batch": batch}, seed=1)["epochs"] for batch in (5, 16)] == ["10steps", "3steps"]
+    with pytest.raises(Error, match="800 samples are less than one step of 16 workers with batches of 64"):
+        WORKLOAD.case({"batch": 64}, seed=1)
+
+
+@pytest.mark.parametrize("text", ["", "0", "-1", "nan", "inf", "101%", "87 percent"])
+def test_a_wrong_target_is_refused(text):
+    with pytest.raises(Error, match="a target is an accuracy such as 87%"):
+        Target.parse(text)
+
+
+@pytest.mark.parametrize(
+    ("table", "sentence"),
+    [
+        ("mlp16 = [" + '"--algorithm d2", ' * 6 + "]", "may have 1 to 5 settings, not 6"),
+        ('mlp16 = ["--algorithm d2 --workers 2"]', "cannot set --workers"),
+        ('mlp16 = ["--algorithm d2 --lr"]', "must be pairs"),
+        ('mlp16 = ["--algorithm d2 --lr 1 --lr 2"]', "no option twice"),
+        ('mlp16 = ["--lr 1"]', "with --algorithm"),
+        ('mlp16 = "--algorithm d2"', "must be a list of texts"),
+        ('mlp61 = ["--algorithm d2"]', "mlp61"),
+        ("", "a list of settings for each workload"),
+    ],
+)
+def test_an_entry_that_breaks_the_rules_is_refused(tmp_path, table, sentence):
+    path = tmp_path / "mine.toml"
+    path.write_text(f"[mine]\n{table}\n")
+    with pytest.raises(Error, match=sentence):
+        race_rules.read_entries(path, RULES)
+
+
+def test_every_standing_entry_has_five_different_settings_for_each_workload():
+    for entry in race_rules.read_entries(race_rules.ENTRIES, RULES):
+        counts = {name: len(set(map(race_rules.setting_text, settings))) for name, settings in entry.settings.items()}
+        assert counts == dict.fromkeys(RULES.workloads, RULES.settings), entry.name

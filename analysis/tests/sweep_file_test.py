@@ -59,8 +59,8 @@ def test_a_task_in_the_current_folder_is_found_where_its_case_starts(tmp_path, m
 
 def test_the_suites_sweeps_and_example_tasks_are_found_from_any_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    file = sweep_file.load("jobs/sweeps/diloco.toml")
-    assert file.rates_path == paths.ROOT / "jobs/sweeps/diloco.rates.toml"
+    file = sweep_file.load("jobs/sweeps/languages.toml")
+    assert file.rates_path == paths.ROOT / "jobs/sweeps/languages.rates.toml"
     assert expand(file).cases[0].options["task"].startswith(f"{paths.ROOT}/bench/python/examples/gpt.py@")
 
 

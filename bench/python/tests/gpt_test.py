@@ -1,6 +1,6 @@
-"""Tests the GPT on two made-up books, which a stand-in for the program `bible` prints."""
+"""Tests the GPT on a made-up handbook, in which each language repeats letters of its own."""
 
-import os
+from types import SimpleNamespace
 
 import pytest
 import torch
@@ -8,47 +8,60 @@ from examples import gpt
 
 import skewbench
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.analysis.sweeps import race_rules
+from skewbench.analysis.tests.fixture import capture
 from skewbench.jobs.cases import driver
-from skewbench.paths import ROOT, program
+from skewbench.paths import program
 
-BIBLE = "#!/bin/sh\nseq -f '1Sm1:%g abcdefghi' 450\nseq -f '2Sm1:%g jklmnopqr' 450\n"
+ENGLISH = "this paragraph was left in English by the translators of the book"
 
 
-def test_a_score_depends_on_earlier_characters_only():
-    first, second = gpt.GPT(5, context=4, width=8, layers=2, heads=2)(torch.tensor([[0, 1, 2, 3], [0, 1, 4, 3]]))
+def write_handbook(folder, pages=3):
+    for number, language in enumerate(gpt.LANGUAGES):
+        word = "".join(chr(ord("A") + 3 * number + offset) for offset in range(3))
+        (folder / language).mkdir()
+        for page in range(pages):
+            paragraphs = [f"<em>{word}</em> " * (40 + page), ENGLISH * (page > 0), "too short"]
+            text = "".join(f'<div class="para">{paragraph}</div>' for paragraph in paragraphs)
+            (folder / language / f"{page}.html").write_text(text)
+
+
+def test_a_score_depends_on_earlier_bytes_only():
+    first, second = gpt.GPT(context=4, width=8, layers=2, heads=2)(torch.tensor([[0, 1, 2, 3], [0, 1, 4, 3]]))
     assert ((first - second).abs().amax(1) > 1e-5).tolist() == [False, False, True, True]
 
 
-def test_windows_share_no_character_and_stay_in_their_book():
-    alphabet, train, test = gpt.cut([b"abcdefg", b"h", b"ijk"], context=2)
-    assert (alphabet, train.books.tolist(), test.windows.tolist()) == (11, [0, 2], [[0, 1, 2]])
-    assert [[part.tolist() for part in sample] for sample in train] == [[[3, 4], [4, 5]], [[8, 9], [9, 10]]]
+def test_whole_pages_are_held_out_and_untranslated_paragraphs_are_left_out(tmp_path):
+    write_handbook(tmp_path)
+    train, test = gpt.read(tmp_path, gpt.LANGUAGES[1])
+    assert [line.split() for line in train.splitlines()] == [[b"DEF"] * 41, [b"DEF"] * 42]
+    assert test.split() == [b"DEF"] * 40
+    assert ENGLISH.encode() in gpt.read(tmp_path, gpt.ORIGINAL)[0]
 
 
-def test_a_missing_text_names_its_package(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(skewbench.Error, match="bible-kjv-text"):
-        gpt.task(None)
+def test_each_language_has_as_many_windows_which_share_no_byte():
+    samples, languages = gpt.cut([b"abcdefg", b"ABCDEFGHIJKL"], context=2)
+    texts = [(bytes(given.tolist()), bytes(following.tolist())) for given, following in samples]
+    assert texts == [(b"ab", b"bc"), (b"AB", b"BC"), (b"de", b"ef"), (b"GH", b"HI")]
+    assert languages.tolist() == [0, 1, 0, 1]
 
 
-def test_diloco_teaches_each_worker_the_book_of_the_other(tmp_path, monkeypatch):
-    write_file(tmp_path / "bible", BIBLE, executable=True)
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    options = sweep_file.load(ROOT / "jobs/sweeps/diloco.toml").stated_cases()[0] | {
+def test_a_missing_text_names_its_package(tmp_path):
+    with pytest.raises(skewbench.Error, match="install the package debian-handbook"):
+        gpt.task(SimpleNamespace(folder=str(tmp_path)))
+
+
+def test_the_races_workload_gives_each_worker_one_language_and_stops_at_a_loss(tmp_path):
+    write_handbook(tmp_path)
+    workload = race_rules.read_rules().workloads["gpt"]
+    options = workload.case({"algorithm": "all_reduce_sgd", "batch": 4, "lr": 0.02}, seed=1) | {
         "task": f"{gpt.__file__}:context=8,width=16,layers=1",
-        "workers": 2,
-        "skew": "label:100",
-        "algorithm": "diloco:every=5",
-        "epochs": "60steps",
-        "eval-every": "60steps",
-        "lr-schedule": "constant",
+        "data": tmp_path,
         "out": tmp_path / "result.h5",
     }
     code, output = capture([program("train"), *driver.arguments(options)])
     assert code == 0, output
     run = results_file.read_run(tmp_path / "result.h5")
-    assert run.class_histogram.tolist() == [[490, 0], [0, 490]]
-    assert run.rows["accuracy"][0].max() < 0.3
-    assert run.rows["accuracy"][-1].min() > 0.85
+    assert (run.class_histogram > 0).tolist() == torch.eye(8, dtype=torch.bool).tolist()
+    losses = run.rows["loss_of_average"]
+    assert losses[-1] <= workload.target.value < losses[:-1].min()

@@ -1,27 +1,51 @@
-"""Tests where the race seats the workers of a Python algorithm."""
+"""Tests that algorithms and tasks in Python are timed on other networks as if they had been trained there."""
+
+import csv
 
 import pytest
 
-from skewbench.analysis.sweeps.sweep_file import SweepFile
-from skewbench.jobs.run import race
+from skewbench.analysis.runs.results_file import read_run
+from skewbench.jobs.cases import driver
+from skewbench.jobs.run import launch, replay
+from skewbench.paths import program
 
-TINY = {
-    "name": "tiny",
-    "reason": "a test",
-    "defaults": {"dataset": "synthetic", "model": "logistic", "workers": 4, "epochs": "4steps"},
-    "tune": {"lr": [0.1, 0.2], "holdout": 40, "epochs": "4steps"},
-    "grid": [{"algorithm": "d_psgd", "topology": "ring", "lr": 0.1, "seed": 1}],
-}
+TINY = {"dataset": "synthetic:4x4x1,4,400,40", "workers": 4, "epochs": "9steps", "eval-every": "1steps"}
+# With gradients of zero, it would never gossip.
+BY_THE_GRADIENT = """
+def algorithm(w):
+    size = yield w.mean(w.gradient().norm()[None])
+    w.x = w.local_step()
+    if size > 0.01 and w.step % 2:
+        yield w.x.half()
+"""
+TASK = """
+import skewbench, torch
+def task(data):
+    net = torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(16, 4))
+    return skewbench.TorchTask(net, torch.nn.functional.cross_entropy, data.train, data.test)
+"""
 
 
-@pytest.mark.parametrize(
-    ("message", "seats"),
-    [("w.mean(w.x)", "plain"), ("w.x", "toured"), ("w.x if w.step > 110 else w.mean(w.x)", "toured")],
-)
-def test_only_messages_to_neighbours_follow_the_tour(tmp_path, message, seats):
-    path = tmp_path / "entry.py"
-    path.write_text(f"def algorithm(w):\n    w.x = w.local_step()\n    yield {message}\n")
-    options = {"lr": 0.1, "epochs": "120steps"}
-    file = race.entry_list(SweepFile(TINY), "iid", [{"algorithm": str(path)}], options, "nobody")
-    (entry,) = race.unstored(file)
-    assert race.Network("plain", "toured").of_case(entry.case) == seats
+def drive(options):
+    return launch.output(program("train"), *driver.arguments(TINY | options), env=launch.environment())
+
+
+@pytest.mark.parametrize(("option", "source"), [("algorithm", BY_THE_GRADIENT), ("task", TASK)])
+def test_time_on_prints_the_clock_of_a_real_run(tmp_path, option, source):
+    (tmp_path / "mine.py").write_text(source)
+    options = {option: tmp_path / "mine.py"} | ({} if option == "task" else {"model": "logistic"})
+    drive(options | {"network": "edge", "out": tmp_path / "real.h5"})
+    real = read_run(tmp_path / "real.h5")
+    rows = list(csv.DictReader(drive(options | {"time-on": "edge"}).splitlines()))
+    assert [float(row["virtual_seconds"]) for row in rows] == real.seconds("virtual")[1:].tolist()
+    assert [float(row["payload_bytes"]) for row in rows] == real.payload_per_worker()[1:].tolist()
+
+
+def test_an_entry_that_only_takes_means_sits_where_all_reduce_does(tmp_path):
+    (tmp_path / "mine.py").write_text("def algorithm(w):\n    w.x = yield w.mean(w.local_step())\n")
+    seconds = []
+    for number, algorithm in enumerate([tmp_path / "mine.py", "all_reduce_sgd"]):
+        out = tmp_path / f"{number}.h5"
+        drive({"algorithm": algorithm, "model": "logistic", "workers": 8, "timetable": True, "out": out})
+        seconds += replay.seconds_to_averaged_model([(read_run(out), 9)], "regions", 8, "ring")  # where seats matter
+    assert seconds[0] == seconds[1]

@@ -155,4 +155,12 @@ TEST(EvaluationSteps, AtMostOnceAStepAndAlwaysAfterTheLast) {
   EXPECT_EQ(evaluation_steps(1e-299, 4), (Steps{1, 2, 3, 4})) << "an interval below a step";
 }
 
+TEST(EvaluationSteps, GrowByAShareAndLieAtTheSameSamplesForAnyBatch) {
+  using Steps = std::vector<int64_t>;
+  EXPECT_EQ(growing_evaluation_steps(1, 24), (Steps{1, 2, 3, 6, 12, 24}));
+  EXPECT_EQ(growing_evaluation_steps(1, 48), (Steps{1, 2, 3, 6, 12, 24, 48}));
+  EXPECT_EQ(growing_evaluation_steps(1e-299, 4), (Steps{1, 2, 3, 4})) << "a share below a step";
+  EXPECT_EQ(growing_evaluation_steps(0.1, 1), (Steps{1}));
+}
+
 }  // namespace skewbench::train::case_runner_mpi_test

@@ -1,173 +1,138 @@
-"""Tests `skewbench race`: the times of stored runs against real ones, and the training of a guest."""
+"""Tests `skewbench race`: replayed times against real ones, the stored board, and races that train."""
 
-import csv
 import itertools
 import re
 
-import numpy as np
 import pytest
 
 from skewbench import Error
 from skewbench.analysis.report import race as report
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps import race_rules
 from skewbench.jobs.cases import driver
 from skewbench.jobs.commands.race import command
-from skewbench.jobs.run import launch, race
-from skewbench.paths import ROOT, program
+from skewbench.jobs.graphs import programs
+from skewbench.jobs.run import launch, race, replay
+from skewbench.paths import program
 
-# The short tour is a, c, b, d.
-LINKS = "from,to,latency,bandwidth\n" + "".join(
-    f"{pair[0]},{pair[1]},{latency}ms,1Gbit/s\n"
-    for pair, latency in {"ab": 900, "ac": 10, "ad": 10, "bc": 10, "bd": 10, "cd": 900}.items()
-)
-PAGE = ROOT / "results/summaries/race.md"
-DATASET = "synthetic:8x8x1,4,400,40"
-TINY = {
-    "name": "tiny",
-    "reason": "a test",
-    "defaults": {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "12steps", "eval-every": "2steps"},
-    "tune": {"lr": [0.1, 0.2], "holdout": 40, "epochs": "4steps"},
-    "grid": [{"algorithm": "d_psgd", "topology": "ring", "lr": 0.1, "seed": 1}],
-}
+RULES = race_rules.read_rules()
+ENTRIES = race_rules.read_entries(race_rules.ENTRIES, RULES)
+DATASET = "synthetic:8x8x1,4,1200,100"
+TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
+OFF_THE_BOARD = ["race", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+
+
+def links(latencies, bandwidth="1Gbit/s"):
+    rows = [f"{pair[0]},{pair[1]},{latency}ms,{bandwidth}\n" for pair, latency in latencies.items()]
+    return "from,to,latency,bandwidth\n" + "".join(rows)
 
 
 def trained(options, path):
-    launch.output(program("train"), *driver.arguments(options | {"out": path}), env=launch.environment())
+    launch.output(program("train"), *driver.arguments(TINY | options | {"out": path}), env=launch.environment())
     return read_run(path)
 
 
-def test_a_stored_run_is_timed_like_a_real_one_along_the_tour(tmp_path, monkeypatch):
+def replayed(run, network, step=6):
+    (seconds,) = replay.seconds_to_averaged_model([(run, step)], str(network), 4, "direct")
+    return seconds
+
+
+def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, monkeypatch):
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
-    (tmp_path / "links.csv").write_text(LINKS)
-    network = race.with_tour(str(tmp_path / "links.csv"), 4, tmp_path)
-    file = race.entry_list(sweep_file.SweepFile(TINY), "iid", [], {}, "")
-    (case,) = [entry.case for entry in race.unstored(file)]
-    stored.add("tiny", trained(case.options, tmp_path / "plain.h5"))
-    real = trained(case.options | {"network": network.toured}, tmp_path / "toured.h5")
+    fedavg = {"algorithm": "fedavg:every=4", "topology": "complete"}
+    for seed in (1, 2):
+        stored.add("tiny", trained(fedavg | {"seed": seed}, tmp_path / f"{seed}.h5"))
+    assert len((tmp_path / "stored/tiny.timetables.jsonl").read_text().splitlines()) == 1
 
-    ((entrant,),) = race.results(file, [network], target=101)
-    np.testing.assert_array_equal(entrant.median.seconds, real.seconds("virtual"))
-    assert entrant.median.seconds[-1] == pytest.approx(12 * (0.032 + 0.010), rel=0.05)  # no link of 900 ms
+    on_edge = {"network": "edge", "mean-route": "direct", "algorithm": "fedavg:every=4", "epochs": "8steps"}
+    seconds = trained(fedavg | on_edge | {"eval-every": "1steps"}, tmp_path / "real.h5").seconds("virtual")
+    of_mean = seconds[4] - seconds[3] - seconds[1]
+    assert of_mean > 0.05
+    assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + of_mean, rel=1e-12)
 
-    row = stored.runs("tiny")[0].row
-    with open(tmp_path / "stored/tiny.csv", "w", newline="") as output:
-        csv.writer(output).writerows([row.keys(), (row | {"payload_bytes": row["step"]}).values()])
-    with pytest.raises(Error, match="sent other bytes"):
-        race.results(file, [network], target=101)
+    (tmp_path / "stored/tiny.timetables.jsonl").write_text("")
+    with pytest.raises(Error, match="lacks the timetable"):
+        stored.StoredRun(stored.runs("tiny")[0].row, tmp_path / "stored/tiny.csv").timetable  # noqa: B018
 
 
-def test_a_stored_asynchronous_run_counts_only_for_its_own_network_and_options(tmp_path, monkeypatch):
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
-    fedbuff = {"algorithm": "fedbuff:every=1,buffer=2", "topology": "star", "network": "edge", "lr": 0.1, "seed": 1}
-    base = sweep_file.SweepFile(TINY | {"grid": [fedbuff], "on_request": "fedbuff"})
-    edge, gaia = race.Network("edge", "edge"), race.Network("gaia", "gaia")
-
-    def entered(networks, options):
-        return race.entry_list(base, "iid", [{"algorithm": fedbuff["algorithm"]}], options, "", networks)
-
-    file = entered([edge, gaia], {})
-    real = [trained(entry.case.options, tmp_path / f"{entry.network}.h5") for entry in race.unstored(file)]
-    stored.add("tiny", real[0])
-    assert [entry.network for entry in race.unstored(file)] == ["gaia"]
-    assert len(race.unstored(entered([edge], {"sample-time": "0.002"}))) == 1
-
-    stored.add("tiny", real[1])
-    for (entrant,), run in zip(race.results(file, [edge, gaia], target=101), real):
-        (timed,) = entrant.runs
-        np.testing.assert_allclose(timed.seconds, run.seconds("virtual"), rtol=1e-7)
+def test_a_ring_follows_the_short_tour(tmp_path):
+    path = tmp_path / "links.csv"
+    path.write_text(links({"ab": 900, "ac": 10, "ad": 10, "bc": 10, "bd": 10, "cd": 900}))
+    run = trained({"algorithm": "d_psgd", "topology": "ring"}, tmp_path / "ring.h5")
+    assert replayed(run, path) - replayed(run, path, step=0) == pytest.approx(6 * (0.032 + 0.010), rel=0.05)
 
 
-def test_an_asynchronous_guest_is_tuned_on_each_network_and_enters_only_on_request():
-    base = sweep_file.load(race.SWEEP)
-    with pytest.raises(Error, match="no entrant's name matches"):
-        race.entry_list(base, "iid", [], {}, "AD-PSGD|FedBuff|fraction|Streaming")
-    networks = [race.Network(name, name) for name in ("edge", "gaia")]
-    file = race.entry_list(base, "iid", [{"algorithm": "fedbuff:buffer=4"}], {"dataset": DATASET}, "nobody", networks)
-    tuned_on = [(choice["topology"], choice["network"]) for choice in file.untuned().values()]
-    assert tuned_on == [("star", "edge"), ("star", "gaia")]
+def test_larger_messages_take_the_time_of_slower_links(tmp_path):
+    pairs = dict.fromkeys(map("".join, itertools.combinations("abcd", 2)), 1)
+    for name in ("100", "2"):
+        (tmp_path / f"{name}.csv").write_text(links(pairs, f"{name}MB/s"))
+    run = trained({"algorithm": "relaysgd", "topology": "binary_tree"}, tmp_path / "tree.h5")
+    quick = tmp_path / "100.csv"
+    assert replayed(run, f"{quick}:50x") == replayed(run, tmp_path / "2.csv") > 1.5 * replayed(run, quick)
 
 
-def test_each_seed_of_sampled_rounds_has_its_own_times(tmp_path, monkeypatch):
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
-    sampled = {"algorithm": "fedavg:every=2,fraction=0.5", "topology": "complete", "lr": 0.1, "seed": [1, 2]}
-    file = race.entry_list(sweep_file.SweepFile(TINY | {"grid": [sampled]}), "iid", [], {}, "")
-    cases = [entry.case for entry in race.unstored(file)]
-    for case in cases:
-        stored.add("tiny", trained(case.options, tmp_path / f"{case.id}.h5"))
-    real = trained(cases[1].options | {"network": "edge"}, tmp_path / "edge.h5")
-
-    ((entrant,),) = race.results(file, [race.Network("edge", "edge")], target=101)
-    np.testing.assert_array_equal(entrant.runs[1].seconds, real.seconds("virtual"))
-    assert entrant.runs[0].seconds[-1] != entrant.runs[1].seconds[-1]
+@pytest.mark.parametrize("name", RULES.workloads)
+def test_the_reference_reaches_the_target_after_a_quarter_to_a_half_of_the_budget(name):
+    workload = RULES.workloads[name]
+    field = race.Field.for_target(workload, ENTRIES[0], RULES)
+    assert ENTRIES[0].name == RULES.reference and not field.unstored()
+    scores = [report.reached(field.runs(), workload.target.is_loss, workload.samples / part) for part in (4, 2)]
+    assert [workload.target.is_met_by(score) for score in scores] == [False, True]
 
 
-def test_the_route_applies_to_all_who_can_follow_it_and_is_named(tmp_path, monkeypatch):
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
-    algorithms = ["all_reduce_sgd", "fedavg:every=2,fraction=0.5", "d_psgd"]
-    grid = [{"algorithm": algorithms, "topology": "complete", "lr": 0.1, "seed": 1}]
-    file = race.entry_list(sweep_file.SweepFile(TINY | {"grid": grid}), "iid", [], {}, "")
-    cases = [entry.case for entry in race.unstored(file)]
-    for case in cases:
-        stored.add("tiny", trained(case.options, tmp_path / f"{case.id}.h5"))
-    real = trained(cases[0].options | {"network": "edge", "mean-route": "direct"}, tmp_path / "direct.h5")
-
-    (entrants,) = race.results(file, [race.Network("edge", "edge", "direct")], target=101)
-    np.testing.assert_array_equal(entrants[0].median.seconds, real.seconds("virtual"))
-    note = report.route_note("edge", entrants)
-    assert note == f"route of the exact means on edge: direct; hub:0 for {entrants[1].name}"
-    race.check_route(file, "direct")
-    with pytest.raises(Error, match="did you mean 'direct'"):
-        race.check_route(file, "driect")
+@pytest.mark.parametrize("name", ["mlp16", "mlp64"])
+def test_each_stored_timetable_gives_the_clock_of_its_run(name):
+    """The runs have the driver's default links, which are those of `ethernet`."""
+    workload = RULES.workloads[name]
+    field = race.Field.of_entries(workload, ENTRIES, RULES)
+    assert not field.unstored()
+    runs = field.runs()
+    request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
+    printed = programs.output(
+        "topology", "--replay", "--network=ethernet", "--workers", workload.workers, given=request
+    )
+    seconds = [float(line.split()[1]) for line in printed.splitlines()]
+    assert seconds == pytest.approx([run.seconds("virtual")[-1] for run in runs], rel=1e-7)
 
 
-def test_a_guest_without_a_graph_gets_its_own():
-    guests = [{"algorithm": "fedavg:every=3"}]
-    file = race.entry_list(sweep_file.SweepFile(TINY), "iid", guests, {}, "nobody")
-    assert [choice["topology"] for choice in file.choices] == ["complete"]
+def test_the_board_on_a_users_links_trains_nothing(cli, tmp_path):
+    (tmp_path / "links.csv").write_text(links({"aa": 1, "ab": 50, "bb": 1}))
+    printed = cli("race", "--network", "links.csv", "--only", "power").stdout
+    assert printed.startswith("The leaderboard") and re.search(r"(?m)^All-reduce +1\.00 ", printed)
+    assert re.findall(r"(?m)^(\w+): simulated seconds", printed)[:2] == ["mlp16", "mlp64"]
+    assert not (tmp_path / "results").exists()
 
 
-def test_several_numbers_of_workers_are_refused():
-    with pytest.raises(Error, match="a whole number, not '8,16'"):
-        command.main(["--set", "workers=8,16"])
+def test_a_race_off_the_board_says_its_cost_sets_its_target_and_trains_once(cli, tmp_path):
+    (tmp_path / "mine.toml").write_text('[mine]\nmlp16 = ["--algorithm d2 --lr 0.01"]\n')
+    arguments = [*OFF_THE_BOARD, "--entry", "mine.toml"]
+    assert cli(*arguments, "--dry-run").stdout.startswith("Runs to train: 23, ")
+    assert not (tmp_path / "results").exists()
+    printed = cli(*arguments).stdout
+    assert re.search(r"(?s)^Runs to train: 23, .*has set the target of mlp16: .*A race off the board", printed)
+    assert len(re.findall(r"(?m)^mine ", printed)) == 2
+    assert cli(*arguments, "--network", "gaia", "--dry-run").stdout.endswith("Nothing needs training.\n")
 
 
-def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
-    settings = [f"dataset={DATASET}", "workers=4", "seed=1", "epochs=30steps", "holdout=40", "eval-samples=40"]
-    arguments = ["race", "--algorithm", "d2", "--only", "nobody", "--target", 100, "--network", "ethernet"]
-    arguments += [f"--set={setting}" for setting in settings]
-    printed = cli(*arguments, SKEWBENCH_WORK=str(tmp_path)).stdout
-    assert printed.startswith("Runs to train: 1. Trials of learning rates: about 5.")
-    assert re.search(r"(?m)^D² \(ring\) ", printed)
-    assert (tmp_path / "results/runs/race/race.svg").exists()
-    assert cli(*arguments, "--dry-run", SKEWBENCH_WORK=str(tmp_path)).stdout == "Nothing needs training.\n"
-
-
-def test_the_stored_times_of_fedbuff_are_on_the_page_and_follow_from_the_present_network(tmp_path):
-    edge = race.Network("edge", "edge")
-    file = race.entry_list(sweep_file.load(race.SWEEP), "dirichlet:1", [{"algorithm": "fedbuff"}], {}, "nobody", [edge])
-    ((entrant,),) = race.results(file, [edge], target=85)  # which needs no dataset
-    name, seconds, all_seeds, *_ = report.table([entrant], "").rows[0]
-    assert f"| {name} | → {seconds} | {all_seeds} |" in PAGE.read_text(encoding="utf-8")
-
-    same_bytes = {"dataset": "synthetic:28x28x1,10,640,16", "skew": "iid", "epochs": "20steps", "eval-samples": 16}
-    real = trained(file.stated_cases()[0] | same_bytes, tmp_path / "real.h5")
-    np.testing.assert_allclose(entrant.runs[0].seconds[:3], real.seconds("virtual"), rtol=1e-7)
-
-
-def test_the_page_follows_from_the_stored_runs_and_the_clock():
-    """Timing all entrants takes a minute, so the page has no generated blocks. This checks its cheapest row."""
-    file = race.entry_list(sweep_file.load(race.SWEEP), "dirichlet:0.01", [], {}, "^All-reduce$")
-    names = ["data_centre", "ethernet", "gaia", "regions", "edge"]
-    try:
-        races = race.results(file, [race.Network(name, name) for name in names], target=80)
-    except Error as error:
-        if "fashion" not in str(error).lower():
-            raise
-        pytest.skip(str(error))
-    (row,) = report.overview(dict(zip(names, races)), "").rows
-    assert f"| {' | '.join(row)} |" in PAGE.read_text(encoding="utf-8")
+@pytest.mark.parametrize(
+    ("arguments", "sentence"),
+    [
+        (["--set", "workers=8,16"], "a positive whole number, not '8,16'"),
+        (["--set", "lr=1"], "cannot change 'lr'"),
+        (["--only", "nobody"], "matches none of All-reduce, PowerSGD"),
+        (["--workload", "mlp61"], "mlp61"),
+        (["--topology", "ring"], "the graph of --algorithm, which is missing"),
+        (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
+        ([*OFF_THE_BOARD[1:], "--network", "regins"], "did you mean 'regions'"),
+        ([*OFF_THE_BOARD[1:], "--mean-route", "driect"], "did you mean 'direct'"),
+        ([*OFF_THE_BOARD[1:], "--target", "85"], "the initial model meets the target, which is a loss of 85"),
+        ([*OFF_THE_BOARD[1:], "--target", "99%", "--algorithm", "ad_psgd"], "ad_psgd, whose result depends on the net"),
+    ],
+)
+def test_refusals_come_before_any_training(arguments, sentence):
+    with pytest.raises(Error, match=sentence):
+        command.main([*arguments, "--dry-run"])
 
 
 @pytest.mark.parametrize("pattern", ["{}", "node{}.rack1", "site{0}x{0}/{0}"])
@@ -176,5 +141,5 @@ def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
     rows = [f"{a},{b},1ms,1GB/s" for a, b in itertools.combinations(names, 2)]
     path = tmp_path / "links.csv"
     path.write_text("\n".join(["from,to,latency,bandwidth", *sorted(rows)]))
-    links = race.programs.output("topology", "--network", path, "--workers", 12, "--links")
-    assert all(f"\n{name}/{worker},*," in links for worker, name in enumerate(names))
+    printed = programs.output("topology", "--network", path, "--workers", 12, "--links")
+    assert all(f"\n{name}/{worker},*," in printed for worker, name in enumerate(names))

@@ -137,7 +137,7 @@ class NamesAndSizes(TrainTest):
                     "momentum": "-0.1 1",
                     "weight-decay": "-1 inf",
                     "eval-gossip": "-1 x",
-                    "stop-at": "0 x",
+                    "stop-at": "0 x 0% 101% x%",
                     "pixels": "0.1",
                     "eval-point": "before",
                 }.items()
@@ -166,7 +166,7 @@ class NamesAndSizes(TrainTest):
                     "gradient_tracking keeps no model .* d_psgd",
                     "--algorithm gradient_tracking --eval-point before_mixing",
                 ),
-                ("is for quadratics", "--dataset fashion_mnist --stop-at 0.1"),
+                ("needs to know the last step", "--stop-at 0.1 --eval-gossip 5"),
                 ("all 16 functions", "--dataset quadratics --eval-samples 4"),
                 ("one function, so omit --batch 8", "--dataset quadratics --batch 8"),
                 ("inverse twice", "--lr-schedule inverse:1,inverse:1000"),

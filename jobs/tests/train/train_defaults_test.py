@@ -45,7 +45,6 @@ class SpellingsAndDefaults(TrainTest):
             ("--latency 0,1,2,1,0,3,2,3,0", "--workers 3"),
             ("--latency 1,2,3,4 --bandwidth " + ",".join("9" * 16), "--workers 4"),
             ("--latency " + ",".join("1" * 16), "--workers 16"),
-            ("--stop-at 0.1", "--dataset quadratics"),
             ("--pixels imagenet", "--dataset cifar10"),
             ("--topology none", "--algorithm no_communication"),
             ("--dataset collaboration:fashion_mnist", "--model mlp --topology star"),

@@ -22,6 +22,10 @@ from skewbench.jobs.tests.train.helpers import (
 )
 
 RELAY = ("algorithm", "relaysgd"), ("topology", "double_binary_trees")
+# With those two, these have every kind of event in a timetable.
+SAMPLED = ("algorithm", "fedavg:every=2,fraction=0.5"), ("topology", "complete"), ("epochs", "8steps")
+DELAYED = ("algorithm", "streaming_diloco:every=4,fragments=2"), ("topology", "complete")
+SHARED_SCALE = *ALL_REDUCE, ("codec", "ternary")
 EDGE = ("network", "edge")
 
 
@@ -54,7 +58,7 @@ class Times(RunTest):
             self.assertEqual(on_one.tolist(), on_three.tolist(), method)
 
     def test_time_on_prints_the_clock_of_a_real_run(self):
-        for method in (ALL_REDUCE, RELAY):
+        for method in (ALL_REDUCE, RELAY, SAMPLED, DELAYED, SHARED_SCALE):
             printed = launch.output(
                 TRAIN, *words(SMALL | dict(method)), "--time-on", "gaia,edge", env=launch.environment()
             )
@@ -89,6 +93,11 @@ class Refusals(TrainTest):
             "--mean-route hub has no effect on d_psgd", *small(algorithm="d_psgd"), "--mean-route", "hub"
         )
         self.assert_refused("so omit --latency 0.5", *small(latency="0.5"), "--time-on", "gaia", out=None)
+
+    def test_a_timetable_needs_one_rank_and_steps_that_do_not_depend_on_the_clock(self):
+        self.assert_refused("--timetable runs on one rank, not on 2", *small(), "--timetable", ranks=2)
+        self.assert_refused("does not apply to ad_psgd", *small(algorithm="ad_psgd"), "--timetable")
+        self.assert_refused("does not apply to --stream 32", *small(stream="32"), "--timetable")
 
     def test_time_on_needs_messages_of_fixed_sizes(self):
         line = small(algorithm="gaia", topology="complete")

@@ -293,6 +293,16 @@ class WholeRuns(RunTest):
         got, texts = contents(self.result(2, *options.items(), ("stop-at", "0.01")))
         self.assertEqual((texts["verdict"], got["loss_of_average"].tolist()), ("PASSED", losses[: last + 1].tolist()))
 
+    def test_stop_at_takes_the_accuracy_or_the_loss_of_a_networks_averaged_model(self):
+        options = ("epochs", "40steps"), ("eval-every", "10%"), ("eval-full", "0"), ("lr", "0.01")
+        whole, _ = contents(self.result(1, *options))
+        accuracy, loss = whole["accuracy_of_average"], whole["loss_of_average"]
+        for target, is_met in ((f"{100 * accuracy[8]:g}%", accuracy >= accuracy[8]), (str(loss[9]), loss <= loss[9])):
+            last = np.argmax(is_met)
+            self.assertTrue(0 < last < len(loss) - 1)
+            got, _ = contents(self.result(2, *options, ("stop-at", target)))
+            self.assertEqual(got["loss_of_average"].tolist(), loss[: last + 1].tolist())
+
 
 class Headline(RunTest):
     def test_only_an_algorithm_that_mixes_by_the_weights_has_a_spectral_gap(self):

@@ -37,9 +37,9 @@ class Restart(RunTest):
         self.out = self.folder / self._testMethodName / "run.h5"
         self.out.parent.mkdir()
 
-    def begin(self, options, lines=20, is_awaited=is_evaluation, train=(str(TRAIN),), **how):
+    def begin(self, options, lines=20, is_awaited=is_evaluation, train=(str(TRAIN),), ranks=2, **how):
         """Starts a run and waits until it has printed `lines` awaited lines, or has exited."""
-        process = self.start(options, 2, self.out, train, **how)
+        process = self.start(options, ranks, self.out, train, **how)
         while lines > 0 and (line := process.stdout.readline()):
             lines -= is_awaited(line)
         return process
@@ -266,3 +266,11 @@ class Restart(RunTest):
         self.assertIn("--if-changed resume to use it anyway", message)
         changed.write_bytes(content)
         self.restart(options)
+
+    def test_a_timetable_goes_on_after_a_restart(self):
+        options = ON_REQUEST | {"epochs": "750", "algorithm": "d_psgd:every=7", "timetable": ""}
+        process = self.begin(options, ranks=1)
+        self.request_stop(process)
+        self.ended(process, 42)
+        self.assertIn("resuming after step", self.run_train(options, 1, self.out))
+        self.assertEqual(read_run(self.out).timetable, read_run(self.result(1, *options.items())).timetable)

@@ -1,0 +1,78 @@
+// Tests a timetable's text, and its replay against times by hand.
+// jobs/tests/train/train_network_test.py compares replays with the clocks of real runs.
+#include "comm/topology/timetable.h"
+
+#include <gtest/gtest.h>
+
+#include <sstream>
+
+#include "kernels/base/error.h"
+
+namespace skewbench::topology::timetable_test {
+
+using Kind = Timetable::Kind;
+using Seconds = std::vector<double>;
+
+const Network kNetwork(Link{.latency = 1, .bandwidth = 10});
+const Route kDirect{Route::Kind::direct};
+
+Timetable parsed(const std::string& text) {
+  std::istringstream lines(text);
+  return Timetable(lines);
+}
+
+/// Worker 0 computes in each step, and sends to worker 1 in every third.
+void add_steps(Timetable& timetable, int first, int last) {
+  for (int step = first; step < last; ++step) {
+    timetable.add({Kind::compute, {0, 0.5}});
+    if (step % 3 == 2) {
+      timetable.add({Kind::send, {0, 1, 20}});
+      timetable.add({Kind::round});
+    }
+    timetable.end_step();
+  }
+}
+
+TEST(Timetable, KeepsEachKindOfStepOnceAndTheShortestCycle) {
+  Timetable timetable(2);
+  timetable.set_model_bytes(40);
+  add_steps(timetable, 0, 7);
+  const std::string text = "timetable 2 40\nstep\ncompute 0 0.5\nstep\ncompute 0 0.5\nsend 0 1 20\nround\ncycle 0 0 1\n";
+  EXPECT_EQ(timetable.text(), text);
+  EXPECT_EQ(parsed(text).text(), text);
+  EXPECT_EQ(parsed(text).replay(kNetwork, kDirect, {0, 2, 3, 6}), (Seconds{0, 1, 1.5 + 1 + 2, 3 + 1 + 2}));
+}
+
+TEST(Timetable, GoesOnFromItsTextAfterAnyStep) {
+  Timetable whole(2);
+  add_steps(whole, 0, 9);
+  for (int stop = 1; stop < 9; ++stop) {
+    Timetable first(2);
+    add_steps(first, 0, stop);
+    Timetable resumed = parsed(first.text());
+    resumed.set_steps(stop);
+    add_steps(resumed, stop, 9);
+    EXPECT_EQ(resumed.text(), whole.text()) << stop;
+  }
+}
+
+TEST(Timetable, AStartedMeanTravelsWhileTheWorkersCompute) {
+  const auto after = [](const std::string& events) {
+    return parsed("timetable 2 40\nstep\n" + events + "cycle 0\n").replay(kNetwork, kDirect, {1})[0];
+  };
+  const double mean = 2 * (1 + 2);  // two rounds, each with a slice of 20 bytes
+  EXPECT_EQ(after("mean 40\ncompute 1 4\n"), mean + 4);
+  EXPECT_EQ(after("start_mean 40\ncompute 1 4\nawait\n"), mean);
+  EXPECT_EQ(after("start_mean 40\ncompute 1 7\nawait\n"), 7);
+}
+
+TEST(Timetable, RefusesADamagedText) {
+  for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
+                           "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
+                           "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",
+                           "timetable 2 4\nstep\nmean -1\ncycle 0\n", "timetable 2 4\nstep\nmean x\ncycle 0\n",
+                           "timetable 2 4\nstep\nsleep 1\ncycle 0\n", "timetable 2 4\nstep\nround\n"})
+    EXPECT_THROW(parsed(text), Error) << text;
+}
+
+}  // namespace skewbench::topology::timetable_test
