@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import statistics
 from dataclasses import dataclass
@@ -164,13 +165,30 @@ def times(race: Race) -> layout.Block:
             mark = "→ " if entrant is race.winner(network) else ""
             cells.append(mark + _seconds_text(entrant.seconds(network)))
         rows.append([entrant.name, *cells, _own_text(entrant, race)])
-    notes = ["own: the accuracy of the workers' own models on arrival; for a miss, the averaged model's best score"]
+    notes = [
+        f"own: the accuracy of the workers' own models on arrival, from {race.workload.options['eval-workers']} "
+        "workers of each seed; in brackets, the best score of a miss"
+    ]
     for network in race.networks:
         winner = race.winner(network)
         if winner:
             notes.append(f"first on {network}: {setting_text(winner.counted(network).setting)}")
     title = f"{race.workload.name}: simulated seconds to {race.workload.target}"
     return layout.Block(title, ["entry", *race.networks, "own"], rows, notes=notes)
+
+
+def listing(races: list[Race]) -> layout.Block:
+    """Returns a row for each workload, network and entrant, with the run that counts. A miss has only its names."""
+    rows = []
+    for race in races:
+        for network, entrant in itertools.product(race.networks, race.entrants):
+            attempt = entrant.counted(network)
+            of_run: list = [""] * 4
+            if attempt.arrival is not None:
+                step = int(attempt.run.rows["step"][attempt.arrival])
+                of_run = [f"{attempt.seconds[network]:.6g}", step, attempt.run.id, setting_text(attempt.setting)]
+            rows.append([race.workload.name, network, entrant.name, *of_run])
+    return layout.Block("", ["workload", "network", "entry", "seconds", "steps", "run", "setting"], rows)
 
 
 def _score_of_seed(name: str, races: list[Race], position: int) -> float:

@@ -59,6 +59,7 @@ class Workload:
     options: dict  # of the driver; a setting may override the free ones
     samples: int  # the budget, of all workers together
     target: Target
+    stop_at: Target | None  # where its runs end; the target, or a harder one
     rates: list[float]  # for an entry that states no settings
 
     @property
@@ -71,12 +72,19 @@ class Workload:
         return f"race-{self.name}"
 
     def case(self, setting: dict, seed: int) -> dict:
-        """Returns the driver's options for a run that ends at the target, or with the budget."""
-        return self._case(setting, seed, self.samples) | {"stop-at": self.target.option}
+        """Returns the driver's options for a run that ends at `stop_at`, or with the budget."""
+        options = self._case(setting, seed, self.samples)
+        return options | {"stop-at": self.stop_at.option} if self.stop_at else options
 
     def case_for_target(self, setting: dict, seed: int) -> dict:
         """Returns the driver's options for a run that takes half of the budget, whatever it reaches."""
         return self._case(setting, seed, self.samples // 2)
+
+    def with_target(self, target: Target) -> Workload:
+        """Returns it with another target. An easier one keeps the runs, which pass it on their way."""
+        stop_at = self.stop_at
+        is_easier = stop_at and stop_at.is_loss == target.is_loss and target.is_met_by(np.array(stop_at.value))
+        return replace(self, target=target, stop_at=stop_at if is_easier else target)
 
     def with_options(self, options: dict) -> Workload:
         """Returns a changed workload. A task brings its own model and data, and a model replaces a task."""
@@ -114,6 +122,7 @@ class Rules:
 
     version: int
     free_options: list[str]
+    barred: list[str]
     settings: int
     seeds: list[int]
     target_seed: int
@@ -137,7 +146,7 @@ def read_rules(path: Path = RULES) -> Rules:
     workloads = {}
     for name, table in content.pop("workloads").items():
         target = Target.parse(table["target"])
-        workloads[name] = Workload(name, shared | table["options"], table["samples"], target, table["rates"])
+        workloads[name] = Workload(name, shared | table["options"], table["samples"], target, target, table["rates"])
     return Rules(**content, workloads=workloads)
 
 

@@ -15,6 +15,7 @@ from skewbench import Error, paths
 from skewbench.analysis.names import in_lower_case
 from skewbench.analysis.report import layout
 from skewbench.analysis.report import race as report
+from skewbench.analysis.runs import stored
 from skewbench.analysis.sweeps import race_rules
 from skewbench.analysis.sweeps.race_rules import Entry, Rules, Target, Workload
 from skewbench.analysis.waiting import Waiting
@@ -28,12 +29,11 @@ from skewbench.jobs.run.runner import Runner, Settings
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
 BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
 SET_BY_THE_RACE = ("network", "latency", "bandwidth", "mean-route", "seed", "epochs", "stop-at", "eval-every", "ranks")
-SAME_WORKLOAD = {"data", "threads", "device"}  # these options keep a workload's target
 
 
 @click.command()
 @click.option("--network", metavar="NAME|FILE.csv", help="Links, with commas between several. [those of the rules]")
-@click.option("--mean-route", metavar="ROUTE", help="Of exact means: direct, ring, tree, hub or fastest. [direct]")
+@click.option("--mean-route", type=click.Choice(replay.ROUTES), help="The way of exact means. [direct]")
 @click.option("--workload", metavar="NAME", help="mlp16, mlp64, lenet5 or gpt, with commas. [all that are stored]")
 @click.option("--algorithm", multiple=True, metavar="FILE.py[:KEY=VALUE,...]", help="Enter it with five rates.")
 @click.option("--topology", metavar="GRAPH", help="The graph of --algorithm. [its own]")
@@ -90,36 +90,41 @@ def command(
         raise Error(f"--map has its own networks, so omit --network {network}")
     rules = race_rules.read_rules()
     rivals = _rivals(rules, only)
-    entries = _with_guests(rivals, _guests(rules, algorithm, topology, entry_file))
-    networks = list(dict.fromkeys(map(in_lower_case, network.split(",")))) if network else rules.networks
-    route = in_lower_case(mean_route or rules.mean_route)
-
+    guests = _guests(rules, algorithm, topology, entry_file, rivals)
     changes = _changes(rules, overrides, {"skew": skew, "model": model, "task": task})
-    needs_target = not target and bool(samples or set(changes) - SAME_WORKLOAD)
-    is_off_the_board = bool(target) or needs_target
+    networks = list(dict.fromkeys(map(in_lower_case, network.split(",")))) if network else rules.networks
+    route = mean_route or rules.mean_route
+    notes: list[str] = []
+
     with Waiting("Preparing the race"):
-        workloads, left_out = _workloads(rules, workload, rivals, is_off_the_board)
-        workloads = [_changed(each, changes, samples, target) for each in workloads]
-        for each, name in itertools.product(workloads, networks):
-            replay.seconds_to_averaged_model([], name, each.workers, route)  # so that a wrong name costs no training
+        if workload or changes or samples:
+            names = workload.lower().split(",") if workload else list(rules.workloads)[:1]
+            workloads = [rules.workload(name) for name in dict.fromkeys(names)]
+        else:
+            workloads = _stored_workloads(rules, rivals, notes)
+        workloads = [replace(each.with_options(changes), samples=samples or each.samples) for each in workloads]
+        workloads = _fitting(workloads, networks, route, notes)
+        rivals = _runnable(rivals, guests, workloads, rules, notes)
+        reference = next(entry for entry in rivals if entry.name == rules.reference)
+        is_changed = any(_differs(each, reference, rules) for each in workloads)
     runner = Runner(Settings(jobs or launch.cores(), again="", store=store))
 
-    if find_target or needs_target:
-        reference = next(entry for entry in entries if entry.name == rules.reference)
+    if is_changed:
+        workloads = [replace(each, stop_at=None) for each in workloads]
+        notes.append("the rivals have the board's settings, which were not tuned for this race")
+    if find_target or (is_changed and not target):
         fields = [Field.for_target(each, reference, rules) for each in workloads]
-        later = [] if find_target else [Field.of_entries(each, entries, rules) for each in workloads]
+        later = [] if find_target else [Field.of_entries(each, rivals + guests, rules) for each in workloads]
         if not _train(runner, fields, dry_run, later):
             return
         if find_target:
             layout.show(_reached(fields, rules), format=format)
             return
-        workloads = [
-            replace(field.workload, target=report.target_from(field.runs(), field.workload)) for field in fields
-        ]
-        for each in workloads:
-            say(f"All-reduce has set the target of {each.name}: {each.target}.")
+        workloads = [_with_found_target(field) for field in fields]
+    elif target:
+        workloads = [each.with_target(Target.parse(target)) for each in workloads]
 
-    fields = [Field.of_entries(each, entries, rules) for each in workloads]
+    fields = [Field.of_entries(each, rivals + guests, rules) for each in workloads]
     if not _train(runner, fields, dry_run):
         return
     if dry_run:
@@ -127,10 +132,10 @@ def command(
     elif draws_map:
         _draw_map(fields, route, rules, figure or sweep_cases.RUNS / "race-map.svg")
     else:
-        title = (
-            "A race off the board" if is_off_the_board else f"The leaderboard, by version {rules.version} of the rules"
-        )
-        _show([race.timed(field, networks, route, rules) for field in fields], title, left_out, format)
+        departures = (changes | {"samples": samples}) if is_changed else {}
+        departures |= {"target": target, "mean-route": mean_route}
+        notes += stored.notes(outcome for field in fields for outcome in field.stored_outcomes())
+        _show([race.timed(field, networks, route, rules) for field in fields], _title(rules, departures), notes, format)
 
 
 def _rivals(rules: Rules, only: str) -> list[Entry]:
@@ -142,7 +147,9 @@ def _rivals(rules: Rules, only: str) -> list[Entry]:
     return [entry for entry in standing if entry.name in (*matching, rules.reference)]
 
 
-def _guests(rules: Rules, algorithms: tuple[str, ...], topology: str | None, entry_file: str | None) -> list[Entry]:
+def _guests(
+    rules: Rules, algorithms: tuple[str, ...], topology: str | None, entry_file: str | None, rivals: list[Entry]
+) -> list[Entry]:
     if topology and not algorithms:
         raise Error(f"--topology {topology} is the graph of --algorithm, which is missing")
     guests = race_rules.read_entries(entry_file, rules) if entry_file else []
@@ -150,15 +157,11 @@ def _guests(rules: Rules, algorithms: tuple[str, ...], topology: str | None, ent
         options = {"algorithm": text} | ({"topology": in_lower_case(topology)} if topology else {})
         file, colon, arguments = text.partition(":")
         guests.append(race_rules.entry_with_rates(Path(file).name + colon + arguments, options, rules))
-    return guests
-
-
-def _with_guests(rivals: list[Entry], guests: list[Entry]) -> list[Entry]:
     names = [entry.name for entry in rivals + guests]
     for guest in guests:
         if names.count(guest.name) > 1:
             raise Error(f"two entries are called {guest.name}; rename one")
-    return rivals + guests
+    return guests
 
 
 def _changes(rules: Rules, overrides: list[str], named: dict[str, str | None]) -> dict[str, str]:
@@ -172,35 +175,84 @@ def _changes(rules: Rules, overrides: list[str], named: dict[str, str | None]) -
     return changes | {name: in_lower_case(value) for name, value in named.items() if value}
 
 
-def _workloads(
-    rules: Rules, names: str | None, rivals: list[Entry], is_off_the_board: bool
-) -> tuple[list[Workload], list[Workload]]:
-    """Returns the workloads of the race, and those that are left out because they are not stored."""
-    everything = list(rules.workloads.values())
-    if names:
-        return [rules.workload(name) for name in dict.fromkeys(names.lower().split(","))], []
-    if is_off_the_board:
-        return everything[:1], []
-    unstored = [each for each in everything if Field.of_entries(each, rivals, rules).unstored()]
-    if unstored == everything:
-        raise Error("no workload has all its runs in results/stored; to train one, name it with --workload")
-    return [each for each in everything if each not in unstored], unstored
+def _stored_workloads(rules: Rules, rivals: list[Entry], notes: list[str]) -> list[Workload]:
+    """Returns those for which all the rivals' runs are stored. The others get a note."""
+    unstored = {name: Field.of_entries(each, rivals, rules).unstored() for name, each in rules.workloads.items()}
+    if all(unstored.values()):
+        entries = ", ".join(dict.fromkeys(start.entry for start in min(unstored.values(), key=len)))
+        raise Error(f"no workload has stored runs of {entries} as it is now; --workload NAME trains them")
+    if any(unstored.values()):
+        notes.append(f"not run yet, and left out: {', '.join(name for name in unstored if unstored[name])}")
+    return [each for name, each in rules.workloads.items() if not unstored[name]]
 
 
-def _changed(workload: Workload, changes: dict, samples: int | None, target: str | None) -> Workload:
-    workload = replace(workload.with_options(changes), samples=samples or workload.samples)
-    return replace(workload, target=Target.parse(target)) if target else workload
+def _fitting(workloads: list[Workload], networks: list[str], route: str, notes: list[str]) -> list[Workload]:
+    """Returns those for whose workers the networks have all links. Raises Error if there is none."""
+    fitting, errors = [], []
+    for workload in workloads:
+        try:
+            for network in networks:
+                replay.seconds_to_averaged_model([], network, workload.workers, route)
+        except Error as error:
+            errors.append(error)
+            notes.append(f"{workload.name} is left out: {error}")
+        else:
+            fitting.append(workload)
+    if not fitting:
+        raise errors[0]
+    return fitting
+
+
+def _runnable(
+    rivals: list[Entry], guests: list[Entry], workloads: list[Workload], rules: Rules, notes: list[str]
+) -> list[Entry]:
+    """Returns the rivals without the settings that do not fit the workloads. The reference and the guests must fit."""
+    for guest in guests:
+        if not any(workload.name in guest.settings for workload in workloads):
+            raise Error(f"{guest.name} has no settings for {', '.join(workload.name for workload in workloads)}")
+    runnable = []
+    for entry in rivals + guests:
+        must_fit = entry in guests or entry.name == rules.reference
+        for workload in workloads:
+            entry, reasons = race.without_refused(entry, workload, rules)
+            if reasons and must_fit:
+                raise Error(reasons[0])
+            if reasons:
+                notes.append(f"{reasons[0]}; settings left out: {len(reasons)}")
+        runnable.append(entry)
+    return runnable[: len(rivals)]
+
+
+def _differs(workload: Workload, reference: Entry, rules: Rules) -> bool:
+    """Returns whether its cases are others than those of the rules. Options such as --data do not change a case."""
+    fields = [Field.for_target(each, reference, rules) for each in (workload, rules.workloads[workload.name])]
+    own, of_rules = ([start.case.name for start in field.starts] for field in fields)
+    return own != of_rules
+
+
+def _with_found_target(field: Field) -> Workload:
+    target = report.target_from(field.runs(), field.workload)
+    say(f"All-reduce has set the target of {field.workload.name}: {target}.")
+    return field.workload.with_target(target)
 
 
 def _train(runner: Runner, fields: list[Field], dry_run: bool, later: list[Field] | None = None) -> bool:
     """Says what the missing runs cost, with the `later` ones, and trains them. Returns whether all are there."""
-    due = [start for field in fields for start in field.due(runner)]
+    due = []
+    for field in fields:
+        own = field.due(runner)
+        if own or "data" in field.workload.options:
+            with Waiting(f"Trying {field.workload.name}"):
+                field.check_start()
+        due += own
     if due:
         _announce(due + [start for field in later or [] for start in field.starts], runner)
     if dry_run:
         return not due
     for field in fields:
         field.train(runner)
+        if runner.failures:
+            say("A run that fails has no time. Mend its cause, or choose other settings with --entry FILE.toml.")
         if runner.failures or runner.is_stopped:
             sys.exit(runner.finish())
     return True
@@ -225,17 +277,25 @@ def _reached(fields: list[Field], rules: Rules) -> layout.Block:
     return layout.Block(title, ["workload", "budget in samples", "after a quarter", "after a half"], rows)
 
 
-def _show(races: list[report.Race], title: str, left_out: list[Workload], format: str) -> None:
+def _title(rules: Rules, departures: dict) -> str:
+    stated = [f"{name} {value}" for name, value in departures.items() if value]
+    if stated:
+        return f"A race off the board, with {', '.join(stated)}"
+    return f"The leaderboard, by version {rules.version} of the rules"
+
+
+def _show(races: list[report.Race], title: str, notes: list[str], format: str) -> None:
+    if format == "csv":
+        layout.show(report.listing(races), format=format)
+        return
     blocks = [report.times(each) for each in races]
     for block, each in zip(blocks, races):
         if not each.can_be_scored:
             block.notes.append(f"{each.rules.reference} missed the target, so nobody gets a score here")
     scored = [each for each in races if each.can_be_scored]
     if scored:
-        board = report.board(scored, title)
-        if left_out:
-            board.notes.append(f"not run yet, and left out: {', '.join(each.name for each in left_out)}")
-        blocks.insert(0, board)
+        blocks.insert(0, report.board(scored, title))
+    blocks[0].notes += notes
     layout.show(*blocks, format=format)
 
 

@@ -6,23 +6,27 @@ import math
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+
+import numpy as np
 
 from skewbench import Error, paths
 from skewbench.analysis.report import race
 from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import Run, read_run
-from skewbench.analysis.sweeps.race_rules import Entry, Rules, Target, Workload
+from skewbench.analysis.sweeps.race_rules import Entry, Rules, Target, Workload, setting_text
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
-from skewbench.jobs.cases import case_state, driver, sweep_cases
+from skewbench.jobs.cases import case_state, driver, inputs, sweep_cases
 from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import Sweep, cases_of
 from skewbench.jobs.run import launch, replay, sweeps
 from skewbench.jobs.run.runner import Runner
 
 PROBE_STEPS = 20
+LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
 EVALUATIONS_IN_A_DECADE = 24  # they lie 10 % apart
 
 
@@ -92,7 +96,22 @@ class Field:
             if not outcome.finished:
                 raise Error(f"{start.entry} has no result for {start.case.name}: it is {outcome.state}")
             runs.append(outcome.required_run)
+        first_of_seed: dict[str, Run] = {}
+        for run in runs:
+            _require_same_data(run, first_of_seed.setdefault(run.config["seed"], run))
         return runs
+
+    def stored_outcomes(self) -> list[Outcome]:
+        return [self._stored[start.case.name] for start in self.starts if start.case.name in self._stored]
+
+    def check_start(self) -> None:
+        """Takes one step. Raises Error if the initial model meets the target, or the stored runs had other data."""
+        start = next((each for each in self.starts if each.case.name in self._stored), self.starts[0])
+        run = _train_briefly(start.case, steps=1)
+        if start.case.name in self._stored:
+            _require_same_data(run, self._stored[start.case.name].required_run)
+        if "stop-at" in start.case.options:
+            _require_target_ahead(run, self.workload.target)
 
     def _number_of(self, start: Start) -> str:
         seed = start.case.config["seed"]
@@ -100,10 +119,43 @@ class Field:
         return f"setting {alike.index(start) + 1}"
 
 
+def _require_same_data(run: Run, other: Run) -> None:
+    """A case does not name the contents of its dataset. With one seed, they show in the split and the first loss."""
+    losses = [each.rows["loss_of_average"][0] for each in (run, other)]
+    is_same_split = np.array_equal(np.asarray(run.class_histogram), np.asarray(other.class_histogram))
+    if not is_same_split or not math.isclose(*losses, rel_tol=LOSS_TOLERANCE):
+        raise Error(
+            f"the data differ from those of the run {other.id} in {paths.relative(other.path)}: another split, or a "
+            f"first loss of {losses[0]:.6g} instead of {losses[1]:.6g}; only runs on the same data can race"
+        )
+
+
+def _require_target_ahead(run: Run, target: Target) -> None:
+    if race.arrival(run, target) == 0:
+        raise Error(f"the initial model meets the target, which is {target}; an accuracy is written as in 87%")
+
+
+def without_refused(entry: Entry, workload: Workload, rules: Rules) -> tuple[Entry, list[str]]:
+    """Returns an entry without the settings that cannot run on this workload, and a sentence for each of them."""
+    settings = entry.settings.get(workload.name, [])
+    answers = driver.resolve([inputs.driver_options(workload.case(each, rules.seeds[0])) for each in settings])
+    kept, reasons = [], []
+    for setting, answer in zip(settings, answers):
+        if isinstance(answer, Error):
+            reason = str(answer).removeprefix("train: ")
+        elif answer.config["algorithm"].partition(":")[0] in rules.barred:
+            reason = "it can send samples, which must stay with their worker"
+        else:
+            kept.append(setting)
+            continue
+        reasons.append(f"{entry.name} cannot run {workload.name} with {setting_text(setting)}: {reason}")
+    return replace(entry, settings=entry.settings | {workload.name: kept}), reasons
+
+
 def core_seconds(starts: list[Start]) -> float:
     """Estimates the time to train these runs to the end of their budget, from a few steps of each entry.
 
-    Raises Error if an entry cannot be trained, or if the initial model meets the target.
+    Raises Error if an entry cannot be trained.
     """
     firsts = {}
     for start in starts:
@@ -126,29 +178,26 @@ def _steps(case: Case) -> int:
 
 def _probe(case: Case) -> tuple[float, float, float]:
     """Returns the seconds that one core takes to start a case, for one sample of every worker, and to evaluate."""
-    steps = min(PROBE_STEPS, _steps(case))
-    with tempfile.TemporaryDirectory() as folder:
-        result = Path(folder) / "probe.h5"
-        began = time.monotonic()
-        _drive(case.options | {"epochs": f"{steps}steps", "eval-every": f"{steps}steps", "out": result}, case.on_device)
-        seconds = time.monotonic() - began
-        run = read_run(result)
-    if "stop-at" in case.options:
-        target = Target.parse(case.options["stop-at"])
-        if race.arrival(run, target) == 0:
-            raise Error(f"the initial model meets the target, which is {target}; an accuracy is written as in 87%")
+    began = time.monotonic()
+    run = _train_briefly(case, min(PROBE_STEPS, _steps(case)))
+    seconds = time.monotonic() - began
     evaluating = run.rows["seconds_evaluation"].max(axis=1)
     training = run.seconds()[-1] - run.seconds()[0]
     of_sample = training / (run.rows["step"][-1] * int(case.config["batch"]))
     return seconds - training - evaluating[-1], of_sample, evaluating[-1] - evaluating[0]
 
 
-def _drive(options: dict, on_device: bool) -> None:
-    environment = launch.environment(on_device)
-    try:
-        launch.output(paths.program("train"), *driver.arguments(options), env=environment, cwd=paths.WORK)
-    except Error as error:
-        raise Error(driver.failure_reason(str(error).partition("` failed: ")[2].splitlines()) or str(error)) from None
+def _train_briefly(case: Case, steps: int) -> Run:
+    with tempfile.TemporaryDirectory() as folder:
+        result = Path(folder) / "probe.h5"
+        options = case.options | {"epochs": f"{steps}steps", "eval-every": f"{steps}steps", "out": result}
+        environment = launch.environment(case.on_device)
+        try:
+            launch.output(paths.program("train"), *driver.arguments(options), env=environment, cwd=paths.WORK)
+        except Error as error:
+            printed = str(error).partition("` failed: ")[2]
+            raise Error(driver.failure_reason(printed.splitlines()) or str(error)) from None
+        return read_run(result)
 
 
 def timed(field: Field, networks: list[str], route: str, rules: Rules) -> race.Race:
@@ -157,6 +206,7 @@ def timed(field: Field, networks: list[str], route: str, rules: Rules) -> race.R
     entrants: dict[str, race.Entrant] = {}
     arrived = []
     for start, run in zip(field.starts, field.runs()):
+        _require_target_ahead(run, workload.target)
         index = race.arrival(run, workload.target)
         seconds = dict.fromkeys(networks, math.inf)
         attempt = race.Attempt(start.setting, int(start.case.config["seed"]), run, index, seconds)

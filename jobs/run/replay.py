@@ -11,6 +11,7 @@ from skewbench import Error
 from skewbench.analysis.runs.results_file import Run
 from skewbench.jobs.graphs import by_delay, programs
 
+ROUTES = ("direct", "hub")  # of exact means; their times do not depend on the order of the workers
 ALONG_A_TOUR = ("ring", "chain")
 TOUR_BYTES = 407_080  # of the MLP; one size for all, so that all entries sit alike
 SCALED = re.compile(r"(?P<network>.+):(?P<factor>\d+(\.\d+)?)x")
@@ -21,30 +22,21 @@ def seconds_to_averaged_model(runs: list[tuple[Run, int]], network: str, workers
 
     Args:
         network: a value of --network. With an ending such as ":100x", messages are that many times as large.
-        route: a value of --mean-route.
+        route: one of ROUTES.
 
     A ring or a chain follows a short tour of the network. Other graphs take its sites in their order.
-    Raises Error if the network or the route is invalid, even without any runs.
+    Raises Error if the network is invalid for that many workers, even without any runs.
     """
-    steps_of: dict[bool, dict[str, set[int]]] = {
-        False: collections.defaultdict(set),
-        True: collections.defaultdict(set),
-    }
-    for run, step in runs:
-        steps_of[_follows_a_tour(run)][run.timetable].add(step)
+    on_tour = [(run, step) for run, step in runs if run.config["topology"] in ALONG_A_TOUR]
+    in_order = [(run, step) for run, step in runs if run.config["topology"] not in ALONG_A_TOUR]
     with tempfile.TemporaryDirectory() as folder:
         links = Path(folder) / "links.csv"
-        links.write_text(_links(network, workers), encoding="utf-8")
-        seconds = {False: _replay(steps_of[False], links, workers, route)}
-        if steps_of[True]:
+        links.write_bytes(_links(network, workers).encode(errors="surrogateescape"))
+        seconds = _replay(in_order, links, workers, route)
+        if on_tour:
             _reorder_along_a_tour(links, workers)
-            seconds[True] = _replay(steps_of[True], links, workers, route)
-    return [seconds[_follows_a_tour(run)][run.timetable, step] for run, step in runs]
-
-
-def _follows_a_tour(run: Run) -> bool:
-    """An algorithm that only takes means sits where all-reduce does, whatever its graph."""
-    return run.config["topology"] in ALONG_A_TOUR and "\nsend " in run.timetable
+            seconds |= _replay(on_tour, links, workers, route)
+    return [seconds[run.name, step] for run, step in runs]
 
 
 def _links(network: str, workers: int) -> str:
@@ -59,19 +51,20 @@ def _links(network: str, workers: int) -> str:
 
 def _reorder_along_a_tour(links: Path, workers: int) -> None:
     order = by_delay.tour(by_delay.delays(str(links), workers, TOUR_BYTES))
-    place = {str(worker): position for position, worker in enumerate(order)}
-    text = links.read_text(encoding="utf-8")
-    reordered = re.sub(r"/(\d+),", lambda site: f"/{place[site[1]]},", text)  # a site is called NAME/WORKER
-    links.write_text(reordered, encoding="utf-8")
+    # A site is called NAME/WORKER.
+    links.write_bytes(re.sub(rb"/(\d+),", lambda site: b"/%d," % order.index(int(site[1])), links.read_bytes()))
 
 
-def _replay(steps_of: dict[str, set[int]], links: Path, workers: int, route: str) -> dict[tuple[str, int], float]:
-    """Returns {(timetable, step): seconds} for {timetable: its steps}."""
+def _replay(runs: list[tuple[Run, int]], links: Path, workers: int, route: str) -> dict[tuple[str, int], float]:
+    """Returns {(the run's name, step): seconds}. Runs with the same timetable share one replay."""
+    steps_of = collections.defaultdict(set)
+    for run, step in runs:
+        steps_of[run.timetable].add(step)
     request = "".join(f"{timetable}{' '.join(map(str, sorted(steps)))}\n" for timetable, steps in steps_of.items())
     arguments = ["--replay", "--network", links, "--workers", workers, "--mean-route", route]
     lines = programs.output("topology", *arguments, given=request).splitlines()
     seconds = {}
     for (timetable, steps), line in zip(steps_of.items(), lines):
         of_mean, *of_steps = map(float, line.split())
-        seconds |= {(timetable, step): time + of_mean for step, time in zip(sorted(steps), of_steps)}
-    return seconds
+        seconds[timetable] = {step: time + of_mean for step, time in zip(sorted(steps), of_steps)}
+    return {(run.name, step): seconds[run.timetable][step] for run, step in runs}

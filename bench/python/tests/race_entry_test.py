@@ -6,7 +6,7 @@ import pytest
 
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.jobs.cases import driver
-from skewbench.jobs.run import launch, replay
+from skewbench.jobs.run import launch
 from skewbench.paths import program
 
 TINY = {"dataset": "synthetic:4x4x1,4,400,40", "workers": 4, "epochs": "9steps", "eval-every": "1steps"}
@@ -23,6 +23,13 @@ import skewbench, torch
 def task(data):
     net = torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(16, 4))
     return skewbench.TorchTask(net, torch.nn.functional.cross_entropy, data.train, data.test)
+"""
+REGRESSION = """
+import skewbench, torch
+def task(data):
+    x = torch.randn(600, 3)
+    samples = torch.utils.data.TensorDataset(x, x.sum(1, keepdim=True))
+    return skewbench.TorchTask(torch.nn.Linear(3, 1), torch.nn.functional.mse_loss, samples, samples)
 """
 
 
@@ -41,11 +48,9 @@ def test_time_on_prints_the_clock_of_a_real_run(tmp_path, option, source):
     assert [float(row["payload_bytes"]) for row in rows] == real.payload_per_worker()[1:].tolist()
 
 
-def test_an_entry_that_only_takes_means_sits_where_all_reduce_does(tmp_path):
-    (tmp_path / "mine.py").write_text("def algorithm(w):\n    w.x = yield w.mean(w.local_step())\n")
-    seconds = []
-    for number, algorithm in enumerate([tmp_path / "mine.py", "all_reduce_sgd"]):
-        out = tmp_path / f"{number}.h5"
-        drive({"algorithm": algorithm, "model": "logistic", "workers": 8, "timetable": True, "out": out})
-        seconds += replay.seconds_to_averaged_model([(read_run(out), 9)], "regions", 8, "ring")  # where seats matter
-    assert seconds[0] == seconds[1]
+@pytest.mark.full
+def test_a_task_without_classes_races_to_a_loss(cli, tmp_path):
+    (tmp_path / "mine.py").write_text(REGRESSION)
+    arguments = ["--task=mine.py", "--skew=iid", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+    printed = cli("race", *arguments).stdout
+    assert "mlp16: simulated seconds to a loss of" in printed and "A race off the board, with workers 2" in printed

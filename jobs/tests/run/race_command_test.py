@@ -1,5 +1,6 @@
 """Tests `skewbench race`: replayed times against real ones, the stored board, and races that train."""
 
+import csv
 import itertools
 import re
 
@@ -14,6 +15,7 @@ from skewbench.jobs.cases import driver
 from skewbench.jobs.commands.race import command
 from skewbench.jobs.graphs import programs
 from skewbench.jobs.run import launch, race, replay
+from skewbench.jobs.tests.train.helpers import write_images
 from skewbench.paths import program
 
 RULES = race_rules.read_rules()
@@ -115,6 +117,36 @@ def test_a_race_off_the_board_says_its_cost_sets_its_target_and_trains_once(cli,
     assert cli(*arguments, "--network", "gaia", "--dry-run").stdout.endswith("Nothing needs training.\n")
 
 
+@pytest.mark.parametrize("arguments", [["--target", "80%"], ["--skew", "dirichlet:0.01", "--samples", "524288"]])
+def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsys, arguments):
+    command.main([*arguments, "--dry-run"], standalone_mode=False)
+    assert capsys.readouterr().out == "Nothing needs training.\n"
+
+
+def test_stored_runs_do_not_stand_for_other_data(tmp_path):
+    write_images(tmp_path)
+    with pytest.raises(Error, match="the data differ from those of the run"):
+        command.main([f"--set=data={tmp_path}", "--only=all-reduce"])
+
+
+def test_a_rivals_setting_that_does_not_fit_is_left_out():
+    (entry,) = [entry for entry in ENTRIES if entry.name == "Quasi-global"]
+    kept, (reason,) = race.without_refused(entry, RULES.workloads["mlp16"].with_options({"workers": 8}), RULES)
+    assert len(kept.settings["mlp16"]) == 4 and "a torus of 8 workers does not exist" in reason
+
+
+def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(capsys, tmp_path):
+    sites = [f"Z\xfcrich{number}" for number in range(16)]  # in Latin-1, as a spreadsheet may write it
+    (tmp_path / "links.csv").write_text(links(dict.fromkeys(itertools.combinations(sites, 2), 1)), encoding="latin-1")
+    arguments = ["--network", str(tmp_path / "links.csv"), "--only=tracking", "--format=csv"]
+    command.main(arguments, standalone_mode=False)
+    rows = list(csv.DictReader(capsys.readouterr().out.splitlines()))
+    assert [(row["workload"], row["entry"]) for row in rows] == [
+        ("mlp16", "All-reduce"),
+        ("mlp16", "Gradient tracking"),
+    ]
+
+
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
@@ -125,7 +157,8 @@ def test_a_race_off_the_board_says_its_cost_sets_its_target_and_trains_once(cli,
         (["--topology", "ring"], "the graph of --algorithm, which is missing"),
         (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
         ([*OFF_THE_BOARD[1:], "--network", "regins"], "did you mean 'regions'"),
-        ([*OFF_THE_BOARD[1:], "--mean-route", "driect"], "did you mean 'direct'"),
+        ([*OFF_THE_BOARD[1:], "--algorithm", "data_quantization"], "it can send samples"),
+        ([*OFF_THE_BOARD[1:], "--skew", "dirichlet"], "^All-reduce cannot run mlp16 with --algorithm all_reduce_sgd"),
         ([*OFF_THE_BOARD[1:], "--target", "85"], "the initial model meets the target, which is a loss of 85"),
         ([*OFF_THE_BOARD[1:], "--target", "99%", "--algorithm", "ad_psgd"], "ad_psgd, whose result depends on the net"),
     ],
