@@ -37,7 +37,8 @@ TEST(Timetable, KeepsEachKindOfStepOnceAndTheShortestCycle) {
   Timetable timetable(2);
   timetable.set_model_bytes(40);
   add_steps(timetable, 0, 7);
-  const std::string text = "timetable 2 40\nstep\ncompute 0 0.5\nstep\ncompute 0 0.5\nsend 0 1 20\nround\ncycle 0 0 1\n";
+  const std::string text =
+      "timetable 2 40\nstep\ncompute 0 0.5\nstep\ncompute 0 0.5\nsend 0 1 20\nround\ncycle 0 0 1\n";
   EXPECT_EQ(timetable.text(), text);
   EXPECT_EQ(parsed(text).text(), text);
   EXPECT_EQ(parsed(text).replay(kNetwork, kDirect, {0, 2, 3, 6}), (Seconds{0, 1, 1.5 + 1 + 2, 3 + 1 + 2}));

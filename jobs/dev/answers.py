@@ -43,6 +43,7 @@ CASES = {
     "FedNova with momentum": "fedavg:epochs=4,momentum=reset,nova=on --momentum-kind heavy_ball",
     "FedProx": "fedavg:mu=0.5 --momentum 0",
     "gaia": "gaia --lr 0.01",
+    "local_relaysgd": "local_relaysgd:every=2,outer_rate=2 --topology binary_tree --codec sign",
     "push-sum": "sgp:exchanges=1 --topology binary_tree",  # unequal degrees move its weights away from 1
     "qg_gutm": "qg_gutm:mu=0.05",
     "qg_gutm without tracking": "qg_gutm:mu=0",  # "QG-DSGDm" in DPA's table

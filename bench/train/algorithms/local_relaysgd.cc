@@ -17,8 +17,6 @@ namespace skewbench::train {
 template <class T>
 struct LocalRelaySgd : Algorithm {
   explicit LocalRelaySgd(Context<T>& c) : ctx(c) {
-    REQUIRE(codec.scales() == 0, "local_relaysgd cannot use --codec {}, whose scale all workers must agree on",
-            ctx.hyper().codec.spelling());
     ctx.for_each_worker([&](int i) {
       ctx.copy(ctx.initial(), start(i));
       for (const int j : tree.out(i)) messages.try_emplace({i, j}, ctx.memory(), codec.words());
@@ -52,12 +50,22 @@ struct LocalRelaySgd : Algorithm {
     ctx.combine_parameters({{1, estimate}, {codec.weight(), decoded.data()}}, estimate);
   }
 
+  /// Each edge has its own random numbers, and its own scales where a codec would share them.
+  void encode_difference(int64_t round, int edge, uint32_t* message) {
+    if (codec.scales() > 0) {
+      std::vector<float> scales(static_cast<std::size_t>(codec.scales()));
+      codec.propose(round, edge, difference.data(), scales);
+      codec.agree(round, scales);
+    }
+    codec.encode(round, edge, difference.data(), message);
+  }
+
   void send(int64_t round, int i, int j) {
     ctx.combine_parameters({{1, own(i)}, {-1, hat(sent, i, j)}}, difference.data());
     for (const int k : tree.in(i))
       if (k != j) ctx.combine_parameters({{1, difference.data()}, {1, hat(received, i, k)}}, difference.data());
     uint32_t* const message = messages.at({i, j}).data();
-    codec.encode(round, /*worker=*/i * ctx.workers() + j, difference.data(), message);  // each edge draws its own
+    encode_difference(round, i * ctx.workers() + j, message);
     add_decoded(round, message, hat(sent, i, j));
     ctx.exchange().post(channel, i, j, {message, codec.words()});
   }

@@ -73,8 +73,8 @@ inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Para
 }
 
 /// C(p_i) of every worker, tensor by tensor (each begins at a multiple of 16 of the flat vector);
-/// p itself without a codec.
-inline Matrix decoded(const World& all, const Matrix& p) {
+/// p itself without a codec. Row i draws the random numbers of the sender `first` + i.
+inline Matrix decoded(const World& all, const Matrix& p, std::size_t first = 0) {
   if (all.settings.hyper.codec.is_none()) return p;
   const Parameters& codec = all.settings.hyper.codec.parameters();
   const std::string name = split_argument(codec.spelling()).name;
@@ -89,7 +89,7 @@ inline Matrix decoded(const World& all, const Matrix& p) {
     if (name == "ternary")
       for (const Vector& row : p) scale = std::max(scale, ternary_scale(of(row), codec.number("clip")));
     for (std::size_t i = 0; i < p.size(); ++i) {
-      const Draws draws(all.settings.hyper.seed, name == "random_k" ? 0 : static_cast<uint32_t>(i),
+      const Draws draws(all.settings.hyper.seed, name == "random_k" ? 0 : static_cast<uint32_t>(first + i),
                         static_cast<uint32_t>(all.step * all.rounds), Purpose::codec, all.position[begin]);
       std::ranges::copy(decoded_tensor(of(p[i]), codec, draws, scale),
                         result[i].begin() + static_cast<std::ptrdiff_t>(begin));

@@ -45,6 +45,36 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
   });
 }
 
+/// Row i of the matrix "hat j" is the estimate of what worker i relays to worker j, and zero without such an edge.
+inline void local_relaysgd(World& all) {
+  const Matrix tree = all.graph();
+  const std::size_t n = tree.size();
+  Matrix& start = all.keep("start");  // counts from x0
+  all.x = all.x + all.update(all.gradient(all.x));
+  if (!all.gossips()) return;
+  const auto hat = [&](std::size_t to) -> Matrix& { return all.keep(fmt::format("hat {}", to)); };
+  const auto sum_of_received = [&] {
+    Matrix sums = all.zeros();
+    for (std::size_t i = 0; i < n; ++i) sums[i] = (Matrix(1, n, 1) * hat(i))[0];
+    return sums;
+  };
+  const Matrix own = start + all.parameters().number("outer_rate") * (all.x - all.x0 - start);
+  const Matrix total = own + sum_of_received();
+  std::vector<Matrix> before;
+  for (std::size_t j = 0; j < n; ++j) before.push_back(hat(j));
+  for (std::size_t i = 0; i < n; ++i)
+    for (std::size_t j = 0; j < n; ++j) {
+      if (i == j || tree[i][j] == 0) continue;
+      const Matrix difference = Matrix(1, total[i].size()).each([&](auto, auto k, double) {
+        return total[i][k] - before[i][j][k] - before[j][i][k];
+      });
+      const Vector sent = decoded(all, difference, i * n + j)[0];
+      for (std::size_t k = 0; k < sent.size(); ++k) hat(j)[i][k] += sent[k];
+    }
+  start = (1.0 / all.n()) * (own + sum_of_received());
+  all.x = all.x0 + start;
+}
+
 /// Returns DGC's mask: the k largest of each tensor, compared as floats, with ties going to the lower index.
 /// With `is_official`, the second tensor (a bias) is sent whole.
 inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official, bool is_one_tensor = false) {
@@ -260,6 +290,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
       {"diloco", diloco},
       {"fedavg", fedavg},
       {"gaia", gaia},
+      {"local_relaysgd", local_relaysgd},
       {"no_communication", [](World& all) { all.x = all.x + all.update(all.gradient(all.x)); }},
       {"powersgd", sgd},  // where no tensor is a matrix; powersgd_mpi_test.cc has the whole formula
       {"qg_dsgdm_n",
