@@ -264,7 +264,7 @@ std::string algorithm_for_codec(const codec::Choice& codec, const Wishes& wishes
   if (wishes.options.text("topology") == "star") return "central_sgd";
   if (!wishes.named.contains("topology") || runs_on_graph("all_reduce_sgd", wishes)) return "all_reduce_sgd";
   if (runs_on_graph("central_sgd", wishes)) return "central_sgd";
-  return "choco";  // no other algorithm compresses on any other graph
+  return "choco";  // no other algorithm compresses on every graph
 }
 
 Fit fit_algorithm(const Wishes& wishes) {
