@@ -41,7 +41,8 @@ TEST(Timetable, KeepsEachKindOfStepOnceAndTheShortestCycle) {
       "timetable 2 40\nstep\ncompute 0 0.5\nstep\ncompute 0 0.5\nsend 0 1 20\nround\ncycle 0 0 1\n";
   EXPECT_EQ(timetable.text(), text);
   EXPECT_EQ(parsed(text).text(), text);
-  EXPECT_EQ(parsed(text).replay(kNetwork, kDirect, {0, 2, 3, 6}), (Seconds{0, 1, 1.5 + 1 + 2, 3 + 1 + 2}));
+  // A message takes 2 s to leave, so the second one starts at 3.5 s and not at 3.
+  EXPECT_EQ(parsed(text).replay(kNetwork, kDirect, {0, 2, 3, 6}), (Seconds{0, 1, 1.5 + 1 + 2, 3.5 + 1 + 2}));
 }
 
 TEST(Timetable, GoesOnFromItsTextAfterAnyStep) {

@@ -1,6 +1,7 @@
 """Tests `skewbench race`: replayed times against real ones, the stored board, and races that train."""
 
 import csv
+import gzip
 import itertools
 import re
 
@@ -15,7 +16,7 @@ from skewbench.jobs.cases import driver
 from skewbench.jobs.commands.race import command
 from skewbench.jobs.graphs import programs
 from skewbench.jobs.run import launch, race, replay
-from skewbench.jobs.tests.train.helpers import write_images
+from skewbench.jobs.tests.train.helpers import idx, write_images
 from skewbench.paths import program
 
 RULES = race_rules.read_rules()
@@ -124,7 +125,8 @@ def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsy
 
 
 def test_stored_runs_do_not_stand_for_other_data(tmp_path):
-    write_images(tmp_path)
+    stripes = idx([60000, 28, 28], bytes([0, 255]) * (60000 * 392))
+    write_images(tmp_path, train_images=gzip.compress(stripes, 1))
     with pytest.raises(Error, match="the data differ from those of the run"):
         command.main([f"--set=data={tmp_path}", "--only=all-reduce"])
 
