@@ -88,7 +88,7 @@ class Workload:
 
     def with_options(self, options: dict) -> Workload:
         """Returns a changed workload. A task brings its own model and data, and a model replaces a task."""
-        replaced = ()
+        replaced: tuple[str, ...] = ()
         if "task" in options:
             replaced = ("model", "dataset")
         elif "model" in options:

@@ -157,7 +157,7 @@ def core_seconds(starts: list[Start]) -> float:
 
     Raises Error if an entry cannot be trained.
     """
-    firsts = {}
+    firsts: dict[tuple[str, str, str], Case] = {}
     for start in starts:
         firsts.setdefault((start.entry, start.case.config["model"], start.case.config["workers"]), start.case)
     with Waiting("Estimating the time to train") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
