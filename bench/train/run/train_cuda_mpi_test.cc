@@ -40,6 +40,7 @@ TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
     for (const char* options : {"", "/momentum=0.9/running-stats=mixed"}) {
       if (algorithm.ends_with("splitnn")) continue;  // it needs the network on the device
       if (algorithm.ends_with("no_communication") && *options) continue;
+      if (algorithm.ends_with("local_relaysgd") && *options) continue;  // it rejects mixed statistics
       const std::string model = *options ? "synthetic:12x12x1,3,60,20/lenet/batch" : "synthetic:6x6x1,3,60,20/mlp/none";
       SCOPED_TRACE(algorithm + options);
       const Outcome host = run(case_of(model, algorithm, std::string(options) + "/kernels=ref"), world);
