@@ -7,8 +7,9 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.report import race
+from skewbench.analysis.runs import stored
 from skewbench.analysis.sweeps import race_rules
 from skewbench.analysis.sweeps.race_rules import Target
 
@@ -122,3 +123,14 @@ def test_every_standing_entry_has_five_different_settings_for_each_workload():
     for entry in race_rules.read_entries(race_rules.ENTRIES, RULES):
         counts = {name: len(set(map(race_rules.setting_text, settings))) for name, settings in entry.settings.items()}
         assert counts == dict.fromkeys(RULES.workloads, RULES.settings), entry.name
+
+
+def test_the_page_has_the_stored_losses_of_the_languages():
+    page = (paths.ROOT / "results/summaries/race.md").read_text(encoding="utf-8")
+    for topology in ("ring", "complete"):
+        runs = [run for run in stored.runs("languages") if run.config["topology"] == topology]
+        cells = []
+        for skew in ("iid", "label:100"):
+            losses = [run.rows["loss_of_average"][-1] for run in runs if run.config["skew"] == skew]
+            cells.append(f"{np.mean(losses):.2f} ({min(losses):.2f} to {max(losses):.2f})")
+        assert f"| {' | '.join(cells)} |" in page
