@@ -19,7 +19,7 @@ ENTRIES = paths.ROOT / "jobs/race/entries.toml"
 
 @dataclass(frozen=True)
 class Target:
-    """What the averaged model must reach: an accuracy in %, or a loss."""
+    """An accuracy in %, or a loss, that the averaged model must reach."""
 
     value: float
     is_loss: bool = False

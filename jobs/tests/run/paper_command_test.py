@@ -45,7 +45,8 @@ def test_the_summary_of_every_table_fits_one_screen(name):
 
 
 def test_claims_are_counted_then_named_then_given_with_numbers():
-    overview = paper("claims").splitlines()
+    printed = paper("claims").splitlines()
+    overview = [line for line in printed if not line.startswith("Judging the claims")]  # progress, on a busy machine
     assert len(overview) < 24
     assert ["gossip", "Lin", "et", "al.", "4", "1", "3"] in [line.split() for line in overview]
     named = paper("claims", "Gossip")
