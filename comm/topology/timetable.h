@@ -1,5 +1,5 @@
-// What the workers of a run compute and send in each step, apart from any network. Replaying it gives the run's virtual
-// time on every network, without its model, data or algorithm. As text:
+// The work and the messages of each step of a run, apart from any network. Replaying them gives the virtual time of
+// the run on every network, without its model, data or algorithm. As text:
 //
 //   timetable 2 4000      workers, and the bytes of a model
 //   step                  starts a kind of step; the kinds count from 0
