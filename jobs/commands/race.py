@@ -6,8 +6,9 @@ import itertools
 import re
 import sys
 import tempfile
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -31,6 +32,59 @@ BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
 SET_BY_THE_RACE = ("network", "latency", "bandwidth", "mean-route", "seed", "epochs", "stop-at", "eval-every", "ranks")
 
 
+@dataclass(frozen=True)
+class Request:
+    """The options of the command. Raises Error if they do not go together."""
+
+    network: str | None
+    mean_route: str | None
+    workload: str | None
+    algorithm: tuple[str, ...]
+    topology: str | None
+    entry_file: str | None
+    only: str
+    skew: str | None
+    model: str | None
+    task: str | None
+    overrides: list[str]
+    samples: int | None
+    target: str | None
+    find_target: bool
+    jobs: int | None
+    dry_run: bool
+    store: bool
+    draws_map: bool
+    figure: Path | None
+    format: str
+
+    def __post_init__(self) -> None:
+        if self.figure and not self.draws_map:
+            raise Error(f"--figure {self.figure} is the file of --map, which is missing")
+        if self.network and self.draws_map:
+            raise Error(f"--map has its own networks, so omit --network {self.network}")
+        if self.topology and not self.algorithm:
+            raise Error(f"--topology {self.topology} is the graph of --algorithm, which is missing")
+
+
+@dataclass
+class Plan:
+    """Who races on what."""
+
+    rules: Rules
+    workloads: list[Workload]
+    entries: list[Entry]
+    networks: list[str]
+    route: str
+    changes: dict  # the options that take the race off the board; empty if its cases are those of the rules
+    notes: list[str]
+
+    def fields(self) -> list[Field]:
+        return [Field.of_entries(each, self.entries, self.rules) for each in self.workloads]
+
+    def fields_for_targets(self) -> list[Field]:
+        return [Field.for_target(each, _reference(self.entries, self.rules), self.rules) for each in self.workloads]
+
+
 @click.command()
 @click.option("--network", metavar="NAME|FILE.csv", help="Links, with commas between several. [those of the rules]")
 @click.option("--mean-route", type=click.Choice(replay.ROUTES), help="The way of exact means. [direct]")
@@ -52,28 +106,7 @@ SET_BY_THE_RACE = ("network", "latency", "bandwidth", "mean-route", "seed", "epo
 @click.option("--map", "draws_map", is_flag=True, help="Draw who wins over latency and bandwidth.")
 @shared.figure
 @click.option("--format", type=click.Choice(layout.FORMATS), default="text", help="Of the tables. [text]")
-def command(
-    network: str | None,
-    mean_route: str | None,
-    workload: str | None,
-    algorithm: tuple[str, ...],
-    topology: str | None,
-    entry_file: str | None,
-    only: str,
-    skew: str | None,
-    model: str | None,
-    task: str | None,
-    overrides: list[str],
-    samples: int | None,
-    target: str | None,
-    find_target: bool,
-    jobs: int | None,
-    dry_run: bool,
-    store: bool,
-    draws_map: bool,
-    figure: Path | None,
-    format: str,
-) -> None:
+def command(**options: Any) -> None:
     """Rank the methods by their time to a target on a network.
 
     \b
@@ -84,58 +117,64 @@ def command(
     A run is trained once, and timed on a simulated clock. `regions:100x` is a network with messages 100 times as large.
     Whatever is not stored is trained, after an estimate of the time. results/summaries/race.md has the rules.
     """
-    if figure and not draws_map:
-        raise Error(f"--figure {figure} is the file of --map, which is missing")
-    if network and draws_map:
-        raise Error(f"--map has its own networks, so omit --network {network}")
-    rules = race_rules.read_rules()
-    rivals = _rivals(rules, only)
-    guests = _guests(rules, algorithm, topology, entry_file, rivals)
-    changes = _changes(rules, overrides, {"skew": skew, "model": model, "task": task})
-    networks = list(dict.fromkeys(map(in_lower_case, network.split(",")))) if network else rules.networks
-    route = mean_route or rules.mean_route
+    request = Request(**options)
+    with Waiting("Preparing the race"):
+        plan = _plan(request, race_rules.read_rules())
+    runner = Runner(Settings(request.jobs or launch.cores(), again="", store=request.store))
+
+    if request.find_target:
+        fields = plan.fields_for_targets()
+        if _train(runner, fields, request.dry_run):
+            layout.show(_reached(fields, plan.rules), format=request.format)
+        return
+    if request.target:
+        plan.workloads = [each.with_target(Target.parse(request.target)) for each in plan.workloads]
+    elif plan.changes:
+        fields = plan.fields_for_targets()
+        if not _train(runner, fields, request.dry_run, later=plan.fields()):
+            return
+        plan.workloads = [_with_found_target(field) for field in fields]
+
+    fields = plan.fields()
+    if not _train(runner, fields, request.dry_run):
+        return
+    if request.dry_run:
+        click.echo("Nothing needs training.")
+    elif request.draws_map:
+        _draw_map(fields, plan, request.figure or sweep_cases.RUNS / "race-map.svg")
+    else:
+        _show(fields, plan, request)
+
+
+def _plan(request: Request, rules: Rules) -> Plan:
+    rivals = _rivals(rules, request.only)
+    guests = _guests(request, rules, rivals)
+    changes = _changes(request, rules)
+    networks = rules.networks
+    if request.network:
+        networks = list(dict.fromkeys(map(in_lower_case, request.network.split(","))))
+    route = request.mean_route or rules.mean_route
     notes: list[str] = []
 
-    with Waiting("Preparing the race"):
-        if workload or changes or samples:
-            names = workload.lower().split(",") if workload else list(rules.workloads)[:1]
-            workloads = [rules.workload(name) for name in dict.fromkeys(names)]
-        else:
-            workloads = _stored_workloads(rules, rivals, notes)
-        workloads = [replace(each.with_options(changes), samples=samples or each.samples) for each in workloads]
-        workloads = _fitting(workloads, networks, route, notes)
-        rivals = _runnable(rivals, guests, workloads, rules, notes)
-        reference = next(entry for entry in rivals if entry.name == rules.reference)
-        is_changed = any(_differs(each, reference, rules) for each in workloads)
-    runner = Runner(Settings(jobs or launch.cores(), again="", store=store))
-
-    if is_changed:
-        workloads = [replace(each, stop_at=None) for each in workloads]
-        notes.append("the rivals have the board's settings, which were not tuned for this race")
-    if find_target or (is_changed and not target):
-        fields = [Field.for_target(each, reference, rules) for each in workloads]
-        later = [] if find_target else [Field.of_entries(each, rivals + guests, rules) for each in workloads]
-        if not _train(runner, fields, dry_run, later):
-            return
-        if find_target:
-            layout.show(_reached(fields, rules), format=format)
-            return
-        workloads = [_with_found_target(field) for field in fields]
-    elif target:
-        workloads = [each.with_target(Target.parse(target)) for each in workloads]
-
-    fields = [Field.of_entries(each, rivals + guests, rules) for each in workloads]
-    if not _train(runner, fields, dry_run):
-        return
-    if dry_run:
-        click.echo("Nothing needs training.")
-    elif draws_map:
-        _draw_map(fields, route, rules, figure or sweep_cases.RUNS / "race-map.svg")
+    if request.workload:
+        workloads = [rules.workload(name) for name in dict.fromkeys(request.workload.lower().split(","))]
+    elif changes or request.samples:
+        workloads = list(rules.workloads.values())[:1]
     else:
-        departures = (changes | {"samples": samples}) if is_changed else {}
-        departures |= {"target": target, "mean-route": mean_route}
-        notes += stored.notes(outcome for field in fields for outcome in field.stored_outcomes())
-        _show([race.timed(field, networks, route, rules) for field in fields], _title(rules, departures), notes, format)
+        workloads = _stored_workloads(rules, rivals, notes)
+    workloads = [replace(each.with_options(changes), samples=request.samples or each.samples) for each in workloads]
+    workloads = _fitting(workloads, networks, route, notes)
+    entries = _runnable(rivals, guests, workloads, rules, notes)
+
+    if not any(_differs(each, _reference(entries, rules), rules) for each in workloads):
+        return Plan(rules, workloads, entries, networks, route, {}, notes)
+    notes.append("the rivals have the board's settings, which were not tuned for this race")
+    workloads = [replace(each, stop_at=None) for each in workloads]
+    return Plan(rules, workloads, entries, networks, route, changes | {"samples": request.samples}, notes)
+
+
+def _reference(entries: list[Entry], rules: Rules) -> Entry:
+    return next(entry for entry in entries if entry.name == rules.reference)
 
 
 def _rivals(rules: Rules, only: str) -> list[Entry]:
@@ -147,14 +186,10 @@ def _rivals(rules: Rules, only: str) -> list[Entry]:
     return [entry for entry in standing if entry.name in (*matching, rules.reference)]
 
 
-def _guests(
-    rules: Rules, algorithms: tuple[str, ...], topology: str | None, entry_file: str | None, rivals: list[Entry]
-) -> list[Entry]:
-    if topology and not algorithms:
-        raise Error(f"--topology {topology} is the graph of --algorithm, which is missing")
-    guests = race_rules.read_entries(entry_file, rules) if entry_file else []
-    for text in map(in_lower_case, algorithms):
-        options = {"algorithm": text} | ({"topology": in_lower_case(topology)} if topology else {})
+def _guests(request: Request, rules: Rules, rivals: list[Entry]) -> list[Entry]:
+    guests = race_rules.read_entries(request.entry_file, rules) if request.entry_file else []
+    for text in map(in_lower_case, request.algorithm):
+        options = {"algorithm": text} | ({"topology": in_lower_case(request.topology)} if request.topology else {})
         file, colon, arguments = text.partition(":")
         guests.append(race_rules.entry_with_rates(Path(file).name + colon + arguments, options, rules))
     names = [entry.name for entry in rivals + guests]
@@ -164,14 +199,15 @@ def _guests(
     return guests
 
 
-def _changes(rules: Rules, overrides: list[str], named: dict[str, str | None]) -> dict[str, str]:
+def _changes(request: Request, rules: Rules) -> dict[str, str]:
     """Returns the driver's options in which the user's workloads differ from those of the rules."""
-    changes = dict(text.split("=", 1) for text in overrides)
+    changes = dict(text.split("=", 1) for text in request.overrides)
     for name in changes:
         if name in SET_BY_THE_RACE or name in rules.free_options:
             raise Error(f"--set cannot change '{name}', which the race or its entries set; see --help")
     if not re.fullmatch("[1-9][0-9]*", changes.get("workers", "1")):
         raise Error(f"--set workers needs a positive whole number, not '{changes['workers']}'")
+    named = {"skew": request.skew, "model": request.model, "task": request.task}
     return changes | {name: in_lower_case(value) for name, value in named.items() if value}
 
 
@@ -206,7 +242,7 @@ def _fitting(workloads: list[Workload], networks: list[str], route: str, notes: 
 def _runnable(
     rivals: list[Entry], guests: list[Entry], workloads: list[Workload], rules: Rules, notes: list[str]
 ) -> list[Entry]:
-    """Returns the rivals without the settings that do not fit the workloads. The reference and the guests must fit."""
+    """Returns all entries, without the settings that do not fit the workloads. The reference and guests must fit."""
     for guest in guests:
         if not any(workload.name in guest.settings for workload in workloads):
             raise Error(f"{guest.name} has no settings for {', '.join(workload.name for workload in workloads)}")
@@ -220,7 +256,7 @@ def _runnable(
             if reasons:
                 notes.append(f"{reasons[0]}; settings left out: {len(reasons)}")
         runnable.append(entry)
-    return runnable[: len(rivals)]
+    return runnable
 
 
 def _differs(workload: Workload, reference: Entry, rules: Rules) -> bool:
@@ -277,16 +313,18 @@ def _reached(fields: list[Field], rules: Rules) -> layout.Block:
     return layout.Block(title, ["workload", "budget in samples", "after a quarter", "after a half"], rows)
 
 
-def _title(rules: Rules, departures: dict) -> str:
+def _title(plan: Plan, request: Request) -> str:
+    departures = plan.changes | {"target": request.target, "mean-route": request.mean_route}
     stated = [f"{name} {value}" for name, value in departures.items() if value]
     if stated:
         return f"A race off the board, with {', '.join(stated)}"
-    return f"The leaderboard, by version {rules.version} of the rules"
+    return f"The leaderboard, by version {plan.rules.version} of the rules"
 
 
-def _show(races: list[report.Race], title: str, notes: list[str], format: str) -> None:
-    if format == "csv":
-        layout.show(report.listing(races), format=format)
+def _show(fields: list[Field], plan: Plan, request: Request) -> None:
+    races = [race.timed(field, plan.networks, plan.route, plan.rules) for field in fields]
+    if request.format == "csv":
+        layout.show(report.listing(races), format="csv")
         return
     blocks = [report.times(each) for each in races]
     for block, each in zip(blocks, races):
@@ -294,12 +332,12 @@ def _show(races: list[report.Race], title: str, notes: list[str], format: str) -
             block.notes.append(f"{each.rules.reference} missed the target, so nobody gets a score here")
     scored = [each for each in races if each.can_be_scored]
     if scored:
-        blocks.insert(0, report.board(scored, title))
-    blocks[0].notes += notes
-    layout.show(*blocks, format=format)
+        blocks.insert(0, report.board(scored, _title(plan, request)))
+    blocks[0].notes += plan.notes + stored.notes(outcome for field in fields for outcome in field.stored_outcomes())
+    layout.show(*blocks, format=request.format)
 
 
-def _draw_map(fields: list[Field], route: str, rules: Rules, figure: Path) -> None:
+def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:
     from skewbench.analysis.figures import race_map  # Matplotlib is slow to load
 
     points = {}
@@ -308,7 +346,7 @@ def _draw_map(fields: list[Field], route: str, rules: Rules, figure: Path) -> No
             path = Path(folder) / f"{latency:g}-{bandwidth:g}.csv"
             path.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8:.0f}B/s\n")
             points[str(path)] = latency, bandwidth
-        races = [race.timed(field, list(points), route, rules) for field in fields]
+        races = [race.timed(field, list(points), plan.route, plan.rules) for field in fields]
     figure.parent.mkdir(parents=True, exist_ok=True)
     with Waiting("Drawing the figure"):
         race_map.draw(races, points, figure)
