@@ -158,7 +158,7 @@ def _plan(request: Request, rules: Rules) -> Plan:
 
     if request.workload:
         workloads = [rules.workload(name) for name in dict.fromkeys(request.workload.lower().split(","))]
-    elif changes or request.samples:
+    elif changes or request.samples or request.target:  # none of these suits all workloads
         workloads = list(rules.workloads.values())[:1]
     else:
         workloads = _stored_workloads(rules, rivals, notes)

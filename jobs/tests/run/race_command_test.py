@@ -124,6 +124,11 @@ def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsy
     assert capsys.readouterr().out == "Nothing needs training.\n"
 
 
+def test_a_target_is_for_the_first_workload_unless_others_are_named(capsys):
+    command.main(["--target=80%", "--only=all-reduce", "--format=csv"], standalone_mode=False)
+    assert {row["workload"] for row in csv.DictReader(capsys.readouterr().out.splitlines())} == {"mlp16"}
+
+
 def test_stored_runs_do_not_stand_for_other_data(tmp_path):
     stripes = idx([60000, 28, 28], bytes([0, 255]) * (60000 * 392))
     write_images(tmp_path, train_images=gzip.compress(stripes, 1))
