@@ -325,6 +325,7 @@ def _show(fields: list[Field], plan: Plan, request: Request) -> None:
     races = [race.timed(field, plan.networks, plan.route, plan.rules) for field in fields]
     if request.format == "csv":
         layout.show(report.listing(races), format="csv")
+        _print_notes(plan)
         return
     blocks = [report.times(each) for each in races]
     for block, each in zip(blocks, races):
@@ -351,3 +352,10 @@ def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:
     with Waiting("Drawing the figure"):
         race_map.draw(races, points, figure)
     click.echo(f"Who wins: {paths.relative(figure)}")
+    _print_notes(plan)
+
+
+def _print_notes(plan: Plan) -> None:
+    """A CSV and the map have no place for them."""
+    for note in plan.notes:
+        click.echo(f"note: {note}", err=True)

@@ -146,8 +146,10 @@ def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(caps
     sites = [f"Z\xfcrich{number}" for number in range(16)]  # in Latin-1, as a spreadsheet may write it
     (tmp_path / "links.csv").write_text(links(dict.fromkeys(itertools.combinations(sites, 2), 1)), encoding="latin-1")
     arguments = ["--network", str(tmp_path / "links.csv"), "--only=tracking", "--format=csv"]
-    command.main(arguments, standalone_mode=False)
-    rows = list(csv.DictReader(capsys.readouterr().out.splitlines()))
+    command.main([*arguments, "--workload=mlp16,mlp64"], standalone_mode=False)
+    printed = capsys.readouterr()
+    assert "note: mlp64 is left out: " in printed.err
+    rows = list(csv.DictReader(printed.out.splitlines()))
     assert [(row["workload"], row["entry"]) for row in rows] == [
         ("mlp16", "All-reduce"),
         ("mlp16", "Gradient tracking"),
