@@ -298,7 +298,8 @@ def _announce(starts: list[race.Start], runner: Runner) -> None:
     at_once = min(len(starts), runner.settings.jobs, launch.cores())
     seconds = race.core_seconds(starts) / at_once
     say(f"Runs to train: {len(starts)}, {at_once} at a time.")
-    say(f"That takes roughly {duration(seconds)}, or less if they reach the target early.")
+    say(f"Their whole budgets would take roughly {duration(seconds)}.")
+    say("A run ends at its target, which often saves a quarter to a half of that.")
     say("A training that Ctrl-C has stopped resumes with the same command.")
 
 
