@@ -106,10 +106,16 @@ std::span<const int> Graph::in(int worker) const {
   return {all.senders.begin() + all.first_sender[worker], all.senders.begin() + all.first_sender[worker + 1]};
 }
 
+/// An exchange asks this for every message, so it searches only the sender's edges.
 int Graph::edge_index(int from, int to) const {
-  const std::vector<Edge>& all = edges();
-  const auto found = std::lower_bound(all.begin(), all.end(), Edge{from, to});
-  return found != all.end() && *found == Edge{from, to} ? static_cast<int>(found - all.begin()) : -1;
+  if (from < 0 || from >= workers_ || to < 0 || to >= workers_ || from == to) return -1;
+  const Lists& all = lists();
+  const int first = all.first_receiver[from], last = all.first_receiver[from + 1];
+  const bool sends_to_all = last - first == workers_ - 1;
+  if (sends_to_all) return first + (to < from ? to : to - 1);
+  const int* const receivers = all.receivers.data();
+  const auto at = static_cast<int>(std::lower_bound(receivers + first, receivers + last, to) - receivers);
+  return at < last && receivers[at] == to ? at : -1;
 }
 
 bool Graph::is_complete() const { return edge_count() == pairs_of(workers_); }

@@ -44,6 +44,18 @@ TEST(Graph, HandMade) {
   EXPECT_EQ(graph.max_degree(), 2);
 }
 
+TEST(Graph, FindsEachEdgeAndNoOther) {
+  for (const Graph& graph :
+       {Graph::complete(1), Graph::complete(5), Graph(4, {{0, 2}, {1, 3}, {2, 0}, {2, 1}, {2, 3}})}) {
+    const std::vector<Edge>& edges = graph.edges();
+    for (int from = -1; from <= graph.workers(); ++from)
+      for (int to = -1; to <= graph.workers(); ++to) {
+        const auto found = std::ranges::find(edges, Edge{from, to});
+        EXPECT_EQ(graph.edge_index(from, to), found == edges.end() ? -1 : found - edges.begin()) << from << " " << to;
+      }
+  }
+}
+
 TEST(Graph, SymmetryNeedsEveryReverse) {
   EXPECT_TRUE(Graph(3, {{0, 1}, {1, 0}}).is_symmetric());
   EXPECT_FALSE(Graph(3, {{0, 1}, {1, 2}, {2, 0}}).is_symmetric());  // equal degrees, different neighbours
