@@ -26,19 +26,6 @@ void PingPong::round() {
   if (rank == b_) send();
 }
 
-double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples) {
-  PingPong link(communicator, 0, communicator.size() - 1, bytes);
-  double least = std::numeric_limits<double>::infinity();
-  for (int sample = 0; sample < samples; ++sample) {
-    MPI_CALL(MPI_Barrier(communicator.handle()));
-    const double start = MPI_Wtime();
-    for (int k = 0; k < rounds; ++k) link.round();
-    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
-  }
-  MPI_CALL(MPI_Bcast(&least, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
-  return least;
-}
-
 void run_in_groups(const exchange::Communicator& all, int group,
                    const std::function<void(const exchange::Communicator&)>& action) {
   MPI_Comm some = MPI_COMM_NULL;

@@ -26,10 +26,6 @@ class PingPong {
   std::vector<char> message_;
 };
 
-/// Collective. Returns the least one-way time of a message between the first and the last rank.
-/// A sample has `rounds` round trips.
-double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples = 11);
-
 /// Collective. Ranks with the same `group` run `action` together.
 /// Those with MPI_UNDEFINED or that are done sleep until all are done.
 void run_in_groups(const exchange::Communicator& all, int group,

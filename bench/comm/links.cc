@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <limits>
 #include <span>
 
 #include "bench/comm/limits.h"
@@ -15,6 +16,21 @@ namespace skewbench::bench_comm {
 namespace {
 
 constexpr int kFewTries = 3, kManyTries = 11;
+
+/// Collective. Returns the least one-way time of a short message between the first and the last rank.
+/// A sample has `rounds` round trips.
+double least_latency(const exchange::Communicator& communicator, int rounds, int samples) {
+  PingPong link(communicator, 0, communicator.size() - 1, /*bytes=*/4);
+  double least = std::numeric_limits<double>::infinity();
+  for (int sample = 0; sample < samples; ++sample) {
+    MPI_CALL(MPI_Barrier(communicator.handle()));
+    const double start = MPI_Wtime();
+    for (int k = 0; k < rounds; ++k) link.round();
+    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
+  }
+  MPI_CALL(MPI_Bcast(&least, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
+  return least;
+}
 
 /// Sends or receives a message in pieces, which all start at once.
 /// So a library that shakes hands before each of them waits only once.
@@ -98,9 +114,9 @@ double estimate_bandwidth(double latency, const std::function<double(int64_t byt
 /// every rest.
 topology::Link measure_link(const exchange::Communicator& communicator) {
   constexpr double kBatchSeconds = 1e-3, kMostPingPongs = 30;
-  const double roughly = seconds_one_way(communicator, 4, /*rounds=*/1, kFewTries);
-  const double latency =
-      seconds_one_way(communicator, 4, static_cast<int>(std::clamp(kBatchSeconds / roughly, 1.0, kMostPingPongs)));
+  const double roughly = least_latency(communicator, /*rounds=*/1, kFewTries);
+  const auto rounds = static_cast<int>(std::clamp(kBatchSeconds / roughly, 1.0, kMostPingPongs));
+  const double latency = least_latency(communicator, rounds, kManyTries);
   std::vector<char> message;
   const auto time_message = [&](int64_t bytes) { return seconds_until_answer(communicator, bytes, message); };
   return {latency, estimate_bandwidth(latency, time_message)};
