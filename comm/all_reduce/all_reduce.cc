@@ -113,11 +113,13 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
   Inputs slices;
   if (own.length == 0) return slices;
   std::size_t remote = 0;
-  for (int rank = groups.first_rank(); rank < groups.last_rank(); ++rank)
-    for (const int& i : members_on(rank)) {
-      const T* data = placement_.hosts(i) ? source(i) + own.begin : static_cast<const T*>(receives_[remote++].data);
-      slices.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(&i - members.data())])});
-    }
+  const int first = placement_.first_of(groups.first_rank()), last = placement_.first_of(groups.last_rank());
+  for (std::size_t k = 0; k < members.size(); ++k) {
+    const int i = members[k];
+    if (i < first || i >= last) continue;
+    const T* data = placement_.hosts(i) ? source(i) + own.begin : static_cast<const T*>(receives_[remote++].data);
+    slices.push_back({data, 1, static_cast<T>(weight[k])});
+  }
   return slices;
 }
 
