@@ -34,7 +34,7 @@ Dataset load_ag_news(const std::string& directory);
 /// Loads user images from an HDF5 file. {train,test}/images are uint8 [samples, height, width, channels].
 /// {train,test}/labels are integers [samples] from 0 to 65,535, and the highest label determines the number of classes.
 /// train/groups is optional and holds integers [samples]. Training images may be larger than test images.
-/// Rejects other layouts and incompletely stored datasets.
+/// Rejects other layouts and incompletely stored datasets. Without `with_images`, it reads all but the pixels.
 Dataset load_image_file(const std::string& path, bool with_images = true);
 
 /// Generates u8 images from a recipe "HxWxC,CLASSES,TRAIN,TEST". Rejects numbers below 1 and totals over 64 GiB.

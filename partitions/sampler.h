@@ -20,9 +20,8 @@ class Sampler {
   /// Appends the next `count` >= 0 samples to `indices`, and their pass numbers to `passes` if given.
   void next(int64_t count, std::vector<int64_t>& indices, std::vector<int64_t>* passes = nullptr);
 
-  int64_t sample(int64_t number) const {
-    return shard_[static_cast<std::size_t>(number)];
-  }  ///< in unshuffled shard order
+  /// `number` counts in the order of the unshuffled shard.
+  int64_t sample(int64_t number) const { return shard_[static_cast<std::size_t>(number)]; }
   int64_t shard_size() const { return static_cast<int64_t>(shard_.size()); }
   int64_t pass() const { return pass_; }          ///< completed passes
   int64_t position() const { return position_; }  ///< position in the current pass, in [0, shard_size())

@@ -76,7 +76,7 @@ class Communicator {
 /// Collective. Returns the same answer on every rank.
 bool is_same_on_all_ranks(const Communicator& communicator, uint64_t value);
 
-/// Collective. Gives all ranks the text of `root`, which must be shorter than 2 GB.
+/// Collective. Gives all ranks the text of `root`, of any length.
 void broadcast(const Communicator& communicator, std::string& text, int root);
 
 /// Collective. Runs `action` on every rank. If it throws on any, all throw the Error of the lowest such rank.

@@ -35,9 +35,8 @@ class PhasePlan {
  public:
   PhasePlan(const Placement& placement, const topology::Topology& topology, int phase);
 
-  const std::vector<int>& neighbours() const {
-    return neighbours_;
-  }  ///< ranks that this one sends to or receives from, ascending
+  /// The ranks that this one sends to or receives from, ascending.
+  const std::vector<int>& neighbours() const { return neighbours_; }
   const ChannelPlan& channel(Addressing addressing, int lane) const {
     return plans_[static_cast<std::size_t>(2 * lane + (addressing == Addressing::per_edge))];
   }

@@ -35,9 +35,8 @@ class Graph {
 
   int workers() const { return workers_; }
   int64_t edge_count() const;
-  bool is_listed() const {
-    return lists_.has_value();
-  }  ///< false for a complete graph whose edges nobody has asked for
+  /// False for a complete graph whose edges nobody has asked for.
+  bool is_listed() const { return lists_.has_value(); }
   const std::vector<Edge>& edges() const { return lists().edges; }  ///< sorted by (from, to)
 
   std::span<const int> out(int worker) const;  ///< its receivers, ascending

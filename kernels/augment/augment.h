@@ -57,9 +57,8 @@ struct Augment {
   const uint8_t* images;  ///< [n, from_h, from_w, pixel_bytes]
   const Change* changes;  ///< [n]
   uint8_t* out;           ///< [n, h, w, pixel_bytes]; must not overlap images
-  int64_t bytes_read() const {
-    return n * (problem.bytes_in() + static_cast<int64_t>(sizeof(Change)));
-  }  ///< if nothing is cropped
+  /// Assumes that nothing is cropped.
+  int64_t bytes_read() const { return n * (problem.bytes_in() + static_cast<int64_t>(sizeof(Change))); }
   int64_t bytes_written() const { return n * problem.image_bytes(); }
 };
 void run_ref(const Augment&);

@@ -41,9 +41,8 @@ struct Ternary {
   int64_t count;  ///< n in [1, Draws::kLongest]
   float clip;     ///< c > 0, or 0: no clipping
 
-  SKEWBENCH_HOST_DEVICE bool is_clipped() const {
-    return clip > 0 && count > 1;
-  }  ///< one coordinate has no deviation to clip at
+  /// One coordinate has no deviation to clip at.
+  SKEWBENCH_HOST_DEVICE bool is_clipped() const { return clip > 0 && count > 1; }
   Qsgd message() const { return {count, round_up(count, kGroup), 1, Norm::maximum}; }
   int64_t message_words() const { return message().message_words(); }
 };
