@@ -12,6 +12,7 @@ def output(program: str, *arguments: object, given: str = "") -> str:
     command = [str(paths.program(program)), *map(str, arguments)]
     done = subprocess.run(command, input=given, capture_output=True, encoding="utf-8", errors="surrogateescape")
     if done.returncode:
-        lines = done.stderr.strip().splitlines() or [f"{program} ended with exit code {done.returncode}"]
+        printable = done.stderr.encode(errors="replace").decode()
+        lines = printable.strip().splitlines() or [f"{program} ended with exit code {done.returncode}"]
         raise Error(lines[-1].removeprefix(f"{program}: "))
     return done.stdout
