@@ -17,7 +17,7 @@ def command(arguments: tuple[str, ...]) -> None:
     """Describe and compare communication graphs."""
     words = ["skewbench topology", *(arguments or ["--help"])]
     with Waiting("Analysing the graphs"):
-        done = subprocess.run(words, executable=paths.program("topology"), capture_output=True, text=True)
+        done = subprocess.run(words, executable=paths.program("topology"), capture_output=True)
     click.echo(done.stdout, nl=False)
     click.echo(done.stderr, nl=False, err=True)
     sys.exit(done.returncode)

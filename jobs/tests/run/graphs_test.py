@@ -15,7 +15,7 @@ from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.cases import driver
 from skewbench.jobs.cases.expansion import expand
-from skewbench.jobs.commands import graph
+from skewbench.jobs.commands import graph, topology
 from skewbench.jobs.graphs import by_delay, edge_list, programs, stl_fw
 
 # Marfoq et al. (NeurIPS 2020) on Gaia, as in Do et al. (ICCV 2023), Table 3:
@@ -137,3 +137,10 @@ def test_the_command_writes_a_graph_once(tmp_path, arguments, expected):
     with pytest.raises(Error, match="already exists"):
         CliRunner().invoke(graph.command, arguments, catch_exceptions=False)
     assert (tmp_path / "graph.txt").read_text() == "mine"
+
+
+def test_topology_passes_on_the_names_of_sites_in_any_encoding(tmp_path, capsysbinary):
+    (tmp_path / "links.csv").write_bytes(b"from,to,latency,bandwidth\nZ\xfcrich,Z\xfcrich,1ms,1GB/s\n")
+    with pytest.raises(SystemExit, match="^0$"):
+        topology.command.main(["--network", str(tmp_path / "links.csv"), "--workers", "2", "--links"])
+    assert b"Z\xfcrich/1," in capsysbinary.readouterr().out
