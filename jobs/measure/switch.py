@@ -9,7 +9,8 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-from skewbench import Error, paths
+from skewbench import Error
+from skewbench.jobs.graphs import programs
 
 SOURCE = Path(__file__).with_suffix(".cc")
 # A rank that waits calls sched_yield() in a loop. On long links, such ranks would take the cores from those that work.
@@ -32,17 +33,8 @@ class Report(NamedTuple):
 
 
 def _compile(source: str, out: Path, *flags: str) -> Path:
-    command = [
-        *shlex.split(os.environ.get("CXX", "c++")),
-        "-std=c++17",
-        "-O1",
-        *flags,
-        "-x",
-        "c++",
-        "-",
-        "-o",
-        str(out),
-    ]
+    compiler = shlex.split(os.environ.get("CXX", "c++"))
+    command = [*compiler, "-std=c++17", "-O1", *flags, "-x", "c++", "-", "-o", str(out)]
     try:
         subprocess.run(command, input=source, text=True, check=True)
     except (OSError, subprocess.CalledProcessError) as error:
@@ -52,11 +44,8 @@ def _compile(source: str, out: Path, *flags: str) -> Path:
 
 def _describe(network: str, count: int) -> list[str]:
     """Returns the lines of the switch's input for the hosts and for their pairs. Host k is the network's worker k."""
-    command = [str(paths.program("topology")), "--network", network, "--workers", str(count), "--links"]
-    done = subprocess.run(command, text=True, capture_output=True)
-    if done.returncode != 0:
-        raise Error(done.stderr.strip().removeprefix("topology: "))
-    rows = list(csv.DictReader(done.stdout.splitlines()))
+    links = programs.output("topology", "--network", network, "--workers", count, "--links")
+    rows = list(csv.DictReader(links.splitlines()))
     sites = [row["from"] for row in rows if row["to"] == "*"]
     latency = {(row["from"], row["to"]): row["latency"].removesuffix("s") for row in rows}
     bandwidth = {(row["from"], row["to"]): row["bandwidth"].removesuffix("B/s") for row in rows}
