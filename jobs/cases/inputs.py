@@ -60,10 +60,7 @@ def _split_file(options: dict) -> Path:
 
 def _stl_fw_file(options: dict) -> Path:
     """Returns the file of the topology "stl_fw:DEGREE" for a case's own split, and writes it if it is missing."""
-    from skewbench.jobs.graphs import (
-        edge_list,  # other sweeps need no NumPy
-        stl_fw,  # other sweeps need no NumPy
-    )
+    from skewbench.jobs.graphs import edge_list, stl_fw  # other sweeps need no NumPy
 
     topology = options["topology"]
     degree = topology.partition(":")[2]

@@ -108,15 +108,8 @@ def tour(directed: bool, out: Path, workers: int, network: str, model: str, comp
     """Write a short ring through a network (Christofides, 2-opt)."""
     with Waiting("Searching a short ring"):
         order = by_delay.tour(by_delay.delays(network, workers, size_in_bytes(model)))
-    write(
-        edge_list.of_edges(by_delay.ring(order, directed), directed),
-        {"algorithm": "d_psgd"},
-        out,
-        workers,
-        network,
-        model,
-        compute,
-    )
+    text = edge_list.of_edges(by_delay.ring(order, directed), directed)
+    write(text, {"algorithm": "d_psgd"}, out, workers, network, model, compute)
 
 
 @command.command("stl-fw")
