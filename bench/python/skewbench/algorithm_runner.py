@@ -1,6 +1,13 @@
 """Runs a user's algorithm for the workers of one rank: one generator for each worker and step.
 
 Each public method of AlgorithmRunner is a request of bench/train/algorithms/python_algorithm.cc, and takes its words.
+
+An algorithm must keep nothing outside its worker. A rank's workers would share it, and a restart would lose it.
+Three checks look for such state:
+
+1. SharedVariables compares the variables in memory with those before the first step.
+2. SharedFiles notices a file that steps read, and that is written during the run.
+3. A Twin repeats some steps, which must give the same bits. That finds what the others cannot see, but cannot name it.
 """
 
 from __future__ import annotations
@@ -21,7 +28,8 @@ from torch import Tensor
 
 from skewbench import Error
 from skewbench.rank import bytes_at, tensor_at
-from skewbench.shared_state import SharedState, without_logs
+from skewbench.shared_files import SharedFiles, without_logs
+from skewbench.shared_variables import SharedVariables
 from skewbench.worker import Mean, Run, Twin, Worker, checksum_of_turn, describe_value
 
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)
@@ -93,7 +101,9 @@ class AlgorithmRunner:
         self._steps_here = 0
         self._sending_steps_here = 0
         self._unchecked_turns = 0
-        self._shared = SharedState(self._function)
+        self._cost_of_check = 0
+        self._variables = SharedVariables(self._function)
+        self._files = SharedFiles()
 
     def tensor(self, name: str, offset: str, rows: str, columns: str) -> None:
         """Adds a tensor of the model."""
@@ -110,7 +120,7 @@ class AlgorithmRunner:
         self._run.step, self._run.lr = int(step), float(lr)
         self._round = 0
         self._steps_here += 1
-        if _is_power_of_two(self._steps_here) or _is_power_of_two(self._sending_steps_here + 1):
+        if _is_power_of_two(self._steps_here) or _is_power_of_two(self._sending_steps_here + 1):  # it may send
             ends = sorted({min(self._workers), max(self._workers)})
             self._run.twins = {number: Twin(self._workers[number]) for number in ends}
         for number, worker in self._workers.items():
@@ -152,12 +162,19 @@ class AlgorithmRunner:
     def require_nothing_shared(self) -> None:
         """Raises Error if the steps so far have kept anything outside w.state()."""
         self._compare_shared()
-        self._shared.require_no_flags()
+        self._files.require_no_flags()
 
     def _compare_shared(self) -> None:
-        if self._unchecked_turns:
-            self._unchecked_turns = 0
-            self._shared.require_unchanged()
+        if not self._unchecked_turns:
+            return
+        self._unchecked_turns = 0
+        changed = self._files.changed() + self._variables.changed()
+        self._cost_of_check = self._variables.cost + len(self._files.read)
+        if changed:
+            raise Error(
+                f"the algorithm changes `{changed[0]}`, which the workers of a rank share and no checkpoint holds; "
+                "keep values in w.state(), draw from w.generator, and fill a package's caches at the top of the file"
+            )
 
     def unchanged(self, number: str) -> list[str]:
         """Returns the names of a worker's states that hold one number, and that no step has written."""
@@ -199,7 +216,7 @@ class AlgorithmRunner:
         self._messages = messages
         self._round += 1
         self._unchecked_turns += len(self._generators)
-        if _is_power_of_two(self._steps_here) or self._unchecked_turns * CHECKED_PER_TURN >= self._shared.cost:
+        if _is_power_of_two(self._steps_here) or self._unchecked_turns * CHECKED_PER_TURN >= self._cost_of_check:
             self._compare_shared()
         if not messages:
             self._end_step()
@@ -221,7 +238,7 @@ class AlgorithmRunner:
         self._sending_steps_here += has_sent
         if twins and (has_sent or _is_power_of_two(self._steps_here)):
             self._compare_shared()  # first, because it can name the variable
-            with without_logs(self._shared.open_logs()):
+            with without_logs(self._variables.open_files):
                 for twin in twins.values():
                     self._repeat(twin)
 
@@ -243,13 +260,13 @@ class AlgorithmRunner:
             )
 
     def _resume(self, generator: Step, value: object) -> Message | None:
-        self._shared.is_in_step = True
+        self._files.is_in_step = True
         try:
             yielded = generator.send(value)
         except StopIteration:
             return None
         finally:
-            self._shared.is_in_step = False
+            self._files.is_in_step = False
         try:
             return Message(yielded, self._run.argument.dtype)
         except Error as error:

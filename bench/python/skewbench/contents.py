@@ -1,6 +1,7 @@
 """Makes a checksum of all that a Python object holds, whatever its type.
 
 An object is asked as pickle would ask it. If it cannot be pickled, the garbage collector tells what it refers to.
+Results record such a checksum of their task, so another way to compute it outdates them.
 """
 
 from __future__ import annotations
@@ -109,10 +110,11 @@ def _parts_of_function(function: types.FunctionType) -> list:
         return [function.__qualname__, getattr(function, "__wrapped__", None)]
     parts = [function.__qualname__, function.__defaults__, function.__kwdefaults__, function.__closure__]
     parts += vars(function).items()
-    names, assigned = names_in(function.__code__)
     module = sys.modules.get(home.get("__name__", ""))
     if is_library(module):
         return parts
+    names = names_in(function.__code__)
+    assigned = _assigned_in(function.__code__)
     if getattr(module, "__dict__", None) is not home:  # a function from a notebook brings its own globals
         parts += [home.get(name) for name in names]
     for name in names:  # such as `torch.kept = ...`
@@ -123,17 +125,25 @@ def _parts_of_function(function: types.FunctionType) -> list:
 
 
 @functools.cache
-def names_in(code: types.CodeType) -> tuple[list[str], list[str]]:
-    """Returns the globals, modules and attributes that code names, and the attributes that it may assign to."""
+def names_in(code: types.CodeType) -> list[str]:
+    """Returns the globals, modules and attributes that code names."""
     names = list(code.co_names)
+    for inner in code.co_consts:
+        if isinstance(inner, types.CodeType):
+            names += names_in(inner)
+    return names
+
+
+@functools.cache
+def _assigned_in(code: types.CodeType) -> list[str]:
+    """Returns the attributes that code may assign to."""
     assigned = [step.argval for step in dis.get_instructions(code) if step.opname == "STORE_ATTR"]
-    if {"setattr", "vars", "__dict__"} & set(names):
+    if {"setattr", "vars", "__dict__"} & set(code.co_names):
         assigned += [constant for constant in code.co_consts if isinstance(constant, str)]
     for inner in code.co_consts:
         if isinstance(inner, types.CodeType):
-            names += names_in(inner)[0]
-            assigned += names_in(inner)[1]
-    return names, assigned
+            assigned += _assigned_in(inner)
+    return assigned
 
 
 def variables(owner: object) -> dict[str, object]:

@@ -189,7 +189,7 @@ class _OwnerFinder(cloudpickle.CloudPickler):
             if contents.is_users(modules[0]) and isinstance(value, type):
                 self.owners.append(value)
             elif contents.is_users(modules[0]) and isinstance(value, types.FunctionType):
-                modules += [sys.modules.get(name) for name in contents.names_in(value.__code__)[0]]
+                modules += [sys.modules.get(name) for name in contents.names_in(value.__code__)]
         self.owners += filter(contents.is_users, modules)
         return reduced
 

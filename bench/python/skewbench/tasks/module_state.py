@@ -23,7 +23,7 @@ from torch.utils.data import Dataset
 
 from skewbench import Error
 from skewbench.contents import LOGGERS
-from skewbench.shared_state import survey
+from skewbench.reachable import survey
 from skewbench.tasks import model_outputs
 
 if TYPE_CHECKING:
