@@ -28,7 +28,7 @@ from torch import Tensor
 
 from skewbench import Error
 from skewbench.rank import bytes_at, tensor_at
-from skewbench.shared_files import SharedFiles, without_logs
+from skewbench.shared_files import SharedFiles
 from skewbench.shared_variables import SharedVariables
 from skewbench.worker import Mean, Run, Twin, Worker, checksum_of_turn, describe_value
 
@@ -238,7 +238,7 @@ class AlgorithmRunner:
         self._sending_steps_here += has_sent
         if twins and (has_sent or _is_power_of_two(self._steps_here)):
             self._compare_shared()  # first, because it can name the variable
-            with without_logs(self._variables.open_files):
+            with self._files.without_logs(self._variables.open_files):
                 for twin in twins.values():
                     self._repeat(twin)
 

@@ -52,6 +52,37 @@ class SharedFiles:
                     "workers; keep a flag in w.state(), or decide by w.step and w.id"
                 )
 
+    @contextlib.contextmanager
+    def without_logs(self, open_files: Iterable[io.IOBase]) -> Iterator[None]:
+        """Discards what goes to `logging`, to the logs among these files, and to those that this thread opens."""
+        plain_open, thread = io.open, threading.current_thread()
+
+        def silent_open(file, mode="r", *arguments, **options):
+            is_log = threading.current_thread() is thread and self._is_log(file, mode)
+            return plain_open(os.devnull if is_log else file, mode, *arguments, **options)
+
+        with contextlib.ExitStack() as undo, open(os.devnull, "w") as nowhere:
+            for log in filter(_is_plain_log, open_files):
+                log.flush()
+                original = os.dup(log.fileno())
+                undo.callback(os.close, original)
+                undo.callback(os.dup2, original, log.fileno())
+                undo.callback(log.flush)
+                os.dup2(nowhere.fileno(), log.fileno())
+            undo.callback(logging.disable, logging.root.manager.disable)
+            logging.disable()
+            for module in (builtins, io):
+                undo.callback(setattr, module, "open", plain_open)
+                vars(module)["open"] = silent_open
+            yield
+
+    def _is_log(self, file: str | bytes | os.PathLike | int, mode: str) -> bool:
+        if "+" in mode:
+            return False
+        if "w" in mode and not isinstance(file, int):  # to write its heading again would empty it
+            return os.path.abspath(os.fsdecode(file)) in self._appended
+        return "a" in mode
+
     def _note_question(self, path: str) -> None:
         if self.is_in_step:
             self._existed[path].add(os.path.isfile(path))
@@ -89,33 +120,7 @@ def _watch_stat(note: Callable[[str], None]) -> None:
     os.stat = stat
 
 
-@contextlib.contextmanager
-def without_logs(open_files: Iterable[io.IOBase]) -> Iterator[None]:
-    """Discards what goes to `logging`, to the logs among these files, and to those that this thread appends to."""
-    plain_open, thread = io.open, threading.current_thread()
-
-    def silent_open(file, mode="r", *arguments, **options):
-        is_log = "a" in mode and "+" not in mode and threading.current_thread() is thread
-        return plain_open(os.devnull if is_log else file, mode, *arguments, **options)
-
-    with contextlib.ExitStack() as undo, open(os.devnull, "w") as nowhere:
-        for log in filter(_is_open_log, open_files):
-            log.flush()
-            original = os.dup(log.fileno())
-            undo.callback(os.close, original)
-            undo.callback(os.dup2, original, log.fileno())
-            undo.callback(log.flush)
-            os.dup2(nowhere.fileno(), log.fileno())
-        undo.callback(logging.disable, logging.root.manager.disable)
-        logging.disable()
-        for module in (builtins, io):
-            undo.callback(setattr, module, "open", plain_open)
-            vars(module)["open"] = silent_open
-        yield
-
-
-def _is_open_log(file: io.IOBase) -> bool:
-    try:
-        return not file.closed and not file.readable() and file.fileno() >= 0
-    except OSError:
-        return False
+def _is_plain_log(file: io.IOBase) -> bool:
+    """A compressed log is none, because it would be unreadable without a part of its bytes."""
+    binary = getattr(file, "buffer", file)
+    return isinstance(getattr(binary, "raw", binary), io.FileIO) and not file.closed and not file.readable()

@@ -1,5 +1,6 @@
 """Tests --algorithm FILE.py: against the algorithms in C++, and on wrong input."""
 
+import gzip
 import re
 import sys
 import types
@@ -360,6 +361,32 @@ def algorithm(w):
     take_steps(installed + source, 4)
     for name in ("open.log", "appended.log", "logger.log"):  # the repetition of a step adds nothing
         assert Path(name).read_text() == "0\n1\n2\n3\n"
+
+
+def test_a_repetition_does_not_empty_a_log_that_its_step_has_begun(installed):
+    source = """
+def algorithm(w):
+    if w.step == 0:
+        with open('log', 'w') as log:
+            print('step', file=log)
+    with open('log', 'a') as log:
+        print(w.step, file=log)
+"""
+    take_steps(source, 3)
+    assert Path("log").read_text().split() == ["step", "0", "1", "2"]
+
+
+def test_a_repetition_does_not_damage_a_compressed_log(installed):
+    source = """
+import gzip
+log = gzip.open('log.gz', 'wt')
+def algorithm(w):
+    print(w.step, file=log)
+    if w.step == 2:
+        log.close()
+"""
+    take_steps(source, 3)
+    assert set(gzip.decompress(Path("log.gz").read_bytes()).split()) == {b"0", b"1", b"2"}
 
 
 def test_a_change_in_the_last_step_is_refused():
