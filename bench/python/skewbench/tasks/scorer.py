@@ -215,7 +215,7 @@ class Scorer:
         if self._place and whole.scores_see_target(self._place):
             self._place = None
             self.notes.append("no accuracy, as the scores depend on the target; return those without a margin")
-        elif not self._place and "accuracy" not in (task.metrics or {}):
+        elif not self._place and "accuracy" not in task.metrics:
             self.notes.append(
                 f"no accuracy, as the loss does not show which outputs are class scores; {HOW_TO_GET_ACCURACY}"
             )

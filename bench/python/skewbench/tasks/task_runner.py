@@ -165,8 +165,7 @@ class TaskRunner:
         if count == 0:
             raise Error("a worker has no samples for its batch")
         if isinstance(batch, Selection):
-            collate = self._collate if self._task.collate else batches.collate
-            samples = collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
+            samples = self._collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
         elif self._task.collate:
             images, labels = batch
             samples = self._task.collate(list(zip(images, labels.tolist())))
@@ -176,7 +175,9 @@ class TaskRunner:
 
     def _collate(self, samples: list) -> object:
         """Calls collate=. If that fails, it tries again without the columns that only serve to split the data."""
-        collate = self._task.collate or batches.collate
+        collate = self._task.collate
+        if not collate:
+            return batches.collate(samples)
         bare = self._call_model.without_split_columns(samples)
         try:
             return collate(samples)
