@@ -1,6 +1,9 @@
 #include "bench/train/results/checkpoint.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <numeric>
@@ -113,7 +116,12 @@ Past Checkpoints::read(const StateTable& state) {
   std::vector<std::string> paths;
   exchange::agree(communicator_, [&] {
     if (communicator_.rank() != 0) return;
-    for (const Found& found : find()) paths.push_back(found.path);
+    for (const Found& found : find()) {
+      // It may be intact, so it must not be skipped and deleted like a damaged one.
+      REQUIRE(access(found.path.c_str(), R_OK) == 0, "cannot read {} ({}); make it readable, or move it away",
+              found.path, std::strerror(errno));
+      paths.push_back(found.path);
+    }
     if (!paths.empty()) hash_of_data();
   });
   broadcast_values(

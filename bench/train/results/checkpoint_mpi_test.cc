@@ -155,6 +155,13 @@ TEST_F(CheckpointTest, WarnsAboutDamageAndFallsBackToThePreviousCheckpoint) {
   expect_read(0, 2);
 }
 
+TEST_F(CheckpointTest, ACheckpointWithoutAccessIsNotTakenForDamaged) {
+  SmallState state(world_);
+  if (world_.rank() == 0) fs::create_symlink(folder_ / "not_mounted", file(3));  // permissions would not stop root
+  const std::string message = refusal([&] { checkpoints(world_).read(state.state); });
+  EXPECT_NE(message.find("cannot read " + file(3)), std::string::npos) << message;
+}
+
 TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   SmallState state(world_);
   state.set(3);
