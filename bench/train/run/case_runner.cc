@@ -130,6 +130,7 @@ class TypedCaseRunner : public CaseRunner {
   std::string closing_warning() {
     std::vector<std::string> warnings = run_.trainer.closing_warnings(steps_);
     warnings.push_back(measurements_.evaluator().describe_collapse());
+    warnings.push_back(restarts_.warning_of_instruction_set());
     std::erase(warnings, "");
     return fmt::format("{}", fmt::join(warnings, "; "));
   }

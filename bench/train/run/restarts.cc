@@ -7,6 +7,12 @@
 #include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {
+namespace {
+
+/// Stands between the instruction set and the last step of each attempt in a history.
+constexpr std::string_view kToStep = " to step ";
+
+}  // namespace
 
 Restarts::Restarts(const std::string& out, Checkpoints::Identity identity, const CheckpointRules& rules,
                    const StateTable& state, const exchange::Communicator& communicator)
@@ -18,10 +24,21 @@ const EvaluationRow* Restarts::row_of(int64_t step) const {
   return row == past_.rows.end() ? nullptr : &*row;
 }
 
+std::string Restarts::warning_of_instruction_set() const {
+  const std::string own = dnnl_support::instruction_set();
+  const std::string_view history = past_.history;
+  for (std::size_t end = history.find(kToStep); end != history.npos; end = history.find(kToStep, end + 1)) {
+    if (history.substr(0, end).ends_with(" with " + own)) continue;
+    return fmt::format("an earlier attempt had another instruction set than {}, so a rerun may give other bits", own);
+  }
+  return "";
+}
+
 void Restarts::announce(Progress& progress) const {
   for (const std::string& warning : checkpoints_.warnings()) progress.say("WARNING: " + warning);
   if (past_.costs.step > 0)
     progress.say(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
+  if (const std::string warning = warning_of_instruction_set(); !warning.empty()) progress.say("WARNING: " + warning);
 }
 
 void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& progress) {
@@ -29,8 +46,8 @@ void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& p
   past.costs.step = step;
   timers.gather_into(past.costs);
   if (!past.history.empty()) past.history += ", ";
-  past.history += fmt::format("{} ranks on {} with {} to step {}", communicator_.size(), host_name(),
-                              dnnl_support::instruction_set(), step);
+  past.history += fmt::format("{} ranks on {} with {}{}{}", communicator_.size(), host_name(),
+                              dnnl_support::instruction_set(), kToStep, step);
   const double start = MPI_Wtime();
   const int relayed_before = checkpoints_.ranks_through_rank_0();
   const std::string error = checkpoints_.write(state_, std::move(past));

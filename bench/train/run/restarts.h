@@ -21,6 +21,8 @@ class Restarts {
   /// Returns the row of a step, or null. An attempt that was killed may have left rows from after its checkpoint.
   const EvaluationRow* row_of(int64_t step) const;
 
+  /// On rank 0. Empty if all earlier attempts had the instruction set of this one.
+  std::string warning_of_instruction_set() const;
   /// Says which checkpoint was loaded, and which were not.
   void announce(Progress& progress) const;
 

@@ -113,7 +113,14 @@ class Restart(RunTest):
 
     def test_a_stop_request(self):
         self.stop()
-        self.restart()
+        self.assertNotIn("another instruction set", self.restart())
+
+    def test_another_instruction_set_gets_a_warning(self):
+        if os.uname().machine != "x86_64":
+            self.skipTest("the test knows x86-64 processors only")
+        self.stop(train=("env", "ONEDNN_MAX_CPU_ISA=SSE41", str(TRAIN)))
+        self.assertIn("another instruction set", self.run_train(ON_REQUEST, 1, self.out))
+        self.assertIn("another instruction set", read_run(self.out).environment["warning"])
 
     def test_a_kill_before_the_first_checkpoint(self):
         self.kill(self.begin(ON_REQUEST), "job")
