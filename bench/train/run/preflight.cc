@@ -58,7 +58,18 @@ void require_same_origin(const Settings& settings, const partitions::Dataset& da
   });
 }
 
-/// Throws unless the result and two checkpoints of all ranks' `state` bytes fit. Returns the free bytes on rank 0.
+/// Returns the bytes of this rank's arrays in a checkpoint.
+int64_t bytes_in_checkpoint(const StateTable& state) {
+  int64_t bytes = 0;
+  for (const StateTable::Array& array : state.arrays()) {
+    if (array.keep == Keep::scratch) continue;
+    for (const Block& block : array.memory) bytes += block.bytes();
+  }
+  return bytes;
+}
+
+/// Throws unless the result and three checkpoints of all ranks' `state` bytes fit: two stay while the next is written.
+/// Returns the free bytes on rank 0.
 int64_t require_space(const std::string& out, int64_t state, const Communicator& communicator) {
   constexpr int64_t kResult = 16'000'000;  // upper bound for a result without a trajectory
   int64_t all = 0, free = 0;
@@ -67,8 +78,8 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
     if (communicator.rank() != 0) return;
     const std::filesystem::path folder = std::filesystem::absolute(out).parent_path();
     free = static_cast<int64_t>(std::filesystem::space(folder).available);
-    const int64_t needed = kResult + 2 * all;
-    REQUIRE(free >= needed, "{} has {} free; the result and two checkpoints take {}", folder.string(),
+    const int64_t needed = kResult + 3 * all;
+    REQUIRE(free >= needed, "{} has {} free; the result and three checkpoints take {}", folder.string(),
             quantity_text(static_cast<double>(free), kSizes), quantity_text(static_cast<double>(needed), kSizes));
   });
   return free;
@@ -148,7 +159,7 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
   require_same_origin(settings, dataset, communicator);
   REQUIRE(platform.warning.empty(),
           "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
-  const int64_t free = require_space(out, training.state().bytes(), communicator);
+  const int64_t free = require_space(out, bytes_in_checkpoint(training.state()), communicator);
   // --exchange auto would fall back silently.
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {
     const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());

@@ -26,7 +26,7 @@ Platform compare_platforms(const exchange::Communicator& communicator,
 
 /// Collective; takes one to two seconds. Throws on every rank if a rank's program,
 /// data or platform differs from rank 0's, if ranks share a GPU under NCCL,
-/// or if the result and two checkpoints do not fit on the disk (quotas count only if the file system reports them).
+/// or if the result and three checkpoints do not fit on the disk (quotas count only if the file system reports them).
 /// Returns a one-line report that includes the bandwidth on the case's graph with messages of `message_bytes`.
 /// The measurement uses a separate exchange, so it changes neither results nor byte counts.
 std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform,

@@ -313,7 +313,7 @@ class Preflight(TrainTest):
             self.skipTest("no mount namespaces here, so no small disk")
         self.assert_refused_as(
             f'exec unshare -rm sh -c \'mount -t tmpfs -o size=1m none {self.out} && exec "$0" "$@"\' "$@"',
-            r"out has 1\.05 MB free; the result and two checkpoints take 16\.\d MB",
+            r"out has 1\.05 MB free; the result and three checkpoints take 16\.\d MB",
             *small(),
         )
 
