@@ -238,6 +238,8 @@ struct SkewScout : Algorithm {
   int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
 
   std::string note() const override {
+    if (over.name == "dgc" && ctx.parameters().number("stage") > 0)
+      return "in its four warm-up stages, dgc may send far more than the recorded theta; omit stage to avoid that";
     std::vector<std::string> unused = {"spend"};
     if (is_proportional) unused = {"bound", "loss_weight", "bytes_weight", "share", "every"};
     for (const std::string& name : unused)

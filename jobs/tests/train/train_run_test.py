@@ -67,6 +67,10 @@ class Length(RunTest):
         options = {**SMALL, "topology": "complete", "algorithm": "fedavg:every=4,last=drop"}
         self.assertIn("NOTE: last=drop has no effect", self.run_train(options, 1, self.folder / "last.h5"))
 
+    def test_a_warm_up_beyond_skewscouts_budget_gets_a_note(self):
+        options = {**SMALL, "topology": "complete", "algorithm": "skewscout:stage=1"}
+        self.assertIn("NOTE: in its four warm-up stages", self.run_train(options, 1, self.folder / "stage.h5"))
+
     def test_workers_that_know_one_class_end_with_a_warning(self):
         case = {"dataset": "synthetic:4x4x1,2,64,16", "model": "mlp", "workers": "2", "batch": "4", "epochs": "3"}
         for skew, is_collapsed in (("label:100", True), ("iid", False)):
