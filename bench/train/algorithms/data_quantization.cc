@@ -4,7 +4,8 @@
 //   x   = sgd_step(x, g)
 // --codec C: workers also compute and send C(grad f(x; b_i) - grad f(x; q_i)), whose mean is added to g.
 // select s < 1: a sample with loss l in a batch with mean loss m is sent with probability
-// p = min(1, s (1 + l/m) / 2) and weight 1/p.
+// p = min(1, s (1 + l/m) / 2) and weight 1/p. With --augment, worker 0 may train on another crop than the one that
+// gave l, because a message does not say where a sample stood in its batch. Its expected weight is still 1.
 // cache=on: worker 0 caches the samples, and a repeated sample is sent as its index.
 // Only --codec and select need x on the workers, and only then is it broadcast in each step. Otherwise the workers are
 // evaluated with the server's model, which costs no bytes.

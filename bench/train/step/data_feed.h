@@ -32,6 +32,7 @@ class DataFeed {
   /// The same, but the samples are neither augmented nor cropped: they have the dataset's train_shape().
   const Batch& draw_originals(int worker, int64_t count);
   /// Augments and crops such samples in place. `worker`, which may be remote, and `step` choose the random numbers.
+  /// They also depend on a sample's place among `samples`.
   void augment(int worker, int64_t step, AlignedVector<std::byte>& samples);
 
   /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
