@@ -66,9 +66,8 @@ class SampleMessages {
       value_[static_cast<std::size_t>(q)] = static_cast<std::byte>((510 * q + last) / (2 * last));
   }
 
-  int64_t bytes(int64_t count) const {
-    return (count * bits_of_sample() + 7) / 8;
-  }  ///< message size for `count` samples
+  /// Returns the size of a message of `count` samples.
+  int64_t bytes(int64_t count) const { return (count * bits_of_sample() + 7) / 8; }
 
   /// Encodes a batch. Throws if its augmentation is still pending (--augment on a device).
   /// With a cache, `sent` has one bit per training sample, which is set once the sample has been sent.
