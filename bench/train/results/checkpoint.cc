@@ -1,9 +1,8 @@
 #include "bench/train/results/checkpoint.h"
 
-#include <unistd.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <numeric>
@@ -116,12 +115,7 @@ Past Checkpoints::read(const StateTable& state) {
   std::vector<std::string> paths;
   exchange::agree(communicator_, [&] {
     if (communicator_.rank() != 0) return;
-    for (const Found& found : find()) {
-      // It may be intact, so it must not be skipped and deleted like a damaged one.
-      REQUIRE(access(found.path.c_str(), R_OK) == 0, "cannot read {} ({}); make it readable, or move it away",
-              found.path, std::strerror(errno));
-      paths.push_back(found.path);
-    }
+    for (const Found& found : find()) paths.push_back(found.path);
     if (!paths.empty()) hash_of_data();
   });
   broadcast_values(
@@ -132,7 +126,11 @@ Past Checkpoints::read(const StateTable& state) {
       communicator_);
   for (const std::string& path : paths)
     if (std::optional<Past> past = read_unless_damaged(path, state)) return *std::move(past);
-  return {};
+  if (paths.empty()) return {};
+  // A fresh start would delete them, though the file system may only have failed for a moment.
+  std::string reasons = fmt::format("{}", fmt::join(warnings_, "; "));
+  exchange::broadcast(communicator_, reasons, /*root=*/0);
+  fail("no checkpoint can be read: {}; try again, or delete the checkpoints to start anew", reasons);
 }
 
 /// Collective. Returns whether rank 0 has found `damage`, and if so, adds a warning.

@@ -279,7 +279,8 @@ TEST_F(CheckpointFileTest, ADamagedWorkerLeavesAllStateAsItWas) {
   write(state, 1, world_);
   if (world_.rank() == 0)
     std::fstream(file(1), std::ios::in | std::ios::out).seekp(kWorkers * kWorkerBytes - 1000) << "damage";
-  expect_read(state, 0, world_);
+  EXPECT_NE(refusal([&] { expect_read(state, 1, world_); }).find("the checksum of worker 10"), std::string::npos);
+  state.expect(0);
 }
 
 TEST_F(CheckpointFileTest, AnEarlierFormatIsRefusedAndNotTakenForDamage) {

@@ -152,14 +152,16 @@ TEST_F(CheckpointTest, WarnsAboutDamageAndFallsBackToThePreviousCheckpoint) {
     expect_read(9, 1);
   }
   if (world_.rank() == 0) fs::resize_file(file(9), 10);
-  expect_read(0, 2);
+  wait();
+  const std::string message = refusal([&] { checkpoints(world_).read(state.state); });
+  EXPECT_NE(message.find("no checkpoint can be read: " + file(10)), std::string::npos) << message;
 }
 
-TEST_F(CheckpointTest, ACheckpointWithoutAccessIsNotTakenForDamaged) {
+TEST_F(CheckpointTest, ACheckpointWithoutAccessPreventsAFreshStart) {
   SmallState state(world_);
   if (world_.rank() == 0) fs::create_symlink(folder_ / "not_mounted", file(3));  // permissions would not stop root
   const std::string message = refusal([&] { checkpoints(world_).read(state.state); });
-  EXPECT_NE(message.find("cannot read " + file(3)), std::string::npos) << message;
+  EXPECT_NE(message.find("no checkpoint can be read: " + file(3)), std::string::npos) << message;
 }
 
 TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {

@@ -34,7 +34,7 @@ class TypedCaseRunner : public CaseRunner {
         restarts_(out, identity_of(run_), rules, run_.ctx.state(), communicator),
         result_(run_, measurements_.evaluator(), command_line, restarts_.past()), step_(restarts_.past().costs.step),
         steps_(run_.trainer.planned_steps()) {
-    if (step_ == 0) restarts_.remove_checkpoints();  // damaged or discarded
+    if (step_ == 0) restarts_.remove_checkpoints();  // discarded by --if-changed restart
   }
 
   void start() {
