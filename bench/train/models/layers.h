@@ -67,9 +67,8 @@ class Layer {
   virtual void parameters_changed() {}  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
   virtual bool can_accumulate() const { return false; }  ///< can add to dx, which saves a pass if x has several readers
-  virtual bool depends_on_position() const {
-    return false;
-  }  ///< reads Pass::worker, before or progress, which a graph would freeze
+  /// Whether it reads Pass::worker, before or progress, which a graph would freeze.
+  virtual bool depends_on_position() const { return false; }
 };
 
 /// The second base class of every layer: its backend and its place in the network.

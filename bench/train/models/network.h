@@ -81,9 +81,8 @@ class BasicNetwork : public Task<T> {
   std::string why_no_batch_of_one() const override;
   std::string why_no_evaluation_of(int64_t samples) const override;
   bool changes_images() const override { return memory().on_device(); }
-  Memory memory() const override {
-    return backend_.memory;
-  }  ///< holds parameters and gradients; samples and losses are on the host
+  /// The memory of parameters and gradients. Samples and losses are on the host.
+  Memory memory() const override { return backend_.memory; }
   /// `parameters` is always host memory.
   void initial_parameters(uint64_t seed, T* parameters) const override {
     architecture_.initial_parameters(seed, parameters);

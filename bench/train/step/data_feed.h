@@ -44,9 +44,8 @@ class DataFeed {
   /// Returns unaugmented samples by their index in the worker's shard, without affecting draw().
   /// Valid until the next call.
   const Batch& batch_of(int worker, std::span<const int64_t> numbers);
-  int64_t shard_size(int worker) const {
-    return shard_sizes_[static_cast<std::size_t>(worker)];
-  }  ///< also for remote workers
+  /// Also for remote workers.
+  int64_t shard_size(int worker) const { return shard_sizes_[static_cast<std::size_t>(worker)]; }
 
   /// Samples drawn so far by this rank's workers.
   int64_t samples_drawn() const;

@@ -26,9 +26,8 @@ class PythonTask : public Task<float> {
   partitions::Dataset take_dataset();
 
   PythonProcess& process() { return python_; }
-  const std::string& digits() const {
-    return digits_;
-  }  ///< checksums of the layout and of what Python holds outside the vector
+  /// Checksums of the layout and of what Python holds outside the vector.
+  const std::string& digits() const { return digits_; }
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
   /// Sentences for the log about what the task's numbers mean, or why one is missing.
