@@ -176,7 +176,8 @@ def judge_claims(
         advise("For the numbers", ["paper", "claims", *(claim.name for claim in judged), "--details"])
     else:
         overview = claims_report.overview(judged)
-        layout.show(overview, f"{claims_report.tally(judged)}\n{claims_report.CAVEAT}")
+        overview.notes += [claims_report.tally(judged), claims_report.CAVEAT]
+        layout.show(overview)
         advise("For the findings of one claim", ["paper", "claims", overview.rows[0][0]])
     if figure:
         with Waiting("Drawing the figure"):
