@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import re
 import sys
@@ -120,30 +121,36 @@ def command(**options: Any) -> None:
     request = Request(**options)
     with Waiting("Preparing the race"):
         plan = _plan(request, race_rules.read_rules())
-    runner = Runner(Settings(request.jobs or launch.cores(), again="", store=request.store))
-
+    progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
+    with contextlib.redirect_stdout(progress):
+        fields = _trained_fields(plan, request)
+    if fields is None:
+        return
     if request.find_target:
-        fields = plan.fields_for_targets()
-        if _train(runner, fields, request.dry_run):
-            layout.show(_reached(fields, plan.rules), format=request.format)
-        return
-    if request.target:
-        plan.workloads = [each.with_target(Target.parse(request.target)) for each in plan.workloads]
-    elif plan.changes:
-        fields = plan.fields_for_targets()
-        if not _train(runner, fields, request.dry_run, later=plan.fields()):
-            return
-        plan.workloads = [_with_found_target(field) for field in fields]
-
-    fields = plan.fields()
-    if not _train(runner, fields, request.dry_run):
-        return
-    if request.dry_run:
+        layout.show(_reached(fields, plan.rules), format=request.format)
+    elif request.dry_run:
         click.echo("Nothing needs training.")
     elif request.draws_map:
         _draw_map(fields, plan, request.figure or sweep_cases.RUNS / "race-map.svg")
     else:
         _show(fields, plan, request)
+
+
+def _trained_fields(plan: Plan, request: Request) -> list[Field] | None:
+    """Sets the plan's targets, and trains the missing runs. Returns None if --dry-run leaves some missing."""
+    runner = Runner(Settings(request.jobs or launch.cores(), again="", store=request.store))
+    if request.find_target:
+        fields = plan.fields_for_targets()
+        return fields if _train(runner, fields, request.dry_run) else None
+    if request.target:
+        plan.workloads = [each.with_target(Target.parse(request.target)) for each in plan.workloads]
+    elif plan.changes:
+        fields = plan.fields_for_targets()
+        if not _train(runner, fields, request.dry_run, later=plan.fields()):
+            return None
+        plan.workloads = [_with_found_target(field) for field in fields]
+    fields = plan.fields()
+    return fields if _train(runner, fields, request.dry_run) else None
 
 
 def _plan(request: Request, rules: Rules) -> Plan:

@@ -124,6 +124,11 @@ def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsy
     assert capsys.readouterr().out == "Nothing needs training.\n"
 
 
+def test_progress_stays_out_of_a_csv(cli):
+    done = cli(*OFF_THE_BOARD, "--dry-run", "--format", "csv")
+    assert done.stdout == "" and "Runs to train: " in done.stderr
+
+
 def test_a_target_is_for_the_first_workload_unless_others_are_named(capsys):
     command.main(["--target=80%", "--only=all-reduce", "--format=csv"], standalone_mode=False)
     assert {row["workload"] for row in csv.DictReader(capsys.readouterr().out.splitlines())} == {"mlp16"}
