@@ -126,11 +126,11 @@ Past Checkpoints::read(const StateTable& state) {
       communicator_);
   for (const std::string& path : paths)
     if (std::optional<Past> past = read_unless_damaged(path, state)) return *std::move(past);
-  if (paths.empty()) return {};
+  if (paths.empty() || rules_.if_changed == IfChanged::restart) return {};
   // A fresh start would delete them, though the file system may only have failed for a moment.
   std::string reasons = fmt::format("{}", fmt::join(warnings_, "; "));
   exchange::broadcast(communicator_, reasons, /*root=*/0);
-  fail("no checkpoint can be read: {}; try again, or delete the checkpoints to start anew", reasons);
+  fail("no checkpoint can be read: {}; try again, or pass --if-changed restart to start anew", reasons);
 }
 
 /// Collective. Returns whether rank 0 has found `damage`, and if so, adds a warning.

@@ -45,7 +45,7 @@ class Checkpoints {
   /// Collective. Loads the latest intact checkpoint into `state`.
   /// Returns its progress, including rows written after it, or step 0 if there is none.
   /// Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.
-  /// It also throws if there are checkpoints, but none can be read.
+  /// It also throws if there are checkpoints, but none can be read, unless the rule is to restart.
   Past read(const StateTable& state);
 
   /// Collective. Writes a checkpoint and keeps the last two. On failure, returns the reason and keeps the earlier ones.

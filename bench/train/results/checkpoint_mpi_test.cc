@@ -155,6 +155,7 @@ TEST_F(CheckpointTest, WarnsAboutDamageAndFallsBackToThePreviousCheckpoint) {
   wait();
   const std::string message = refusal([&] { checkpoints(world_).read(state.state); });
   EXPECT_NE(message.find("no checkpoint can be read: " + file(10)), std::string::npos) << message;
+  EXPECT_EQ(checkpoints(world_, kIdentity, IfChanged::restart).read(state.state).costs.step, 0);
 }
 
 TEST_F(CheckpointTest, ACheckpointWithoutAccessPreventsAFreshStart) {
