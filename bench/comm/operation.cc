@@ -98,9 +98,8 @@ class AllReduceOperation : public PeriodicOperation {
     const auto at = static_cast<std::size_t>(slot);
     sums_[at] = reduces_[at].combine(weights_, fixture_.sources(slot));
   }
-  int64_t touched_bytes() const override {
-    return fixture_.local_bytes() + fixture_.config.bytes;
-  }  // one result per rank
+  /// There is one result per rank.
+  int64_t touched_bytes() const override { return fixture_.local_bytes() + fixture_.config.bytes; }
 
  protected:
   Vectors reference(int64_t, const Vectors& x) override {

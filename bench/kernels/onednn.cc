@@ -24,9 +24,8 @@ struct Bound {
   std::vector<std::pair<int, int>> slots{};  // slot, array
 
   void bind(int argument, const memory::desc& desc, int array) { slots.emplace_back(plan.bind(argument, desc), array); }
-  void bind(int argument, const memory::desc& desc) {
-    bind(argument, desc, static_cast<int>(slots.size()));
-  }  // the next array
+  /// Binds the next array.
+  void bind(int argument, const memory::desc& desc) { bind(argument, desc, static_cast<int>(slots.size())); }
   void run(const Addresses& at) {
     for (const auto& [slot, array] : slots) plan.set(slot, at.at<void>(array));
     plan.execute("a benchmark");

@@ -111,9 +111,8 @@ struct Watchdog::Snapshot {
   std::optional<int64_t> tcp_bytes{};  ///< only sampled in a long wait or call
 
   bool is_waiting() const { return waits % 2 == 1; }
-  bool is_in_call() const {
-    return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test");
-  }  // MPI_Test never blocks
+  /// MPI_Test does not count, because it never blocks.
+  bool is_in_call() const { return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test"); }
   int64_t bytes() const {
     int64_t sum = 0;
     for (const PendingMessage& message : missing) sum += message.bytes;

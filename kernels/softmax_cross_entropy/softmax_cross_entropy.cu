@@ -29,8 +29,8 @@ __device__ float exponential(float difference) { return exp2f(difference * 1.442
 
 // log(sum) + largest - own. sum is in [1, classes] or NaN. The logarithm's relative or absolute error is within 2^-22.
 __device__ float loss_of(float sum, float largest, float own) {
-  return __log2f(sum) * 0.693147181f + (largest - own);
-}  // ln(2)
+  return __log2f(sum) * 0.693147181f + (largest - own);  // the factor is ln(2)
+}
 
 // The label's position in the row. An invalid label is never used as an index.
 struct Own {
@@ -108,9 +108,8 @@ struct Row<3> {
     for (int k = 0; k < kQuads; ++k)
       quad[k] = has(k) ? row[place(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
   }
-  __device__ int place(int k) const {
-    return k * kWarp + static_cast<int>(threadIdx.x);
-  }  // index of quad[k] in the row
+  /// Returns the index of quad[k] in the row.
+  __device__ int place(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }
   __device__ bool has(int k) const { return place(k) < quads; }
 
   __device__ float maximum() const {

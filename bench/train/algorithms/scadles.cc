@@ -143,9 +143,8 @@ class AdaptiveTopK {
   }
 
  private:
-  double* of(int worker) const {
-    return ctx_.state().template worker<double>(record_, worker).data();
-  }  // moving mean, steps cut
+  /// Returns the moving mean, followed by the number of steps that were cut.
+  double* of(int worker) const { return ctx_.state().template worker<double>(record_, worker).data(); }
 
   Context<T>& ctx_;
   double delta_;

@@ -17,9 +17,8 @@
 namespace skewbench::train {
 namespace {
 
-Initial uniform(int64_t inputs) {
-  return {Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))};
-}  // torch's default
+/// PyTorch's default.
+Initial uniform(int64_t inputs) { return {Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))}; }
 
 /// `depths` lists the convolutions per stage; the first stage has `width` channels.
 /// Biases start at 0 unless random_bias is set.
