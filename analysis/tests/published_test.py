@@ -180,7 +180,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("fedavg-fashion-mnist", 20),
         ("relaysum-figure2", 300 + 300 + 500),
         ("relaysum-table2", 156),
-        ("quagmire-norms", 96 + 1 + 1),
+        ("quagmire-norms", 96 + 4 + 1 + 1),
         ("quagmire-models", 192),
         ("scadles-figure6", 96),
         ("jobs/sweeps/accuracy_lost.toml", 1470),
