@@ -40,7 +40,13 @@ def cost(sweep: str, metric: str, **options: str) -> float:
 # --- SkewScout ---
 
 SKEWS = (20, 60, 100)
-NETWORKS = {"skewscout": "MLP", "skewscout_lenet": "GN-LeNet-5", "skewscout_cifar": "GN-LeNet-5, CIFAR-10"}
+FULL_SCALE = "skewscout_full"
+NETWORKS = {
+    FULL_SCALE: "GN-LeNet, CIFAR-10, full scale",
+    "skewscout": "MLP",
+    "skewscout_lenet": "GN-LeNet-5",
+    "skewscout_cifar": "GN-LeNet-5, CIFAR-10",
+}
 CONTROLLERS = {
     "the paper's controller, over Gaia": "skewscout:over=gaia,controller=climb,travel=20,probe=100,updates=mean",
     "ours, over Gaia": "skewscout:over=gaia,updates=mean",
@@ -58,6 +64,8 @@ class Saving(NamedTuple):
 def saving(sweep: str, algorithm: str, skew: int) -> Saving:
     """Compares a method with all-reduce at a skew in %."""
     own = {"algorithm": algorithm, "skew": f"label:{skew}"}
+    if sweep == FULL_SCALE and skew == 100:
+        own["skew"] = "label-mod"  # the authors' split
     rival = own | {"algorithm": ALL_REDUCE}
     factor = cost(sweep, "payload", **rival) / cost(sweep, "payload", **own)
     return Saving(factor, accuracy(sweep, **rival) - accuracy(sweep, **own))
