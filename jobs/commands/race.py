@@ -69,7 +69,7 @@ class Request:
 
 @dataclass
 class Plan:
-    """Who races on what."""
+    """The entries of a race, with its workloads and networks."""
 
     rules: Rules
     workloads: list[Workload]
