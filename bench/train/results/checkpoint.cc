@@ -19,7 +19,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr char kPartial[] = ".checkpoint.partial";  // written only by the owner of the result's lock
-constexpr char kFormat[] = "skewbench checkpoint 3\n";
+constexpr char kFormat[] = "skewbench checkpoint 4\n";
 
 /// The start of a summary, which is the same in every format.
 struct Provenance {

@@ -71,7 +71,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       task_(std::move(task)) {
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, communicator, placement_, settings_.speeds);
-  if (settings.timetable) start_timetable();
+  if (settings.timetable) meter_.clock.record_into(timetable_.emplace(settings.workers));
+  declare_timetable();
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   const int ranks_on_host =
@@ -113,16 +114,20 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
 }
 
 /// A checkpoint holds the timetable with worker 0: the number of steps, and then a word for each character.
+/// It has no words if the run records none. --timetable is not part of the case, so a resumed run may differ in it.
 template <class T>
-void Trainer<T>::start_timetable() {
-  meter_.clock.record_into(timetable_.emplace(settings_.workers));
+void Trainer<T>::declare_timetable() {
   const auto write = [this](int worker) {
-    std::vector<int64_t> words = {state_.global<int64_t>(steps_)[0]};
-    if (worker == 0) std::ranges::copy(timetable_->text(), std::back_inserter(words));
+    std::vector<int64_t> words;
+    if (worker != 0 || !timetable_) return words;
+    words.push_back(state_.global<int64_t>(steps_)[0]);
+    std::ranges::copy(timetable_->text(), std::back_inserter(words));
     return words;
   };
   const auto read = [this](int worker, std::span<const int64_t> words) {
-    if (worker != 0) return;
+    if (worker != 0 || !timetable_) return;
+    REQUIRE(!words.empty(),
+            "cannot resume: the run began without --timetable; omit it, or delete the run's checkpoints to start anew");
     std::istringstream text(std::string(words.begin() + 1, words.end()));
     *timetable_ = topology::Timetable(text);
     timetable_->set_steps(words[0]);

@@ -65,7 +65,7 @@ class Trainer {
   void exchange_setup_messages(const partitions::Dataset& dataset);
   int64_t samples_of_present_workers(int64_t step) const;
   void record_samples();
-  void start_timetable();
+  void declare_timetable();
   std::string warning_between_averages(int64_t steps) const;
   std::string warning_of_young_statistics();
   void set_clocks_of_returning_workers();

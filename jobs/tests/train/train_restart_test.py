@@ -281,3 +281,14 @@ class Restart(RunTest):
         self.ended(process, 42)
         self.assertIn("resuming after step", self.run_train(options, 1, self.out))
         self.assertEqual(read_run(self.out).timetable, read_run(self.result(1, *options.items())).timetable)
+
+    def test_a_run_may_resume_without_its_timetable(self):
+        self.stop(ON_REQUEST | {"timetable": ""}, ranks=1)
+        self.restart()
+        self.assertNotIn("timetable", read_run(self.out).environment)
+
+    def test_a_timetable_cannot_begin_after_a_restart(self):
+        self.stop()
+        output = self.ended(self.start(ON_REQUEST | {"timetable": ""}, 1, self.out), 1)
+        self.assertIn("the run began without --timetable", output)
+        self.restart()
