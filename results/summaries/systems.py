@@ -117,44 +117,72 @@ def draw_skewscout(path: Path) -> None:
 # --- Quantised data ---
 
 UPLOADS = {  # by codec
-    "none": "samples of 2 bits",
+    "none": "samples",
+    "qsgd": "QSGD",
     "sign": "signs",
     "top_k": "top-1 %",
     "top_k:share=0.001": "top-0.1 %",
     "top_k:share=0.0001": "top-0.01 %",
 }
-SIZES = {"logistic": 30_730, "mlp": 394_634, "vgg11_half": 2_310_186}  # parameters, for CIFAR-10
+
+
+class Model(NamedTuple):
+    """A network on CIFAR-10, and the sweep that has its runs."""
+
+    parameters: int
+    sweep: str
+
+
+MODELS = {
+    "logistic": Model(30_730, "data_quantization"),
+    "mlp": Model(394_634, "data_quantization"),
+    "vgg11_half": Model(2_310_186, "quantised_data"),
+    "resnet18": Model(11_173_962, "quantised_resnet"),
+}
+
+
+def has_run(model: str, codec: str) -> bool:
+    """Returns whether the model's sweep has this kind of message."""
+    runs = stored.runs(MODELS[model].sweep)
+    return any(run.config["model"] == model and run.config.get("codec") == codec for run in runs)
 
 
 def upload(model: str, codec: str, target: int) -> float:
     """Returns the median over the seeds of a worker's bytes until the accuracy is `target`. A miss is infinite."""
-    sweep = "quantised_data" if model == "vgg11_half" else "data_quantization"
-    return float(np.median(values(sweep, f"payload_up@{target}", model=model, codec=codec)))
+    return float(np.median(values(MODELS[model].sweep, f"payload_up@{target}", model=model, codec=codec)))
+
+
+def upload_text(model: str, codec: str, target: int) -> str:
+    """Returns upload() as a cell of the table."""
+    if not has_run(model, codec):
+        return "not run"
+    sent = upload(model, codec, target)
+    return "not reached" if math.isinf(sent) else layout.bytes_text(sent)
 
 
 def upload_table() -> layout.Block:
-    """Returns the numbers of the figure, and those at the claim's target."""
-    columns = [*((model, 30) for model in SIZES), ("vgg11_half", 35)]
+    """Returns the numbers of the figure, and those at the target of the claim on VGG."""
+    columns = [*((model, 30) for model in MODELS), ("vgg11_half", 35)]
     rows = []
     for codec, name in UPLOADS.items():
-        sent = [upload(model, codec, target) for model, target in columns]
-        rows.append([name, *("not reached" if math.isinf(each) else layout.bytes_text(each) for each in sent)])
+        rows.append([name, *(upload_text(model, codec, target) for model, target in columns)])
     header = ["message", *(f"{model} to {target} %" for model, target in columns)]
-    return layout.Block("A worker's upload until an accuracy on CIFAR-10, the median of five seeds", header, rows)
+    return layout.Block("A worker's upload until an accuracy on CIFAR-10, the median of the seeds", header, rows)
 
 
 def draw_upload(path: Path) -> None:
     """Draws the upload against the size of the model."""
     figure, (axis,), _ = figure_style.panels(1, "parameters (millions)", width=4.4, height=2.8)
-    millions = [size / 1e6 for size in SIZES.values()]
+    millions = {name: model.parameters / 1e6 for name, model in MODELS.items()}
     ends = []
     for (codec, name), look in zip(UPLOADS.items(), figure_style.distinct_looks(len(UPLOADS))):
         look |= {"linewidth": 3} if codec == "none" else {"linestyle": "--"}
-        megabytes = [upload(model, codec, 30) / 1e6 for model in SIZES]
-        axis.plot(millions, megabytes, **look)
+        models = [model for model in MODELS if has_run(model, codec)]
+        megabytes = [upload(model, codec, 30) / 1e6 for model in models]
+        axis.plot([millions[model] for model in models], megabytes, **look)
         ends.append(figure_style.LineEnd(megabytes[-1], name, look))
     axis.set(title="A worker's upload until 30 % on CIFAR-10", ylabel="MB", xscale="log", yscale="log")
-    axis.set_xticks(millions, [f"{size:.2g}\n{model}" for size, model in zip(millions, SIZES)])
+    axis.set_xticks(list(millions.values()), [f"{size:.2g}\n{model}" for model, size in millions.items()])
     figure_style.log_ticks(axis.yaxis)
     figure_style.name_lines(axis, ends)
     figure_style.save(figure, path)
