@@ -127,7 +127,8 @@ void Trainer<T>::declare_timetable() {
   const auto read = [this](int worker, std::span<const int64_t> words) {
     if (worker != 0 || !timetable_) return;
     REQUIRE(!words.empty(),
-            "cannot resume: the run began without --timetable; omit it, or delete the run's checkpoints to start anew");
+            "cannot resume: the checkpoint was written without --timetable; omit that option, or delete the run's "
+            "checkpoints to start anew");
     std::istringstream text(std::string(words.begin() + 1, words.end()));
     *timetable_ = topology::Timetable(text);
     timetable_->set_steps(words[0]);

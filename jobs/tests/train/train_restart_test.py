@@ -283,12 +283,14 @@ class Restart(RunTest):
         self.assertEqual(read_run(self.out).timetable, read_run(self.result(1, *options.items())).timetable)
 
     def test_a_run_may_resume_without_its_timetable(self):
-        self.stop(ON_REQUEST | {"timetable": ""}, ranks=1)
-        self.restart()
+        options = ON_REQUEST | {"epochs": "750"}  # one rank must not finish before the signal arrives
+        self.stop(options | {"timetable": ""}, ranks=1)
+        self.want, _ = contents(self.result(1, *options.items()))
+        self.restart(options)
         self.assertNotIn("timetable", read_run(self.out).environment)
 
     def test_a_timetable_cannot_begin_after_a_restart(self):
         self.stop()
         output = self.ended(self.start(ON_REQUEST | {"timetable": ""}, 1, self.out), 1)
-        self.assertIn("the run began without --timetable", output)
+        self.assertIn("the checkpoint was written without --timetable", output)
         self.restart()
