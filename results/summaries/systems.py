@@ -142,9 +142,12 @@ MODELS = {
 
 
 def has_run(model: str, codec: str) -> bool:
-    """Returns whether the model's sweep has this kind of message."""
-    runs = stored.runs(MODELS[model].sweep)
-    return any(run.config["model"] == model and run.config.get("codec") == codec for run in runs)
+    """Returns whether the model's sweep has this kind of message. Raises Error if it lacks the model."""
+    sweep = MODELS[model].sweep
+    codecs = {run.config["codec"] for run in stored.runs(sweep) if run.config["model"] == model}
+    if not codecs:
+        raise Error(f"results/stored/{sweep}.csv has no run of {model}")
+    return codec in codecs
 
 
 def upload(model: str, codec: str, target: int) -> float:
