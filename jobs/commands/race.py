@@ -113,7 +113,7 @@ def command(**options: Any) -> None:
     \b
         skewbench race                        the board, from stored runs
         skewbench race --network links.csv    who wins on my links
-        skewbench race --algorithm mine.py    my entry beside the others
+        skewbench race --algorithm mine.py    my entry, on the whole board
 
     A run is trained once, and timed on a simulated clock. `regions:100x` is a network with messages 100 times as large.
     Whatever is not stored is trained, after an estimate of the time. results/summaries/race.md has the rules.
