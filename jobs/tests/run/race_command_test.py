@@ -84,7 +84,7 @@ def test_the_reference_reaches_the_target_after_a_quarter_to_a_half_of_the_budge
     assert [workload.target.is_met_by(score) for score in scores] == [False, True]
 
 
-@pytest.mark.parametrize("name", ["mlp16", "mlp64", "lenet5"])
+@pytest.mark.parametrize("name", RULES.workloads)
 def test_each_stored_timetable_gives_the_clock_of_its_run(name):
     """The runs have the driver's default links, which are those of `ethernet`."""
     workload = RULES.workloads[name]
