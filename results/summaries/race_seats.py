@@ -16,7 +16,7 @@ from skewbench.analysis.sweeps.race_rules import Rules
 from skewbench.jobs.graphs import programs
 from skewbench.jobs.run import race
 
-SHIFTS = 16  # as many as `regions` has sites
+SHIFTS = 16  # as many as `regions` has sites; a workload of 8 workers takes each seating twice
 LEADERS = 3
 
 
@@ -57,10 +57,10 @@ def main() -> None:
     rows = []
     for entry in leaders:
         scores = [report.score(entry.name, each) for each in boards]
-        cells = [scores[0], statistics.geometric_mean(scores), min(scores[1:]), max(scores[1:])]
+        cells = [scores[0], min(scores[1:]), max(scores[1:]), statistics.geometric_mean(scores)]
         rows.append([entry.name, *(f"{cell:.2f}" for cell in cells)])
-    header = ["entry", "on the board", f"mean of all {SHIFTS}", "lowest other", "highest other"]
-    layout.show(layout.Block(f"Scores with {SHIFTS} seatings of the workers", header, rows), format="markdown")
+    header = ["entry", "on the board", "moved: lowest", "moved: highest", f"geometric mean of all {SHIFTS}"]
+    layout.show(layout.Block("Scores with the workers on other sites", header, rows), format="markdown")
 
 
 if __name__ == "__main__":
