@@ -34,7 +34,7 @@ def seconds_to_averaged_model(runs: list[tuple[Run, int]], network: str, workers
         links.write_bytes(_links(network, workers).encode(errors="surrogateescape"))
         seconds = _replay(in_order, links, workers, route)
         if on_tour:
-            _reorder_along_a_tour(links, workers)
+            reseat(links, by_delay.tour(by_delay.delays(str(links), workers, TOUR_BYTES)))
             seconds |= _replay(on_tour, links, workers, route)
     return [seconds[run.name, step] for run, step in runs]
 
@@ -49,8 +49,8 @@ def _links(network: str, workers: int) -> str:
     return re.sub(r"(?<=,)([\d.e+]+)B/s", lambda bandwidth: f"{float(bandwidth[1]) / factor}B/s", links)
 
 
-def _reorder_along_a_tour(links: Path, workers: int) -> None:
-    order = by_delay.tour(by_delay.delays(str(links), workers, TOUR_BYTES))
+def reseat(links: Path, order: list[int]) -> None:
+    """Rewrites a file from `topology --links`, so that worker k has the site that worker order[k] had."""
     # A site is called NAME/WORKER.
     links.write_bytes(re.sub(rb"/(\d+),", lambda site: b"/%d," % order.index(int(site[1])), links.read_bytes()))
 

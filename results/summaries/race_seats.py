@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import statistics
 import tempfile
 from pathlib import Path
@@ -14,7 +13,7 @@ from skewbench.analysis.report import race as report
 from skewbench.analysis.sweeps import race_rules
 from skewbench.analysis.sweeps.race_rules import Rules
 from skewbench.jobs.graphs import programs
-from skewbench.jobs.run import race
+from skewbench.jobs.run import race, replay
 
 SHIFTS = 16  # as many as `regions` has sites; a workload of 8 workers takes each seating twice
 LEADERS = 3
@@ -26,10 +25,9 @@ def shifted(network: str, workers: int, shift: int, folder: Path) -> str:
     An ending of `network` such as ":100x" is kept.
     """
     name, colon, factor = network.partition(":")
-    links = programs.output("topology", "--network", name, "--workers", workers, "--links")
     path = folder / f"{name}.csv"
-    # A site is called NAME/WORKER.
-    path.write_text(re.sub(r"/(\d+),", lambda site: f"/{(int(site[1]) - shift) % workers},", links))
+    path.write_text(programs.output("topology", "--network", name, "--workers", workers, "--links"))
+    replay.reseat(path, [(worker + shift) % workers for worker in range(workers)])
     return f"{path}{colon}{factor}"
 
 
