@@ -12,7 +12,8 @@ from skewbench import Error, paths
 TIMEOUT = 300  # seconds; the driver resolves thousands of cases in one
 # Lines of the log (bench/train/results/progress.cc). The driver prints a row after it has written it to the result.
 EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +\d+:")
-PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step)")  # a row, or the step that a long silence has reached
+# A row, or the step that a long silence has reached.
+PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
 
 
 @dataclass

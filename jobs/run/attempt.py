@@ -35,6 +35,7 @@ class Attempt:
         self.has_resumed = False
         self.has_trained = False
         self.fraction_done = 0.0
+        self.fraction_resumed = 0.0  # the work of earlier attempts
         self._started = time.monotonic()
         self._log = open(log, "ab", buffering=0)
 
@@ -116,12 +117,20 @@ class Attempt:
                 self.has_resumed |= line.startswith("resuming after step")
                 progress = driver.PROGRESS_LINE.match(line)
                 if progress:
-                    self.has_trained = True
-                    self.fraction_done = int(progress["percent"]) / 100
+                    self._note_progress(progress)
                 if line.startswith("train: "):
                     self.driver_error = self.driver_error or line  # later ones say where the other ranks were
                 elif re.search(r"\w", line):
                     self.latest_line = line
+
+    def _note_progress(self, progress: re.Match[str]) -> None:
+        if progress["step"]:
+            self.fraction_done = int(progress["step"]) / int(progress["steps"])
+        else:
+            self.fraction_done = max(self.fraction_done, int(progress["percent"]) / 100)  # it is rounded down
+        if self.has_resumed and not self.has_trained:
+            self.fraction_resumed = self.fraction_done
+        self.has_trained = True
 
 
 def save_checkpoints(attempts: list[Attempt]) -> None:

@@ -105,6 +105,7 @@ class Runner:
         self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to settings.jobs - 1
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
+        self._cases_resumed = 0.0  # the work that the ended jobs found in their checkpoints
         self._began = 0.0
         self._last_line = 0.0
         self._driver_copy: Path | None = None
@@ -146,6 +147,7 @@ class Runner:
         launch.catch_signals(self._note_signal)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         self._last_line = self._began
+        self._cases_resumed = 0.0
         with Bars() as bars:
             try:
                 self._work(bars)
@@ -252,6 +254,7 @@ class Runner:
         task, attempt = job.task, job.attempt
         was_killed = not attempt.has_exited()
         attempt.end()
+        self._cases_resumed += attempt.fraction_resumed
         outcome = sweep_cases.find_case(task.folder, task.case)
         code = attempt.process.returncode
         if outcome.complete or outcome.state in ("RUNNING", "UNREADABLE"):  # possibly a concurrent runner's work
@@ -304,12 +307,14 @@ class Runner:
         bars = []
         for job in self._jobs.values():
             bars.append((job.attempt.fraction_done, f"{duration(job.attempt.seconds):>11}  {job.task.case.label}"))
-        done = (len(self._outcomes) + sum(fraction for fraction, _ in bars)) / self._total()
+        done = len(self._outcomes) + sum(fraction for fraction, _ in bars)
+        resumed = self._cases_resumed + sum(job.attempt.fraction_resumed for job in self._jobs.values())
         elapsed = time.monotonic() - self._began
         text = f"{duration(elapsed):>11}  {len(self._outcomes)} of {self._total()} cases"
-        if done > 0:
-            text += f", about {duration(elapsed * (1 - done) / done)} left"
-        return [*bars, (done, text)]
+        if done > resumed:
+            seconds_per_case = elapsed / (done - resumed)
+            text += f", about {duration(seconds_per_case * (self._total() - done))} left"
+        return [*bars, (done / self._total(), text)]
 
 
 def tally(states: list[str]) -> str:

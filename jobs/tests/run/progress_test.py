@@ -14,26 +14,31 @@ from skewbench.jobs.run.attempt import Attempt
 ROW = " 33%       1.00       85.3       83.9       85.9       0.12  95.2 MB      0:12"
 
 
-def fraction_after(command, folder):
+def attempt_of(command, folder):
     attempt = Attempt(command, folder / "case.log", launch.environment())
     assert attempt.process.wait(TIMEOUT) == 0
     attempt.end()
     attempt.close_log("exit 0")
-    return attempt.fraction_done
+    return attempt
 
 
 @pytest.mark.parametrize(
     ("log", "fraction"),
-    [("50% of the samples", 0), (f"{ROW}\na warning", 0.33), (f"{ROW}\n 40%  (step 4 of 10)", 0.4)],
-    ids=["text", "row", "step"],
+    [
+        ("50% of the samples", 0),
+        (f"{ROW}\na warning", 0.33),
+        (f"{ROW}\n 40%  (step 405 of 1000)", 0.405),
+        (f" 33%  (step 335 of 1000)\n{ROW}", 0.335),
+    ],
+    ids=["text", "row", "step", "rounded row"],
 )
 def test_a_case_is_as_far_as_its_last_line_of_progress(tmp_path, log, fraction):
-    assert fraction_after(["echo", log], tmp_path) == fraction
+    assert attempt_of(["echo", log], tmp_path).fraction_done == fraction
 
 
 def test_the_log_of_the_real_driver_fills_the_bar(tmp_path):
     options = "--dataset quadratics --workers 2 --epochs 2 --out".split()
-    assert fraction_after([str(paths.program("train")), *options, f"{tmp_path}/"], tmp_path) == 1
+    assert attempt_of([str(paths.program("train")), *options, f"{tmp_path}/"], tmp_path).fraction_done == 1
 
 
 @pytest.fixture
@@ -41,7 +46,8 @@ def show_at(monkeypatch):
     """Shows, at a given second, four cases: one is done, one is half done, and two wait."""
     busy = runner.Runner(runner.Settings())
     busy._outcomes = [Mock()]
-    busy._jobs = {0: runner.RunningTask(Mock(case=Mock(label="iid")), Mock(fraction_done=0.5, seconds=7), 0)}
+    attempt = Mock(fraction_done=0.5, fraction_resumed=0, seconds=7)
+    busy._jobs = {0: runner.RunningTask(Mock(case=Mock(label="iid")), attempt, 0)}
     busy._waiting = [Mock(), Mock()]
 
     def show(second, bars):
@@ -60,6 +66,27 @@ def test_a_silent_log_gets_a_line_of_progress_ever_more_rarely(show_at, capsys):
         "after 12 s: 1 of 4 cases, about 20 s left",
         "after 5 min 00 s: 1 of 4 cases, about 8 min 20 s left",
     ]
+
+
+def test_work_from_checkpoints_does_not_shorten_the_time_left(tmp_path, monkeypatch):
+    def job(*lines):
+        attempt = attempt_of(["echo", "\n".join(lines)], tmp_path)
+        return runner.RunningTask(runner.Task(Mock(label="iid"), tmp_path), attempt, 0)
+
+    def text():
+        return busy._progress()[-1][1].strip()
+
+    monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: 10))
+    monkeypatch.setattr(runner.sweep_cases, "find_case", lambda *_: Mock(state="PASSED", finished=False))
+    busy = runner.Runner(runner.Settings())
+    start = ("resuming after step 750", " 75%  (step 750 of 1000)")
+    busy._jobs = {0: job(*start)}
+    assert text() == "10 s  0 of 1 cases"
+    busy._jobs = {0: job(*start, " 80%  (step 800 of 1000)")}
+    assert text() == "10 s  0 of 1 cases, about 40 s left"
+    busy._collect(job(*start))
+    busy._jobs = {0: job(" 25%  (step 250 of 1000)")}
+    assert text() == "10 s  1 of 2 cases, about 15 s left"
 
 
 def test_the_bars_are_filled_to_their_fractions(show_at, monkeypatch, capsys):
