@@ -16,7 +16,6 @@ import os
 import re
 import statistics
 import subprocess
-import time
 from pathlib import Path
 from typing import NamedTuple
 
@@ -128,16 +127,14 @@ class Folder:
         """Estimates the time that {stem: state} still needs, from the latest results. None before the first."""
         complete = [stem for stem, state in states.items() if state == "COMPLETE"]
         ends = sorted(((self.folder / f"{stem}.h5").stat().st_mtime, stem) for stem in complete)
-        spans = [(self._started(stem), end) for end, stem in ends[-20:]]
-        durations = [end - start for start, end in spans if start]
-        if not durations:
+        durations = [self._duration(stem, end) for end, stem in ends[-20:]]
+        known = [seconds for seconds in durations if seconds > 0]
+        if not known:
             return None
-        typical = statistics.median(durations)
-        now = time.time()
-        running = [stem for stem, state in states.items() if state == "RUNNING"]
-        done = sum(min(now - (self._started(stem) or now), typical) for stem in running)
-        ahead = sum(state not in ("COMPLETE", "FAILED") for state in states.values())
-        return (typical * ahead - done) / max(1, len(running))
+        unfinished = [stem for stem, state in states.items() if state not in ("COMPLETE", "FAILED")]
+        cases_left = sum(1 - self._fraction_done(stem) for stem in unfinished)
+        running = sum(state == "RUNNING" for state in states.values())
+        return statistics.median(known) * cases_left / max(1, running)
 
     @functools.cached_property
     def _stems_by_id(self) -> dict[str, list[tuple[int, str]]]:
@@ -164,7 +161,7 @@ class Folder:
             return Status("FAILED", f"exit code 0, but no result file; {see_log}")
         if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
             reason = driver.failure_reason(output) or f"exit code {mark['exit']}"
-            return Status("FAILED", f"{reason}; {see_log}")
+            return Status("FAILED", f"{driver.with_sweep_options(reason)}; {see_log}")
         has_left_queue = mark["job"] and self.knows_jobs
         if mark["pid"] and not has_left_queue:
             running = self.folder / f"{stem}.running.txt"
@@ -191,6 +188,26 @@ class Folder:
             else:
                 pending.append(line)
         return last, output
+
+    def _duration(self, stem: str, end: float) -> float:
+        """Returns the seconds that a case took, which ended at the Unix time `end`. It is 0 if there is no log.
+
+        The latest start misses the work before a restart, and the driver's clock misses the launch. The longer counts.
+        """
+        started = self._started(stem) or end
+        row = self._last_match(stem, driver.EVALUATION_ROW)
+        return max(end - started, driver.seconds_so_far(row) if row else 0)
+
+    def _fraction_done(self, stem: str) -> float:
+        progress = self._last_match(stem, driver.PROGRESS_LINE)
+        return driver.fraction_done(progress) if progress else 0.0
+
+    def _last_match(self, stem: str, pattern: re.Pattern[str]) -> re.Match[str] | None:
+        for line in reversed(self._log(stem)):
+            found = pattern.match(line.lstrip())
+            if found:
+                return found
+        return None
 
     def _started(self, stem: str) -> float | None:
         """Returns the Unix time of a case's latest start, or None if it is not logged."""

@@ -11,7 +11,7 @@ from skewbench import Error, paths
 
 TIMEOUT = 300  # seconds; the driver resolves thousands of cases in one
 # Lines of the log (bench/train/results/progress.cc). The driver prints a row after it has written it to the result.
-EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +\d+:")
+EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<minutes>\d+):(?P<seconds>\d+)")
 # A row, or the step that a long silence has reached.
 PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
 
@@ -76,6 +76,18 @@ def unwrapped(log: str) -> str:
     return log.replace("\\\n", "").replace("\n    ", " ")
 
 
+def fraction_done(progress: re.Match[str]) -> float:
+    """Returns how far a match of PROGRESS_LINE says the run is, from 0 to 1. A row rounds down to whole percent."""
+    if progress["step"]:
+        return int(progress["step"]) / int(progress["steps"])
+    return int(progress["percent"]) / 100
+
+
+def seconds_so_far(row: re.Match[str]) -> int:
+    """Returns the time in a match of EVALUATION_ROW. It includes the time before a restart."""
+    return 3600 * int(row["hours"] or 0) + 60 * int(row["minutes"]) + int(row["seconds"])
+
+
 def failure_reason(lines: list[str]) -> str:
     """Picks the reason for a failure from a program's output: the driver's first message, else the last text."""
     for line in lines:
@@ -85,6 +97,12 @@ def failure_reason(lines: list[str]) -> str:
         if any(character.isalnum() for character in line):
             return line
     return ""
+
+
+def with_sweep_options(message: str) -> str:
+    """Rewrites the driver's advice for a sweep or a race, which take the driver's options through --set."""
+    message = message.replace("--if-changed ", "--set if-changed=")
+    return re.sub(r"\b(with|as) --data\b", r"\1 --set data=FOLDER", message)
 
 
 def _parse(answer: str) -> Resolved | Error:

@@ -54,7 +54,7 @@ def _split_file(options: dict) -> Path:
         if not path.exists():
             published_splits.write(path, name, dataset, workers, seed, options.get("data"))
     except (Error, ValueError, OSError) as error:
-        raise Error(f"split:{name} cannot be made: {error}") from None
+        raise Error(driver.with_sweep_options(f"split:{name} cannot be made: {error}")) from None
     return path
 
 

@@ -89,9 +89,7 @@ class Attempt:
         if code == 0:
             return "exit code 0, but no result file"
         if self.driver_error:
-            # The driver's advice names its own options, which a sweep takes through --set.
-            error = self.driver_error.replace("--if-changed ", "--set if-changed=")
-            return re.sub(r"with --data\b", "with --set data=FOLDER", error)
+            return driver.with_sweep_options(self.driver_error)
         how = f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
         return f"{how}: {self.latest_line}".rstrip(": ")
 
@@ -124,10 +122,7 @@ class Attempt:
                     self.latest_line = line
 
     def _note_progress(self, progress: re.Match[str]) -> None:
-        if progress["step"]:
-            self.fraction_done = int(progress["step"]) / int(progress["steps"])
-        else:
-            self.fraction_done = max(self.fraction_done, int(progress["percent"]) / 100)  # it is rounded down
+        self.fraction_done = max(self.fraction_done, driver.fraction_done(progress))
         if self.has_resumed and not self.has_trained:
             self.fraction_resumed = self.fraction_done
         self.has_trained = True

@@ -196,7 +196,8 @@ def _train_briefly(case: Case, steps: int) -> Run:
             launch.output(paths.program("train"), *driver.arguments(options), env=environment, cwd=paths.WORK)
         except Error as error:
             printed = str(error).partition("` failed: ")[2]
-            raise Error(driver.failure_reason(printed.splitlines()) or str(error)) from None
+            reason = driver.failure_reason(printed.splitlines()) or str(error)
+            raise Error(driver.with_sweep_options(reason)) from None
         return read_run(result)
 
 

@@ -91,3 +91,48 @@ def test_ten_thousand_results_are_classified_by_name(tmp_path):
         (tmp_path / f"case{number}.h5").touch()
     now = case_state.Folder(tmp_path)
     assert {now.state(f"case{number}") for number in range(10000)} == {("COMPLETE", "")}
+
+
+def row(percent, clock):
+    return f"{percent:3}%       1.00       85.3       83.9       85.9       0.12  95.2 MB {clock:>9}"
+
+
+@pytest.fixture
+def seconds_left(tmp_path):
+    """Estimates a sweep with one result, whose latest attempt took 100 s, and with cases of {state: log}."""
+
+    def estimate(log_of_result, **others):
+        end = liveness.unix_time(LONG_AGO) + 100
+        os.utime(write_file(tmp_path / "COMPLETE.h5", ""), (end, end))
+        logs = {"COMPLETE": log_of_result} | others
+        for state, lines in logs.items():
+            write_file(tmp_path / f"{state}.log", "\n".join(lines))
+        return case_state.Folder(tmp_path).seconds_left({state: state for state in logs})
+
+    return estimate
+
+
+@pytest.mark.parametrize(
+    ("log", "seconds"),
+    [
+        ([], None),
+        ([start(), row(100, "1:30")], 100),
+        ([start(), row(50, "5:00"), start(), row(100, "10:01")], 601),
+        ([start(), row(50, "1:00:00"), start(), row(100, "2:00:03")], 7203),
+    ],
+    ids=["no log", "at once", "resumed", "hours"],
+)
+def test_a_waiting_case_takes_as_long_as_all_the_work_in_a_result(seconds_left, log, seconds):
+    assert seconds_left(log, MISSING=[]) == seconds
+
+
+def test_work_that_is_done_is_not_left(seconds_left):
+    running = [row(10, "0:10"), " 25% (step 255 of 1000, 1:15 left)"]
+    left = seconds_left([start()], RUNNING=running, INTERRUPTED=[row(90, "1:30")], FAILED=[])
+    assert left == pytest.approx(74.5 + 10)
+
+
+@pytest.mark.parametrize("advice", ["specify its folder with", "pass its folder as"])
+def test_the_advice_of_a_failed_job_names_options_of_the_sweep(state_of_log, advice):
+    status = state_of_log(start(), f"train: a.gz is missing: {advice} --data", mark("exit 1"))
+    assert f"{advice} --set data=FOLDER; log: " in status.reason

@@ -81,6 +81,11 @@ def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_pa
     assert "with --set data=FOLDER" in " ".join((result.stdout + result.stderr).split())
 
 
+def test_advice_on_the_missing_data_of_a_published_split_does_so_too(cli, tmp_path):
+    result = cli("paper", "run", "relaysum-table2", "--set", "device=cpu", "--set", f"data={tmp_path}", code=1)
+    assert "with --set data=FOLDER" in " ".join(result.stderr.split())
+
+
 def test_a_table_for_gpus_says_how_to_go_on_without_one(cli):
     advice = cli("paper", "run", "relaysum-table2", code=1, CUDA_VISIBLE_DEVICES="").stderr
     assert "--smoke" in advice and "--set device=cpu" in advice

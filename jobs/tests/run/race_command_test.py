@@ -190,3 +190,8 @@ def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
     path.write_text("\n".join(["from,to,latency,bandwidth", *sorted(rows)]))
     printed = programs.output("topology", "--network", path, "--workers", 12, "--links")
     assert all(f"\n{name}/{worker},*," in printed for worker, name in enumerate(names))
+
+
+def test_advice_on_missing_data_names_an_option_that_the_race_has(cli, tmp_path):
+    refused = cli("race", "--skew=iid", "--only=all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
+    assert "with --set data=FOLDER" in " ".join(refused.stderr.split())
