@@ -131,10 +131,22 @@ class Folder:
         known = [seconds for seconds in durations if seconds > 0]
         if not known:
             return None
-        unfinished = [stem for stem, state in states.items() if state not in ("COMPLETE", "FAILED")]
-        cases_left = sum(1 - self._fraction_done(stem) for stem in unfinished)
-        running = sum(state == "RUNNING" for state in states.values())
-        return statistics.median(known) * cases_left / max(1, running)
+        running = [stem for stem, state in states.items() if state == "RUNNING"]
+        waiting = [stem for stem, state in states.items() if state in ("QUEUED", "INTERRUPTED", "MISSING")]
+        work_done = sum(map(self._fraction_done, running)) + sum(map(self.fraction_saved, waiting))
+        cases_left = len(running) + len(waiting) - work_done
+        return statistics.median(known) * cases_left / max(1, len(running))
+
+    def fraction_saved(self, stem: str) -> float:
+        """Estimates from its log where a case would resume, from 0 to 1. Without a checkpoint it starts over."""
+        if stem not in self._stems_with_checkpoint:
+            return 0.0
+        return self._fraction_done(stem)
+
+    @functools.cached_property
+    def _stems_with_checkpoint(self) -> set[str]:
+        files = map(file_names.FILE.fullmatch, self.names)
+        return {file["stem"] for file in files if file and file["kind"].endswith("checkpoint")}
 
     @functools.cached_property
     def _stems_by_id(self) -> dict[str, list[tuple[int, str]]]:

@@ -19,7 +19,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from skewbench import Error, paths
@@ -57,6 +57,7 @@ class Task:
     timeout: float | None = None
     then: Callable[[Task, Outcome], list[Task] | None] | None = None
     again: bool = False  # an outdated result is replaced, whatever the settings say
+    fraction_saved: float = field(default=0.0, init=False)  # the work in its checkpoint
 
     def file(self, suffix: str) -> Path:
         """Returns the path of one of the case's files."""
@@ -145,6 +146,7 @@ class Runner:
         if self.settings.store and tasks and not self._driver_copy:
             self._driver_copy = copy_driver()
         launch.catch_signals(self._note_signal)
+        _note_checkpoints(tasks)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         self._last_line = self._began
         self._cases_resumed = 0.0
@@ -313,13 +315,24 @@ class Runner:
         text = f"{duration(elapsed):>11}  {len(self._outcomes)} of {self._total()} cases"
         if done > resumed:
             seconds_per_case = elapsed / (done - resumed)
-            text += f", about {duration(seconds_per_case * (self._total() - done))} left"
+            starting = [job.task for job in self._jobs.values() if not job.attempt.has_trained]
+            saved = sum(task.fraction_saved for task in starting + self._waiting)
+            cases_left = self._total() - done - saved
+            text += f", about {duration(seconds_per_case * cases_left)} left"
         return [*bars, (done / self._total(), text)]
 
 
 def tally(states: list[str]) -> str:
     """Counts states, as in "2 FAILED, 12 PASSED"."""
     return ", ".join(f"{count} {state}" for state, count in sorted(Counter(states).items()))
+
+
+def _note_checkpoints(tasks: list[Task]) -> None:
+    """Sets each task's `fraction_saved`. Its case takes the name of the files that it already has."""
+    snapshots = {folder: case_state.Folder(folder) for folder in {task.folder for task in tasks}}
+    for task in tasks:
+        now = snapshots[task.folder]
+        task.fraction_saved = now.fraction_saved(now.find(task.case))
 
 
 def _without_run(task: Task, state: str, reason: str = "") -> Outcome:

@@ -126,10 +126,21 @@ def test_a_waiting_case_takes_as_long_as_all_the_work_in_a_result(seconds_left, 
     assert seconds_left(log, MISSING=[]) == seconds
 
 
-def test_work_that_is_done_is_not_left(seconds_left):
+def test_work_that_is_done_is_not_left(seconds_left, tmp_path):
+    write_file(tmp_path / "INTERRUPTED.step-900.checkpoint", "")
     running = [row(10, "0:10"), " 25% (step 255 of 1000, 1:15 left)"]
     left = seconds_left([start()], RUNNING=running, INTERRUPTED=[row(90, "1:30")], FAILED=[])
     assert left == pytest.approx(74.5 + 10)
+
+
+def test_running_cases_share_the_work_of_the_queue(tmp_path, seconds_left):
+    assert seconds_left([start()], QUEUED=[]) == 100
+    states = {"COMPLETE": "COMPLETE", "first": "RUNNING", "second": "RUNNING", "third": "QUEUED"}
+    assert case_state.Folder(tmp_path).seconds_left(states) == 150
+
+
+def test_a_case_without_a_checkpoint_starts_over(seconds_left):
+    assert seconds_left([start()], INTERRUPTED=[row(90, "1:30")]) == 100
 
 
 @pytest.mark.parametrize("advice", ["specify its folder with", "pass its folder as"])

@@ -8,6 +8,7 @@ import pytest
 
 from skewbench import paths
 from skewbench.analysis.tests.fixture import TIMEOUT
+from skewbench.jobs.cases.case import Case
 from skewbench.jobs.run import launch, progress, runner
 from skewbench.jobs.run.attempt import Attempt
 
@@ -48,7 +49,7 @@ def show_at(monkeypatch):
     busy._outcomes = [Mock()]
     attempt = Mock(fraction_done=0.5, fraction_resumed=0, seconds=7)
     busy._jobs = {0: runner.RunningTask(Mock(case=Mock(label="iid")), attempt, 0)}
-    busy._waiting = [Mock(), Mock()]
+    busy._waiting = [Mock(fraction_saved=0), Mock(fraction_saved=0)]
 
     def show(second, bars):
         monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: second))
@@ -87,6 +88,28 @@ def test_work_from_checkpoints_does_not_shorten_the_time_left(tmp_path, monkeypa
     busy._collect(job(*start))
     busy._jobs = {0: job(" 25%  (step 250 of 1000)")}
     assert text() == "10 s  1 of 2 cases, about 15 s left"
+
+
+@pytest.mark.parametrize(("has_checkpoint", "left"), [(True, "15 s"), (False, "30 s")])
+def test_a_case_that_has_not_begun_needs_only_the_time_after_its_checkpoint(
+    tmp_path, monkeypatch, has_checkpoint, left
+):
+    task = runner.Task(Case("ring/iid/d_psgd/seed1", {}), tmp_path)
+    (tmp_path / f"earlier_words-{task.case.id}.log").write_text(" 75%  (step 750 of 1000)")
+    if has_checkpoint:
+        (tmp_path / f"earlier_words-{task.case.id}.step-750.checkpoint").touch()
+    busy = runner.Runner(runner.Settings())
+    monkeypatch.setattr(runner.launch, "catch_signals", Mock())
+    monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: 0))
+    monkeypatch.setattr(busy, "_work", Mock())
+    busy.run([task])
+    runner.time.monotonic = lambda: 10
+    busy._jobs = {0: runner.RunningTask(Mock(), Mock(fraction_done=0.5, fraction_resumed=0, seconds=10), 0)}
+    assert busy._progress()[-1][1].endswith(f"about {left} left")
+
+    starting = Mock(has_trained=False, fraction_done=0, fraction_resumed=0, seconds=0)
+    busy._jobs[1] = runner.RunningTask(busy._waiting.pop(), starting, 0)
+    assert busy._progress()[-1][1].endswith(f"about {left} left")
 
 
 def test_the_bars_are_filled_to_their_fractions(show_at, monkeypatch, capsys):
