@@ -58,6 +58,10 @@ class Case:
         return ".py@" in self.text
 
     @property
+    def saves_checkpoints(self) -> bool:
+        return not self.options.get("trajectory")
+
+    @property
     def search_folders(self) -> dict[str, list[str]]:
         """Where its run will look for the user's modules."""
         return user_sources.search_folders(self.options, paths.WORK)

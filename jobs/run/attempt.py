@@ -20,8 +20,6 @@ from skewbench.jobs.cases import driver
 from skewbench.jobs.run import launch
 from skewbench.paths import WORK
 
-GRACE = 20.0  # seconds for a last checkpoint
-
 
 class Attempt:
     """A launcher in a session of its own. Its output goes to `log`, between marks that case_state.py reads.
@@ -126,13 +124,3 @@ class Attempt:
         if self.has_resumed and not self.has_trained:
             self.fraction_resumed = self.fraction_done
         self.has_trained = True
-
-
-def save_checkpoints(attempts: list[Attempt]) -> None:
-    """Asks the attempts to write a checkpoint and exit, and waits until they have or GRACE is over."""
-    for attempt in attempts:
-        if not attempt.has_exited():
-            launch.request_checkpoint(attempt.process)
-    deadline = time.monotonic() + GRACE
-    while time.monotonic() < deadline and not all(attempt.has_exited() for attempt in attempts):
-        time.sleep(0.05)

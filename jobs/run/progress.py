@@ -7,6 +7,7 @@ import os
 import shlex
 import sys
 import textwrap
+from typing import TextIO
 
 from skewbench.paths import relative
 
@@ -25,13 +26,14 @@ def duration(seconds: float) -> str:
     return f"{seconds} s"
 
 
-def say(text: str) -> None:
+def say(text: str, stream: TextIO | None = None) -> None:
     """Prints a line, wrapped between words. A full disk or a closed pipe does not stop the runner."""
+    stream = stream or sys.stdout
     lines = textwrap.wrap(relative(text), WIDTH, subsequent_indent="  ", break_on_hyphens=False, break_long_words=False)
     try:
-        print("\n".join(lines), flush=True)
+        print("\n".join(lines), file=stream, flush=True)
     except OSError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
 def advise(purpose: str, arguments: list[str]) -> None:

@@ -28,12 +28,14 @@ from skewbench.jobs import repository
 from skewbench.jobs.cases import case_state, sweep_cases
 from skewbench.jobs.cases.case import Case
 from skewbench.jobs.run import launch
-from skewbench.jobs.run.attempt import Attempt, save_checkpoints
+from skewbench.jobs.run.attempt import Attempt
 from skewbench.jobs.run.progress import Bars, duration, say
 
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE = 60  # seconds after which a log names a case that is still running
 SILENCE = 10  # seconds without a line after which a log gets the progress
+GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
+QUIET_WAIT = 5  # seconds after which the runner says that it waits for checkpoints
 
 
 @dataclass
@@ -87,6 +89,8 @@ class RunningTask:
 
     def save_cost(self) -> None:
         """Writes the processor time so far beside the log. A resumed run adds that of the attempts before it."""
+        if self.attempt.process.returncode is not None:
+            return  # the launcher was reaped, and its times are gone
         seconds = self.attempt.core_seconds()
         if self.attempt.has_resumed:
             seconds += self.earlier_core_seconds
@@ -103,6 +107,7 @@ class Runner:
         self.settings = settings
         self.signal = 0
         self.failures = 0
+        self._has_seen_ctrl_c = False
         self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to settings.jobs - 1
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
@@ -150,15 +155,17 @@ class Runner:
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         self._last_line = self._began
         self._cases_resumed = 0.0
-        with Bars() as bars:
-            try:
+        try:
+            with Bars() as bars:
                 self._work(bars)
-            finally:
-                self._stop_jobs()
+        finally:
+            self._stop_jobs()
         return self._outcomes
 
     def _note_signal(self, number: int, _frame: object) -> None:
         self.signal = number
+        if number == signal.SIGINT:
+            self._has_seen_ctrl_c = True
 
     def _may_replace(self, name: str) -> bool:
         return self.settings.again is not None and re.search(self.settings.again, name) is not None
@@ -196,7 +203,7 @@ class Runner:
         next_check = 0.0
         while (self._waiting or self._jobs) and not self.is_stopped:
             for slot, job in list(self._jobs.items()):
-                if job.attempt.has_exited() or self._has_timed_out(job):
+                if self._is_over(job):
                     self._save_costs()
                     self._collect(self._jobs.pop(slot))
             while self._waiting and self._has_room_for(self._waiting[0]) and not self.is_stopped:
@@ -214,15 +221,41 @@ class Runner:
 
     def _stop_jobs(self) -> None:
         self._save_costs()
-        save_checkpoints([job.attempt for job in self._jobs.values()])
+        saving = [job for job in self._jobs.values() if job.task.case.saves_checkpoints]
+        for job in saving:
+            if not job.attempt.has_exited():
+                launch.request_checkpoint(job.attempt.process)
+        self._wait_for_checkpoints(saving)
+        self._save_costs()
         while self._jobs:
             self._collect(self._jobs.popitem()[1])
+
+    def _wait_for_checkpoints(self, jobs: list[RunningTask]) -> None:
+        """Waits until the jobs are over, but not beyond GRACE or a Ctrl-C that follows the notice.
+
+        An earlier Ctrl-C does not count, because a wrapper such as `timeout` may pass on the first one twice.
+        """
+        began = time.monotonic()
+        is_announced = False
+        while not all(map(self._is_over, jobs)):
+            waited = time.monotonic() - began
+            if waited > GRACE or (is_announced and self._has_seen_ctrl_c):
+                break
+            if waited > QUIET_WAIT and not is_announced:
+                is_announced = True
+                self._has_seen_ctrl_c = False
+                # Not to stdout: the first Ctrl-C has also ended a `tee` that reads it.
+                say(f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them", sys.stderr)
+            time.sleep(0.05)
+        for job in jobs:
+            if not job.attempt.has_exited():
+                say(f"stopping without a last checkpoint: {job.task.case.label}", sys.stderr)
 
     def _timeout(self, task: Task) -> float:
         return self.settings.timeout or task.timeout or math.inf
 
-    def _has_timed_out(self, job: RunningTask) -> bool:
-        return job.attempt.seconds > self._timeout(job.task)
+    def _is_over(self, job: RunningTask) -> bool:
+        return job.attempt.has_exited() or job.attempt.seconds > self._timeout(job.task)
 
     def _has_room_for(self, task: Task) -> bool:
         """A timed case runs alone. So does a case that two tasks need: the second then finds the result."""
