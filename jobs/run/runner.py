@@ -246,7 +246,8 @@ class Runner:
                 self._has_seen_ctrl_c = False
                 # Not to stdout: the first Ctrl-C has also ended a `tee` that reads it.
                 say(f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them", sys.stderr)
-            time.sleep(0.05)
+            self._save_costs()
+            time.sleep(0.2)
         for job in jobs:
             if not job.attempt.has_exited():
                 say(f"stopping without a last checkpoint: {job.task.case.label}", sys.stderr)

@@ -38,7 +38,7 @@ def task(tmp_path):
 def stop(task, monkeypatch, capsys):
     """Returns a function that presses Ctrl-C at second 0, and sends further `signals` at the seconds of their keys."""
 
-    def seconds_and_messages(saves_after=math.inf, signals=None, **settings):
+    def seconds_and_messages(saves_after=math.inf, signals=None, killed_after=None, **settings):
         attempt = SlowAttempt(saves_after)
         busy = runner.Runner(runner.Settings(**settings))
         busy._jobs = {0: runner.RunningTask(task, attempt, earlier_core_seconds=0)}
@@ -46,6 +46,8 @@ def stop(task, monkeypatch, capsys):
         def pass_a_second(_):
             attempt.seconds += 1
             assert attempt.seconds < 1000, "the runner waits for ever"
+            if attempt.seconds == killed_after:
+                raise SystemExit
             if signals and attempt.seconds in signals:
                 busy._note_signal(signals[attempt.seconds], None)
 
@@ -86,4 +88,10 @@ def test_a_case_that_records_its_trajectory_is_not_waited_for(stop, task):
 
 def test_the_wait_counts_as_processor_time(stop, task):
     stop(saves_after=90, store=True)
+    assert task.core_seconds() == 90
+
+
+def test_a_runner_that_is_killed_while_it_waits_has_saved_that_time(stop, task):
+    with pytest.raises(SystemExit):
+        stop(killed_after=91, store=True)
     assert task.core_seconds() == 90
