@@ -6,6 +6,7 @@
 
 #include "kernels/base/names.h"
 #include "kernels/base/random.h"
+#include "partitions/partition.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -14,18 +15,22 @@ uint8_t to_byte(double value) { return static_cast<uint8_t>(std::clamp(std::roun
 
 }  // namespace
 
-FeatureSkew::FeatureSkew(const std::string& skew, int workers, uint64_t seed) : workers_(workers), seed_(seed) {
+FeatureSkew::FeatureSkew(const std::string& skew, int workers, uint64_t seed, const std::string& order) : seed_(seed) {
   const auto [name, argument, has_argument] = split_argument(skew);
   if (name == "noise") noise_ = parse_number(argument, "SIGMA of skew 'noise'");
   if (name == "rotation") degrees_ = parse_number(argument, "DEGREES of skew 'rotation'");
+  if (any()) shards_ = shard_order(order, workers, seed);
 }
 
 void FeatureSkew::apply(const SampleShape& shape, int worker, int64_t sample, std::byte* image) {
-  const double part = static_cast<double>(worker) / std::max(workers_ - 1, 1);
+  if (!any()) return;
+  const int64_t shard = shards_[static_cast<std::size_t>(worker)];
+  const int64_t last = std::max<int64_t>(std::ssize(shards_) - 1, 1);
+  const double part = static_cast<double>(shard) / static_cast<double>(last);
   auto* values = reinterpret_cast<uint8_t*>(image);
   if (degrees_ * part != 0) rotate(shape, degrees_ * part, values);
   if (noise_ * part == 0) return;
-  Random random(seed_, static_cast<uint32_t>(worker), static_cast<uint32_t>(sample), Purpose::feature_noise);
+  Random random(seed_, static_cast<uint32_t>(shard), static_cast<uint32_t>(sample), Purpose::feature_noise);
   for (int64_t i = 0; i < shape.bytes(); ++i) values[i] = to_byte(values[i] + 255 * noise_ * part * random.normal());
 }
 

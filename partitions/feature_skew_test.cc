@@ -4,6 +4,8 @@
 
 #include <cmath>
 
+#include "partitions/partition.h"
+
 namespace skewbench::partitions::feature_skew_test {
 
 using Image = std::vector<uint8_t>;
@@ -42,6 +44,18 @@ TEST(Noise, StandardDeviationGrowsWithTheWorker) {
     EXPECT_EQ(noisy, changed(skew, worker, grey, {100, 100, 3})) << "the same in every pass";
     EXPECT_NE(noisy, changed(skew, worker, grey, {100, 100, 3}, 6));
     EXPECT_NE(noisy, changed(FeatureSkew("noise:0.1", 5, 2), worker, grey, {100, 100, 3}));
+  }
+}
+
+TEST(RandomOrder, MovesEachDistortionWithItsShard) {
+  const Image image = {10, 20, 30, 40, 50, 60, 70, 80, 90};
+  const std::vector<int64_t> shards = shard_order("random", 8, 1);
+  ASSERT_NE(shards, shard_order("sequential", 8, 1));
+  for (const char* skew : {"rotation:270", "noise:0.2"}) {
+    for (int worker = 0; worker < 8; ++worker) {
+      EXPECT_EQ(changed(FeatureSkew(skew, 8, 1, "random"), worker, image, {3, 3, 1}),
+                changed(FeatureSkew(skew, 8, 1), static_cast<int>(shards[worker]), image, {3, 3, 1}));
+    }
   }
 }
 

@@ -211,6 +211,20 @@ Partition make_partition(const std::string& spec, std::span<const int32_t> label
   return partition;
 }
 
+std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t seed) {
+  if (name == "random") return permutation(workers, partition_random(seed, 0, Draw::shard_order));
+  if (name != "sequential") fail_unknown("shard order", name, {"sequential", "random"});
+  std::vector<int64_t> order(static_cast<std::size_t>(workers));
+  std::iota(order.begin(), order.end(), 0);
+  return order;
+}
+
+Partition assign_shards(Partition shards, std::span<const int64_t> order) {
+  Partition assigned;
+  for (const int64_t shard : order) assigned.push_back(std::move(shards[static_cast<std::size_t>(shard)]));
+  return assigned;
+}
+
 void check_partition_spec(const std::string& spec) {
   const NameWithArgument parts = split_argument(spec);
   parse_argument(find_partitioner(parts.name), parts);

@@ -29,6 +29,13 @@ struct Dataset;
 Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
                          uint64_t seed, const std::string& dataset = "", const Dataset* samples = nullptr);
 
+/// Returns the shard of each worker for a value of --shard-order. "sequential" gives shard w to worker w, and "random"
+/// is a uniform permutation that depends only on `workers` and `seed`. Throws for other values.
+std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t seed);
+
+/// Returns the partition in which worker w holds shards[order[w]]. `order` must be a permutation of the shards.
+Partition assign_shards(Partition shards, std::span<const int64_t> order);
+
 /// Throws like make_partition() for an unknown or malformed spec, without needing the data.
 void check_partition_spec(const std::string& spec);
 

@@ -25,7 +25,7 @@ using namespace skewbench;
 using namespace skewbench::partitions;
 
 struct Options {
-  std::string dataset = "fashion_mnist", data, skew = "iid", out, figure;
+  std::string dataset = "fashion_mnist", data, skew = "iid", shard_order = "sequential", out, figure;
   int workers = 16;
   bool has_default_workers = true;
   uint64_t seed = 1;
@@ -38,6 +38,7 @@ void describe(CLI::App& app, Options& options) {
   app.add_option("--dataset", options.dataset, "Dataset to partition (see --list)")->capture_default_str();
   app.add_option("--data", options.data, "Folder of the dataset and of file: arguments");
   app.add_option("--skew", options.skew, "Partitioner (see --list)")->capture_default_str();
+  app.add_option("--shard-order", options.shard_order, "sequential | random, as in `train`")->capture_default_str();
   app.add_option("--workers", options.workers, "Number of workers")->capture_default_str();
   app.add_option("--seed", options.seed, "Seed for the partition and for synthetic data")
       ->capture_default_str()
@@ -86,7 +87,7 @@ void run(const Options& options) {
       name_by_content(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
   const auto [skew_name, skew] =
       name_by_content(one_spelling(as_listed(options.skew, list_partitioners())), options.data);
-  REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
+  REQUIRE(options.out.empty() || !FeatureSkew(skew, 1, options.seed).any(),
           "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
   REQUIRE(options.holdout >= 0, "--holdout must be at least 0, not {}", options.holdout);
   Dataset dataset = load_dataset(located, options.data, options.seed);
@@ -97,8 +98,11 @@ void run(const Options& options) {
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
   file.partition =
       make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name, &dataset);
+  const std::string order = in_lower_case(options.shard_order);
+  file.partition = assign_shards(std::move(file.partition), shard_order(order, workers, options.seed));
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);
-  const std::string title = fmt::format("{}, {} over {} workers, seed {}", data_name, skew_name, workers, options.seed);
+  std::string title = fmt::format("{}, {} over {} workers, seed {}", data_name, skew_name, workers, options.seed);
+  if (order == "random") title += ", random shard order";
   if (options.counts)
     print_counts(file.histogram);
   else

@@ -11,7 +11,7 @@
 namespace skewbench::partitions {
 
 /// Random streams, used as `step` in Random(seed, worker, step, partition). Changing these values changes every result.
-enum class Draw : uint32_t { order = 0, proportions = 1, signs = 2, centres = 3, test_order = 4 };
+enum class Draw : uint32_t { order = 0, proportions = 1, signs = 2, centres = 3, test_order = 4, shard_order = 5 };
 
 inline Random partition_random(uint64_t seed, int64_t worker, Draw draw) {
   return {seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(draw), Purpose::partition};

@@ -66,7 +66,7 @@ std::size_t name_length(const std::string& typed) {
 
 std::string one_spelling(std::string_view text) {
   // 0..1 is a range, not "0." and ".1".
-  if (text.starts_with("file:") || text.find("..") != text.npos) return std::string(text);
+  if (text.find("file:") != text.npos || text.find("..") != text.npos) return std::string(text);
   const char *at = text.data(), *const end = at + text.size();
   std::string spelled;
   while (at != end) {

@@ -65,7 +65,7 @@ def _edges(run: Run) -> list[list[int]]:
     """Returns rows of phase, lane, sender and receiver."""
     if run.file_edges is not None:
         return run.file_edges.tolist()
-    if run.config["topology"].startswith("file:"):
+    if "file:" in run.config["topology"]:
         raise Error("only a complete result file keeps the links of a graph from a file")
     command = [str(paths.program("topology")), run.config["topology"], run.config["workers"], "--edges"]
     done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="replace")

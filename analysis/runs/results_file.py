@@ -443,7 +443,7 @@ def _make_run(path: Path, state: str, attributes: dict[str, str], datasets) -> R
         raise ValueError("its epochs are not increasing")
     if HISTOGRAM in datasets:
         run.class_histogram = _checked(HISTOGRAM, datasets[HISTOGRAM], int, [*shapes["workers"], None])
-    if EDGES in datasets and run.config["topology"].startswith("file:"):
+    if EDGES in datasets and "file:" in run.config["topology"]:
         run.file_edges = _checked(EDGES, datasets[EDGES], int, [None, 4])
     if BY_CLASS in datasets:
         run.accuracy_by_class = column(BY_CLASS, float, "classes")

@@ -17,7 +17,7 @@ from skewbench.analysis.sweeps.toml_file import read_toml
 HEADER = """# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.
 # A rate holds for the options in its key, with the `case`, the `trials` and the driver's `defaults` above it.
 """
-FILE_IN_OPTION = re.compile(r"file:(.+)|(.+\.csv)$|(.+?\.py)(?=:|$)")
+FILE_IN_OPTION = re.compile(r"(?:spanning_tree:)?file:(.+)|(.+\.csv)$|(.+?\.py)(?=:|$)")
 
 
 class Rate(NamedTuple):
@@ -76,7 +76,8 @@ def option_text(value: object) -> str:
         return text
     file = found[1] or found[2] or found[3]
     checksum = user_sources.checksum(str(paths.find(file)))
-    return text.replace(file, f"{os.path.basename(file)}@{checksum}", 1)
+    before = found[0].removesuffix(file)
+    return f"{before}{os.path.basename(file)}@{checksum}{text[found.end() :]}"
 
 
 def differences(then: dict[str, str], now: dict[str, str]) -> dict[str, str]:

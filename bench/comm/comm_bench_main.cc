@@ -55,7 +55,7 @@ void add_options(CLI::App& app, CommandLine& line) {
   };
   axis("--topologies", line.axes.topologies,
        "Topologies, as in `skewbench list topologies`;\nappend @RULE for other mixing weights")
-      ->transform([](const std::string& name) { return as_listed(name, topology::list_topologies()); });
+      ->transform([](const std::string& name) { return topology::listed_name(name); });
   axis("--workers", line.axes.workers, "Worker counts");
   axis("--ranks", line.axes.ranks, "Rank counts, up to the number started");
   axis("--sizes", line.axes.sizes,

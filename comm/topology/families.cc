@@ -100,4 +100,23 @@ std::vector<Circulant> exponential_one_peer(int workers) {
   return phases;
 }
 
+Graph shortest_path_tree(const Graph& graph, int root) {
+  // A breadth-first search over ascending neighbours visits workers in the lexicographic order of their first shortest
+  // paths. Its search tree is therefore the required tree.
+  std::vector<Edge> pairs;
+  std::vector<int> queue = {root};
+  std::vector<bool> found(static_cast<size_t>(graph.workers()), false);
+  found[root] = true;
+  for (size_t head = 0; head < queue.size(); ++head) {
+    const int parent = queue[head];
+    for (const int child : graph.out(parent)) {
+      if (found[child]) continue;
+      found[child] = true;
+      pairs.push_back({parent, child});
+      queue.push_back(child);
+    }
+  }
+  return undirected(graph.workers(), pairs);
+}
+
 }  // namespace skewbench::topology

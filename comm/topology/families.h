@@ -50,8 +50,11 @@ std::string with_explicit_seed(const std::string& name);
 Graph social_network(int workers);
 inline constexpr int kSocialNetworkWorkers = 32;
 
-/// A shortest-path tree of the social network. Ties go to the lexicographically first path (relaysgd topologies.py,
-/// SocialNetworkTreeTopology). An empty `root` means 0.
+/// The shortest paths from `root` in a connected undirected graph. Ties go to the lexicographically first path
+/// (relaysgd topologies.py, SocialNetworkTreeTopology).
+Graph shortest_path_tree(const Graph& graph, int root);
+
+/// The shortest_path_tree() of the social network. An empty `root` means 0.
 Graph social_network_tree(int workers, const std::string& root);
 
 struct EdgeList {

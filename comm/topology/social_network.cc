@@ -50,23 +50,7 @@ Graph social_network_tree(int workers, const std::string& root) {
   const int64_t start = root.empty() ? 0 : parse_integer(root, "the root of social_network_tree");
   REQUIRE(start >= 0 && start < workers, "the root of social_network_tree must be in 0..{}, not {}", workers - 1,
           start);
-
-  // A breadth-first search over ascending neighbours visits workers in the lexicographic order of their first shortest
-  // paths. Its search tree is therefore the required tree.
-  std::vector<Edge> pairs;
-  std::vector<int> queue = {static_cast<int>(start)};
-  std::vector<bool> found(static_cast<size_t>(workers), false);
-  found[start] = true;
-  for (size_t head = 0; head < queue.size(); ++head) {
-    const int parent = queue[head];
-    for (const int child : graph.out(parent)) {
-      if (found[child]) continue;
-      found[child] = true;
-      pairs.push_back({parent, child});
-      queue.push_back(child);
-    }
-  }
-  return undirected(workers, pairs);
+  return shortest_path_tree(graph, static_cast<int>(start));
 }
 
 }  // namespace skewbench::topology

@@ -29,6 +29,8 @@ Graphs double_binary_trees(int workers, const std::string& order) {
   return {binary_tree(workers, false), binary_tree(workers, true)};
 }
 
+Graphs spanning_tree(int workers, const std::string& name);
+
 // To add a topology: a function in families.h and a line here.
 const Family kFamilies[] = {
     {"ring", "", "Each worker is linked to the next and the previous", 1,
@@ -57,6 +59,7 @@ const Family kFamilies[] = {
      [](int n, const std::string&) { return Graphs{social_network(n)}; }},
     {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
      [](int n, const std::string& root) { return Graphs{social_network_tree(n, root)}; }},
+    {"spanning_tree", ":GRAPH", "Shortest paths from worker 0 in an undirected graph", 1, spanning_tree},
     {"none", "", "No links, for the algorithm no_communication", 1,
      [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
     {"file", ":PATH", "Edge list: 'i j' per line; may be directed, weighted", 1, nullptr},  // outline() reads it
@@ -92,6 +95,17 @@ Graph listed(const MixingMatrix& matrix) {
     for (const int from : matrix.rows[static_cast<size_t>(to)].worker)
       if (from != to) edges.push_back({from, to});
   return Graph(workers, std::move(edges));
+}
+
+Graphs spanning_tree(int workers, const std::string& name) {
+  const Outline whole = outline(name, workers);
+  REQUIRE(whole.graphs.size() == 1, "spanning_tree needs a single graph, but {} consists of {}", name,
+          whole.graphs.size());
+  const Graph graph = std::visit([](const auto& each) { return listed(each); }, whole.graphs.front());
+  if (graph.is_complete()) return {star(workers)};  // without listing all pairs
+  REQUIRE(graph.is_symmetric(), "spanning_tree needs an undirected graph, but {} is directed", name);
+  REQUIRE(graph.is_connected(), "spanning_tree needs a connected graph, which {} is not", name);
+  return {shortest_path_tree(graph, 0)};
 }
 
 }  // namespace
@@ -141,8 +155,19 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
   return topology;
 }
 
+NestedName split_spanning_tree(const std::string& name) {
+  const std::string prefix = "spanning_tree:";
+  if (!name.starts_with(prefix)) return {"", name};
+  return {prefix, split_spanning_tree(name.substr(prefix.size())).graph};  // a tree is its own spanning tree
+}
+
+std::string listed_name(const std::string& typed) {
+  const auto [prefix, graph] = split_spanning_tree(as_listed(typed, list_topologies()));
+  return prefix + as_listed(graph, list_topologies());
+}
+
 std::optional<int> fixed_size(const std::string& name) {
-  const NameWithArgument typed = split_argument(name);
+  const NameWithArgument typed = split_argument(split_spanning_tree(name).graph);
   if (typed.name == "social_network" || typed.name == "social_network_tree") return kSocialNetworkWorkers;
   if (typed.name == "file") return workers_in_edge_list(typed.argument);
   return {};

@@ -113,6 +113,16 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
 /// Throws if that file cannot be read.
 std::optional<int> fixed_size(const std::string& name);
 
+/// The name of a topology, which is `prefix + graph`.
+struct NestedName {
+  std::string prefix;  ///< "spanning_tree:" or empty
+  std::string graph;   ///< such as "torus" or "file:edges.txt"
+};
+NestedName split_spanning_tree(const std::string& name);
+
+/// Spells a name as list_topologies() does: "Spanning-Tree:Torus" -> "spanning_tree:torus". Paths are unchanged.
+std::string listed_name(const std::string& typed);
+
 /// Lists the topologies with their descriptions; an argument is shown as in "file:PATH".
 std::vector<Named> list_topologies();
 

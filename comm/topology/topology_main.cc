@@ -155,7 +155,7 @@ int main(int argc, char** argv) {
   app.get_option("--replay")->excludes("--edges");
   CLI11_PARSE(app, argc, argv);
   try {
-    name = as_listed(name, list_topologies());
+    name = listed_name(name);
     options.weights = as_listed(options.weights, list_weights());
     options.network = as_listed(options.network, list_networks());
     const std::optional<int> size = fixed_size(name);

@@ -295,6 +295,30 @@ TEST(Topology, SocialNetworkTreesFollowTheFirstShortestPaths) {
   EXPECT_EQ(graph_of("social_network_tree", 32).edges(), graph_of("social_network_tree:0", 32).edges());
 }
 
+TEST(Topology, SpanningTreesUseOnlyLinksOfTheirGraph) {
+  for (int n = 1; n <= 40; ++n) {
+    for (const std::string& name : names_for(n)) {
+      const Topology whole = make_topology(name, n);
+      if (whole.graphs.size() > 1 || !whole.graph(0).is_symmetric()) continue;
+      const Graph tree = graph_of("spanning_tree:" + name, n);
+      EXPECT_TRUE(tree.is_tree()) << name << " " << n;
+      EXPECT_TRUE(std::ranges::includes(whole.graph(0).edges(), tree.edges())) << name << " " << n;
+      EXPECT_LE(*tree.diameter(), 2 * *whole.graph(0).diameter()) << name << " " << n;
+    }
+  }
+  EXPECT_EQ(graph_of("spanning_tree:social_network", 32).edges(), graph_of("social_network_tree", 32).edges());
+  EXPECT_TRUE(graph_of("spanning_tree:complete", kMostWorkers).is_tree());
+  EXPECT_EQ(fixed_size("spanning_tree:social_network"), 32);
+  EXPECT_EQ(listed_name("Spanning-Tree:Social-Network"), "spanning_tree:social_network");
+}
+
+TEST(Topology, SpanningTreesNeedOneConnectedUndirectedGraph) {
+  EXPECT_REJECTED(make_topology("spanning_tree", 8), "spanning_tree:GRAPH");
+  EXPECT_REJECTED(make_topology("spanning_tree:exponential", 8), "exponential is directed");
+  EXPECT_REJECTED(make_topology("spanning_tree:none", 8), "needs a connected graph");
+  EXPECT_REJECTED(make_topology("spanning_tree:base", 8), "base consists of 3");
+}
+
 TEST(Topology, RejectsBadNames) {
   EXPECT_REJECTED(make_topology("rnig", 4), "unknown topology 'rnig'; did you mean 'ring'?");
   EXPECT_REJECTED(make_topology("", 4), "unknown topology ''");

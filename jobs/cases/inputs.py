@@ -29,9 +29,9 @@ def driver_options(stated: dict) -> dict:
         if str(options.get(name)).endswith(".csv"):
             options[name] = "file:" + options[name].removeprefix("file:")
     for name in DATA_FILES:
-        kind, _, file = str(options.get(name)).partition(":")
-        if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(file):  # cases start in WORK
-            options[name] = f"file:{os.path.abspath(file)}"
+        prefix, _, file = str(options.get(name)).partition("file:")  # the prefix may be spanning_tree:
+        if Path.cwd() != paths.WORK and os.path.isfile(file):  # cases start in WORK
+            options[name] = f"{prefix}file:{os.path.abspath(file)}"
     for name in PYTHON_FILES:
         is_example = str(options.get(name)).startswith(EXAMPLES)
         if is_example and Path.cwd() != paths.ROOT:

@@ -114,7 +114,8 @@ def tour(directed: bool, out: Path, workers: int, network: str, model: str, comp
 
 @command.command("stl-fw")
 @click.option("--degree", type=click.IntRange(min=1), required=True, metavar="K", help="Most senders of a worker.")
-@click.option("--skew", required=True, help="This and the next four name the split, as in `skewbench train`.")
+@click.option("--skew", required=True, help="This and the next five name the split, as in `skewbench train`.")
+@click.option("--shard-order", metavar="ORDER")
 @click.option("--dataset")
 @click.option("--data", metavar="FOLDER")
 @click.option("--seed", metavar="N")
@@ -127,7 +128,8 @@ def for_split(
 
     It suits one split, so another seed needs another graph. --network only times it.
     """
-    split = {name: value for name, value in split.items() if value is not None} | {"workers": workers}
+    split = {name.replace("_", "-"): value for name, value in split.items() if value is not None}
+    split["workers"] = workers
     with Waiting("Fitting the graph to the split"):
         text = edge_list.of_weights(stl_fw.mixing_matrix(stl_fw.class_counts(split), degree))
     write(text, {"algorithm": "d_psgd", **split}, out, workers, network, model, compute)

@@ -16,7 +16,8 @@ import numpy as np
 from skewbench import Error
 from skewbench.jobs.graphs import programs
 
-SPLIT_OPTIONS = ("dataset", "data", "skew", "workers", "seed", "holdout")  # the options of `train` that decide a split
+# The options of `train` that decide a split.
+SPLIT_OPTIONS = ("dataset", "data", "skew", "shard-order", "workers", "seed", "holdout")
 LAMBDA = 0.1  # the weight of the distance from the complete graph
 TIE_BREAK = 1e-9  # far above rounding, and below the costs that a single sample makes
 

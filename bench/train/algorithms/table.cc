@@ -123,9 +123,11 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
             "it needs links, and the topology none is for no_communication");
     entry.runs_on(topology);
   } catch (const Error& error) {
-    const bool has_named_tree = entry.runs_on == trees && topology.name == "social_network";
+    const topology::Graph& graph = topology.graph(0);
+    const bool suggests_tree = entry.runs_on == trees && topology.graphs.size() == 1 && graph.is_symmetric() &&
+                               !graph.is_complete() && graph.is_connected();
     fail("{}: {}; try --topology {}", entry.name, error.what(),
-         has_named_tree ? "social_network_tree" : entry.own_topology);
+         suggests_tree ? "spanning_tree:" + topology.name : std::string(entry.own_topology));
   }
   if (!entry.eigenvalues_above) return "";
   const double bound = entry.eigenvalues_above(algorithm.parameters);

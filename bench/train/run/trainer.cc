@@ -86,7 +86,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(
         dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
-        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
+        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed,
+                                settings.options.text("shard-order")));
     ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
     if (!settings.initial_model.empty() && !settings.task)
       ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());

@@ -35,6 +35,7 @@ void check_names(const Options& options) {
   check_named("dataset", options.text("dataset"), list_all_datasets());
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   partitions::check_partition_spec(options.text("skew"));
+  one_of(options, "shard-order", {"sequential", "random"});
   one_of(options, "optimizer", {"sgd", "adam", "adamw"});
   one_of(options, "momentum-kind", {"nesterov", "heavy_ball"});
   one_of(options, "device", {"host", "cuda", "cpu", "gpu"});  // the last two are only for the message
@@ -183,6 +184,8 @@ void check_without_images(const Settings& settings, const AlgorithmEntry& algori
 
 void check_quadratics(const Settings& settings) {
   const Options& options = settings.options;
+  REQUIRE(options.is_default("shard-order"), "quadratics are not split into shards, so omit --shard-order {}",
+          options.text("shard-order"));
   REQUIRE(options.is_default("batch"), "each worker of quadratics has one function, so omit --batch {}",
           options.text("batch"));
   REQUIRE(options.is_default("eval-samples") || options.integer("eval-samples") >= settings.workers,

@@ -40,6 +40,14 @@ struct Wishes {
   std::string path(const char* name) const { return partitions::path_of_file(options.text(name), data); }
   /// Returns an option's value, with the whole path if it names a file.
   std::string located(const char* name) const { return is_file(name) ? "file:" + path(name) : options.text(name); }
+  /// Returns --topology without "spanning_tree:".
+  std::string whole_graph() const { return topology::split_spanning_tree(options.text("topology")).graph; }
+  /// Returns --topology, with the whole path if its graph is a file.
+  std::string located_topology() const {
+    const auto [prefix, graph] = topology::split_spanning_tree(options.text("topology"));
+    if (!graph.starts_with("file:")) return prefix + graph;
+    return prefix + "file:" + partitions::path_of_file(graph, data);
+  }
 };
 
 std::string option_text(const Options& options, const char* name) {
@@ -123,7 +131,7 @@ Fit fit_model(const Wishes& wishes) {
 
 topology::Topology graph_of(const Wishes& wishes, int64_t workers) {
   const auto size = static_cast<int>(std::clamp<int64_t>(workers, 1, topology::kMostWorkers));
-  return topology::make_topology(wishes.located("topology"), size);
+  return topology::make_topology(wishes.located_topology(), size);
 }
 
 Fit fitting_count(int64_t count, const std::string& reason) { return {{std::to_string(count), reason}}; }
@@ -144,7 +152,7 @@ bool links_fit(const Options& options, int64_t workers) {
 /// Returns the number of workers, if an option gives it. A square number of values for links counts as a matrix.
 Fit exact_workers(const Wishes& wishes) {
   const Options& options = wishes.options;
-  if (const auto workers = topology::fixed_size(wishes.located("topology")))
+  if (const auto workers = topology::fixed_size(wishes.located_topology()))
     return fitting_count(*workers, "the size of the graph");
   if (wishes.is_file("skew"))
     return fitting_count(std::ssize(partitions::read_partition_file(wishes.path("skew")).partition),
@@ -215,7 +223,7 @@ Fit more_workers(const Wishes& wishes) {
     workers = least;
     reason = "enough for " + option_text(options, option);
   };
-  const int64_t degree = number_behind("random_regular:", options.text("topology"));
+  const int64_t degree = number_behind("random_regular:", wishes.whole_graph());
   if (degree >= workers) need(2 * degree, "topology");  // degree + 1 would give the complete graph
   need(number_behind("hub:", options.text("mean-route")) + 1, "mean-route");
   need(busy_workers(options), "algorithm");
@@ -228,7 +236,7 @@ Fit more_workers(const Wishes& wishes) {
 
 Fit fewer_workers(const Wishes& wishes) {
   const Options& options = wishes.options;
-  if (number_behind("random_regular:", options.text("topology")) == 1) return fitting_count(2, "the size of the graph");
+  if (number_behind("random_regular:", wishes.whole_graph()) == 1) return fitting_count(2, "the size of the graph");
   int64_t workers = options.integer("workers");
   std::string reason;
   const auto allow = [&](int64_t most, const char* what) {

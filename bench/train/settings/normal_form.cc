@@ -26,8 +26,6 @@ void pair_dataset_and_model(Options& options) {
 void replace_synonyms(Options& options) {
   if (options.text("device") == "cuda" && options.text("kernels") == "hand") options.set("kernels", "auto");
   if (options.text("exchange") == "neighbors") options.set("exchange", "neighbours");
-  if (options.text("topology") == "base:2") options.set("topology", "base");
-  options.set("topology", topology::with_explicit_seed(options.text("topology")));
   if (options.text("norm") == "group:2") options.set("norm", "group");
 }
 
@@ -45,12 +43,22 @@ std::optional<PythonFile> locate_python_file(const char* option, Options& option
 
 void name_files_by_content(NormalForm& form, const std::string& data, bool is_only_named) {
   form.task = locate_python_file("model", form.options, data, is_only_named);
-  for (const char* name : {"dataset", "topology", "skew", "init", "network", "absence"}) {
+  for (const char* name : {"dataset", "skew", "init", "network", "absence"}) {
     const partitions::NamedValue value = partitions::name_by_content(form.options.text(name), data, is_only_named);
     form.options.set(name, value.name);
     form.located[name] = value.located;
   }
   form.algorithm_file = locate_python_file("algorithm", form.options, data, is_only_named);
+}
+
+/// Gives the graph its canonical name, also within spanning_tree:GRAPH. A file is named by its content.
+void name_topology(NormalForm& form, const std::string& data, bool is_only_named) {
+  auto [prefix, graph] = topology::split_spanning_tree(form.options.text("topology"));
+  if (graph == "base:2") graph = "base";
+  REQUIRE(prefix.empty() || !graph.empty(), "spanning_tree needs a graph, as in spanning_tree:torus");
+  const auto [name, located] = partitions::name_by_content(topology::with_explicit_seed(graph), data, is_only_named);
+  form.options.set("topology", prefix + name);
+  form.located["topology"] = located.empty() ? "" : prefix + located;
 }
 
 /// Sorts the parameters of the dataset, and omits those that have their default.
@@ -101,6 +109,7 @@ NormalForm normal_form_of(Options options, const std::string& data, bool is_only
   spell_dataset(form.options);
   replace_synonyms(form.options);
   name_files_by_content(form, data, is_only_named);
+  name_topology(form, data, is_only_named);
   spell_algorithm_and_codec(form.options);
   drop_options_without_effect(form.options);
   substitute_for_ring(form);

@@ -15,6 +15,9 @@ const std::vector<OptionGroup>& case_options() {
       {"Data and model",
        {{"dataset", "fashion_mnist", "Image dataset, quadratics or pca.", kCommon},
         {"skew", "iid", "Split of the training set among the workers.", kCommon},
+        {"shard-order", "sequential",
+         "Which worker gets which shard of the split: sequential | random (drawn from the seed). With --skew label, "
+         "sequential gives consecutive workers the same classes, which slows gossip on a sparse graph."},
         {"model", "lenet", "Network. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
@@ -139,7 +142,6 @@ std::vector<Named> names_for(const std::string& option) {
   if (option == "network") return topology::list_networks();
   if (option == "norm") return names_in(norm_table());
   if (option == "skew") return partitions::list_partitioners();
-  if (option == "topology") return topology::list_topologies();
   if (option == "weights") return topology::list_weights();
   return {};
 }
@@ -149,6 +151,7 @@ std::string spelling_of(const std::string& option, const std::string& value) {
   if (option == "model" || option == "algorithm")
     if (const auto file = parse_python_file(value)) return file->text();
   if (option == "device") return device_name(value);
+  if (option == "topology") return partitions::one_spelling(topology::listed_name(value));
   const bool may_be_csv = option == "network" || option == "absence";
   return partitions::one_spelling(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
 }

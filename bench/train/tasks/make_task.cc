@@ -207,6 +207,9 @@ CaseData load_case(const Settings& settings, int local_rank, std::optional<parti
   data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels,
                                               data.dataset.classes, settings.workers, settings.hyper.seed,
                                               settings.options.text("dataset"), &data.dataset);
+  const std::vector<int64_t> order =
+      partitions::shard_order(settings.options.text("shard-order"), settings.workers, settings.hyper.seed);
+  data.partition = partitions::assign_shards(std::move(data.partition), order);
   if (split_argument(settings.located.at("skew")).name == "similar")
     data.dataset.test.workers = partitions::best_workers(data.dataset, data.partition, settings.hyper.seed);
   if (split_argument(settings.located.at("dataset")).name == "collaboration")

@@ -53,7 +53,7 @@ class NamesAndSizes(TrainTest):
         self.refuse_all(
             [
                 ("tree", "--algorithm relaysgd --topology complete"),
-                ("try --topology social_network_tree", "--algorithm relaysgd --topology social_network"),
+                ("try --topology spanning_tree:social_network", "--algorithm relaysgd --topology social_network"),
                 ("torus of 5", "--topology torus --workers 5"),
                 ("32", "--topology social_network --workers 16"),
                 ("at most 0.5", "--weights edge:0.6"),
