@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import math
+import shlex
 from collections import Counter, defaultdict
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 
 from skewbench.analysis.report import methods
-from skewbench.analysis.report.result_table import METRICS, Cell, Grid
+from skewbench.analysis.report.result_table import CLOCK_OPTIONS, METRICS, Cell, Grid
 from skewbench.analysis.report.table import OUTDATED_MARK
+from skewbench.analysis.runs.outcome import Outcome, SweepResults
+from skewbench.analysis.sweeps.sweep_file import KEEP_THE_RATE
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
 MOST_NAMES = 3  # in a sentence
+# Rows that differ only in these options show the same method.
+NOT_OF_A_METHOD = {*KEEP_THE_RATE, *CLOCK_OPTIONS, "workers", "dataset", "shard-order", "lr", "file"}
+VALIDATION_FRACTION = 0.1  # of the training set, in the suggested tuning command
 
 
 @dataclass
@@ -29,6 +36,13 @@ class Result:
     @property
     def mean(self) -> float:
         return float(np.mean(self.values))
+
+
+class Advice(NamedTuple):
+    """A warning, and the shell command that resolves it."""
+
+    text: str
+    command: str
 
 
 def findings(grid: Grid) -> list[str]:
@@ -53,7 +67,7 @@ def findings(grid: Grid) -> list[str]:
 
 
 def cautions(grid: Grid) -> list[str]:
-    """Says what limits the findings: single seeds, and runs that diverged, lack a result or are outdated."""
+    """Says what limits the findings: single seeds, a sorted split, and diverged, missing or outdated runs."""
     sentences = []
     seeds = [len(result.values) for result in _results(grid)]
     if seeds == [1]:
@@ -61,6 +75,11 @@ def cautions(grid: Grid) -> list[str]:
     elif 1 in seeds:
         which = "Each number comes" if max(seeds) == 1 else "Some numbers come"
         sentences.append(f"{which} from one seed, so small differences may be chance.")
+    if any(_has_sorted_labels_on_sparse_graph(case) for case in grid.cases):
+        sentences.append(
+            "In sequential shard order, a label split is sorted by class. On a sparse graph that can exaggerate "
+            "the cost of skew, so compare with --shard-order random."
+        )
 
     diverged = _diverged_methods(grid)
     if diverged:
@@ -74,6 +93,55 @@ def cautions(grid: Grid) -> list[str]:
     if any(case.outdated for case in grid.cases):
         sentences.append(f"Numbers with {OUTDATED_MARK} come from another version of the code.")
     return sentences
+
+
+def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
+    """Returns a warning if the report compares methods at a shared learning rate that is not known to be tuned."""
+    rates = _shared_learning_rates(grid)
+    file = sweep.file
+    if not rates or not grid.runs or (file and file.rate_keys()):
+        return None
+    text = f"The methods share one learning rate ({listed(rates)}). Tuning it for each can change their order. "
+    if file is None:
+        text += "If you have not done so, list the cases in a sweep file, and run:"
+    elif any("lr" in choice for choice in file.choices):
+        text += "Remove lr from each [[grid]], and run:"
+    else:
+        text += "This sweep is untuned. To tune it:"
+
+    command = ["skewbench", "sweep", "tune", str(file.path) if file else "FILE.toml"]
+    if file is None or "tune" not in file.content:
+        command += ["--holdout", str(_validation_samples(grid))]
+    return Advice(text, shlex.join(command))
+
+
+def _shared_learning_rates(grid: Grid) -> list[str]:
+    """Returns the learning rates if there are several methods, which share one at each skew and worker count."""
+    if NOT_OF_A_METHOD.issuperset(grid.varied):
+        return []
+    rates = defaultdict(set)
+    for case in grid.cases:
+        rates[case.options.get("skew"), case.options.get("workers")].add(case.options.get("lr"))
+    if any(len(values) > 1 for values in rates.values()):
+        return []
+    return grid.values("lr")
+
+
+def _validation_samples(grid: Grid) -> int:
+    if "quadratics" in grid.values("model"):  # they have no test set to protect
+        return 0
+    sizes = []
+    for run in grid.runs:
+        if run.rows["epoch"][-1] > 0:
+            sizes.append(run.rows["samples"][-1] / run.rows["epoch"][-1])
+    return max(1, round(VALIDATION_FRACTION * min(sizes, default=0)))
+
+
+def _has_sorted_labels_on_sparse_graph(case: Outcome) -> bool:
+    skew = case.options.get("skew", "")
+    is_sorted = skew.startswith("label:") and skew != "label:0" and case.options.get("shard-order") != "random"
+    is_sparse = case.options.get("topology") not in ("complete", "star", "none")
+    return is_sorted and is_sparse and int(case.options.get("workers", 0)) > 3
 
 
 def _diverged_methods(grid: Grid) -> list[str]:

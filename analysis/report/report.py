@@ -26,6 +26,7 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
         sweep=sweep,
         findings=answer.findings(grid),
         cautions=answer.cautions(grid),
+        tuning=answer.tuning_advice(sweep, grid),
         task=_task_text(grid),
         settings=[*table.heading(sweep, grid), table.clock_description(grid)],
         blocks=blocks,

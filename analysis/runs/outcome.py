@@ -14,6 +14,7 @@ from skewbench.analysis.sweeps.option_values import same_value
 
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
+    from skewbench.analysis.sweeps.sweep_file import SweepFile
 
 # The driver's defaults, which a case string does not tell from stated values. A test compares them with the driver's.
 UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
@@ -119,3 +120,4 @@ class SweepResults:
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
     faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
+    file: SweepFile | None = None  # if the report is that of a sweep file

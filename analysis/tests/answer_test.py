@@ -87,3 +87,29 @@ def test_runs_that_stop_at_a_target_are_not_ranked(runs):
     write(runs, "d_psgd", 0.81, **{"stop-at": "0.8"})
     write(runs, "relaysgd", 0.8, **{"stop-at": "0.8"})
     assert "do not rank them" in answer.findings(runs.grid())[0]
+
+
+@pytest.mark.parametrize(
+    ("change", "is_noted"),
+    [
+        ({}, True),  # a result from before the option
+        ({"shard-order": "sequential", "skew": "label:80"}, True),
+        ({"shard-order": "random"}, False),
+        ({"topology": "complete"}, False),
+        ({"skew": "dirichlet:0.1"}, False),
+        ({"skew": "label:0"}, False),
+    ],
+)
+def test_a_sorted_label_split_on_a_sparse_graph_is_noted(runs, change, is_noted):
+    write(runs, "d_psgd", 0.5, **{"workers": "16", "topology": "ring", "skew": "label:100"} | change)
+    assert ("--shard-order random" in " ".join(answer.cautions(runs.grid()))) == is_noted
+
+
+def test_only_methods_at_a_shared_learning_rate_get_tuning_advice(runs):
+    write(runs, "d_psgd", 0.8, lr="0.3")
+    write(runs, "d_psgd", 0.7, lr="0.3", workers="4")
+    assert answer.tuning_advice(runs.load(), runs.grid()) is None
+    write(runs, "relaysgd", 0.1, lr="0.3", verdict="DIVERGED")
+    assert "share one learning rate (0.3)" in answer.tuning_advice(runs.load(), runs.grid()).text
+    write(runs, "relaysgd", 0.9, lr="0.1")
+    assert answer.tuning_advice(runs.load(), runs.grid()) is None

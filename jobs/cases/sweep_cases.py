@@ -40,6 +40,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         matching = {case.name: everything[case.name] for case in expected if case.name in everything}
     sweep.cases = stored.merge(sweep.cases, matching)
     sweep.notes += user_code.tell_apart(sweep.cases)
+    sweep.file = file
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep

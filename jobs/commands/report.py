@@ -115,6 +115,9 @@ def command(
     heading = "\n".join(layout.wrap(line) for line in lines if line)
     paragraphs = [*answer.findings(grid), " ".join(answer.cautions(grid))]
     layout.show(heading, *shown, *(_wrapped(text) for text in paragraphs if text))
+    tuning = answer.tuning_advice(sweep, grid)
+    if tuning:
+        layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")
     write(sweep, grid, tables, out or sweep.folder)
 
 

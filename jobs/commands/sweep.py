@@ -14,7 +14,7 @@ from skewbench.jobs.commands import shared
 from skewbench.jobs.run import slurm, sweeps
 from skewbench.jobs.run.progress import advise, say
 from skewbench.jobs.run.runner import Runner, Settings
-from skewbench.jobs.run.tune import first_trials
+from skewbench.jobs.run.tune import add_tune_table, first_trials
 
 
 class SweepCommands(shared.Group):
@@ -98,20 +98,34 @@ def status(file: str, only: str, overrides: list[str]) -> None:
     "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take the rates whose key matches."
 )
 @shared.overrides
-def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str]) -> None:
-    """Search the learning rates of a sweep with a [tune] table.
+@click.option(
+    "--holdout",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help="Append a [tune] table to a file without one. Its trials validate on N held-out training samples.",
+)
+def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
+    """Search a learning rate for each case of a sweep.
 
-    The rates go to NAME.rates.toml beside the file. They do not depend on --jobs.
+    The file's [tune] table describes the search. The rates go to NAME.rates.toml beside the file, and `sweep run`
+    then uses them. They do not depend on --jobs.
     """
+    if holdout is not None:
+        add_tune_table(file, holdout, overrides)
     grid = sweep_file.load(file, overrides)
+    if "tune" not in grid.content:
+        raise Error(f"{file} needs a [tune] table; --holdout N adds one that validates on N training samples")
     wanted = len(grid.rate_keys())
     if not wanted:
-        raise Error(f"{file} has no learning rate to tune: it needs a [tune] table, and cases without 'lr'")
+        raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
     check_tasks(grid)
     choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key, re.IGNORECASE)}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))
     say(f"{grid.rates_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
+    if not grid.untuned():
+        settings = [word for override in overrides for word in ("--set", override)]
+        advise("To train with them", ["sweep", "run", file, *settings])
     sys.exit(runner.finish())
 
 

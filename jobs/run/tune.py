@@ -12,10 +12,10 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from skewbench import Error, user_sources
+from skewbench import Error, paths, user_sources
 from skewbench.analysis.runs import user_code
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import file_names
+from skewbench.analysis.sweeps import file_names, sweep_file
 from skewbench.analysis.sweeps.file_names import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.cases.expansion import ask_defaults, cases_of
@@ -25,6 +25,7 @@ from skewbench.paths import WORK
 
 FOLDER = WORK / "results/tuning"
 MOST_MOVES = 30  # along the grid, before a search gives up
+TUNING_SEED = 100  # of a new [tune] table, unless the sweep reports that seed
 
 
 class TrialScore(NamedTuple):
@@ -81,6 +82,31 @@ def score_of(outcome: Outcome) -> TrialScore:
     if not math.isnan(accuracy):
         return TrialScore((accuracy,), f"{accuracy:.2f} %")
     return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
+
+
+def add_tune_table(path: str, holdout: int, overrides: list[str]) -> None:
+    """Appends a [tune] table to a sweep file, with a grid around its present learning rate.
+
+    The trials validate on `holdout` training samples. A file that has such a table is left alone, so the same command
+    resumes. Raises Error, without changing the file, if it has another table or no case to tune.
+    """
+    file = sweep_file.load(path, overrides)
+    if "tune" in file.content:
+        if file.tune.get("holdout", 0) != holdout:
+            raise Error(f"{path} already has a [tune] table; set holdout = {holdout} there, or omit --holdout")
+        return
+    trials = [choice | {"holdout": holdout} for choice in file.choices if "lr" not in choice | file.overrides]
+    if not trials:
+        raise Error(f"{path} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
+    rate = float(cases_of(file, trials)[0].config["lr"])
+    table = f"\n[tune]\nlr = [{rate / 2:g}, {rate:g}, {rate * 2:g}]\nholdout = {holdout}\n"
+    seeds = [(file.defaults | choice).get("seed") for choice in file.choices]
+    if None not in seeds:
+        table += f"seed = {max(TUNING_SEED, *(int(seed) + 1 for seed in seeds))}\n"
+    _check_writable(file)
+    with open(paths.find(path), "a", encoding="utf-8") as out:
+        out.write(table)
+    say(f"Added a [tune] table to {path}.")
 
 
 def _check_writable(file: SweepFile) -> None:

@@ -33,3 +33,19 @@ def test_a_sweep_runs_once_and_its_report_has_the_accuracies(cli, tmp_path):
             accuracy = f"{100 * file['accuracy'][-1].mean():.1f}"
         assert accuracy in table
         assert accuracy in page.read_text(encoding="utf-8")
+
+
+def test_the_command_in_a_report_tunes_a_shared_learning_rate(cli, tmp_path):
+    sweep = SWEEP.partition("[[grid]]")[0] + '[[grid]]\nworkers = 4\nalgorithm = ["d_psgd", "relaysgd"]\nseed = 1'
+    (tmp_path / "small.toml").write_text(sweep)
+    cli("sweep", "run", "small.toml")
+    command = "sweep tune small.toml --holdout 16"
+    assert f"\n  skewbench {command}\n" in cli("report", "small.toml").stdout
+    assert command in (tmp_path / "results/runs/small/report.html").read_text(encoding="utf-8")
+
+    cli("sweep", "tune", "small.toml", "--holdout", 16, "--set", "lr=0.1", code=1)
+    assert (tmp_path / "small.toml").read_text() == sweep
+    for _ in range(2):  # the same command resumes
+        assert "2 of 2 learning rates" in cli(*command.split(), "--ranks", 1).stdout
+    cli("sweep", "run", "small.toml")
+    assert "sweep tune" not in cli("report", "small.toml").stdout

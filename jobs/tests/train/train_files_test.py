@@ -9,6 +9,8 @@ import zlib
 import h5py
 import numpy as np
 
+from skewbench.analysis.figures import worker_graphs
+from skewbench.analysis.runs.results_file import read_run
 from skewbench.jobs.tests.train.helpers import TrainTest, small
 from skewbench.paths import BUILD, ROOT
 
@@ -219,3 +221,42 @@ class Names(FilesTest):
         )
         write(self.folder / "birds.h5", train_labels=np.arange(24) // 8)
         self.assert_refused("split.h5 .* of file:birds.h5@.*, not file:birds.h5@", *small(**own), out="y.h5")
+
+    def test_a_spanning_tree_of_a_file_is_named_by_its_content(self):
+        edges = self.folder / "Ring4x01.txt"
+        edges.write_text("0 1\n1 2\n2 3\n3 0\n")
+        self.assertIn("/n4/", self.show_case("--topology", f"spanning_tree:file:{edges}"))
+        case = self.show_case(*small(topology=f"spanning_tree:file:{edges}", algorithm="relaysgd"))
+        self.assertIn(f"/spanning_tree:file:{edges.name}@{digits(edges)}/", case)
+        self.assertEqual(self.show_case("--case", case), case)
+        code, _, errors = self.run_train("--case", case, "--data", str(self.folder), "--out", str(self.out / "x.h5"))
+        self.assertEqual(code, 0, errors)
+        self.assertEqual(worker_graphs.graph_of(read_run(self.out / "x.h5")).links, {(0, 1), (0, 3), (1, 2)})
+
+
+class ShardOrder(FilesTest):
+    SPLIT = ("--dataset=synthetic:8x8x1,8,256,16", "--workers=8")
+
+    def counts(self, *options):
+        lines = self.partition(*self.SPLIT, "--counts", *options).splitlines()
+        return [list(map(int, line.split())) for line in lines]
+
+    def test_every_split_keeps_its_shards_and_gets_the_permutation_of_the_seed(self):
+        order = np.argmax(self.counts("--skew=label:100", "--shard-order=random"), axis=1).tolist()
+        other = np.argmax(self.counts("--skew=label:100", "--shard-order=random", "--seed=2"), axis=1).tolist()
+        self.assertEqual(sorted(order), list(range(8)))
+        self.assertNotIn(order, (other, sorted(order)))
+        self.partition(*self.SPLIT, "--skew=label:50", "--out", self.folder / "split.h5")
+        for skew in ("iid", "dirichlet:0.1", "label-mod", "quantity:1", "similar:1", f"file:{self.folder}/split.h5"):
+            shards = self.counts("--skew", skew)
+            self.assertEqual(self.counts("--skew", skew, "--shard-order=random"), [shards[at] for at in order], skew)
+
+    def test_training_uses_that_order(self):
+        options = ("--skew=label:100", "--shard-order=random")
+        code, _, errors = self.run_train(*self.SPLIT, *options, "--model=logistic", f"--out={self.out}/x.h5", ranks=2)
+        self.assertEqual(code, [0, 0], errors)
+        self.assertEqual(read_run(self.out / "x.h5").class_histogram.tolist(), self.counts(*options))
+
+    def test_invalid_orders_are_rejected(self):
+        self.assert_refused("shuffled", "--shard-order=shuffled")
+        self.assert_refused("quadratics are not split", "--dataset=quadratics", "--shard-order=random")
