@@ -102,7 +102,7 @@ def add_tune_table(path: str, holdout: int, overrides: list[str]) -> None:
     table = f"\n[tune]\nlr = [{rate / 2:g}, {rate:g}, {rate * 2:g}]\nholdout = {holdout}\n"
     seeds = [(file.defaults | choice).get("seed") for choice in file.choices]
     if None not in seeds:
-        table += f"seed = {max(TUNING_SEED, *(int(seed) + 1 for seed in seeds))}\n"
+        table += f"seed = {max(TUNING_SEED, *(int(str(seed)) + 1 for seed in seeds))}\n"
     _check_writable(file)
     with open(paths.find(path), "a", encoding="utf-8") as out:
         out.write(table)

@@ -23,26 +23,31 @@ STYLE = figure_style.STYLE | {"font.size": 10, "axes.labelsize": 10, "axes.grid.
 
 
 class Method(NamedTuple):
-    """An algorithm on a graph, and where the picture has that graph."""
+    """An algorithm on a graph, with an order of the shards."""
 
-    name: str
     algorithm: str
     topology: str
-    marker: str
-    box: tuple[float, float, float, float]  # left, bottom, width and height, in inches
+    order: str
 
 
-RING = Method("Gossip on a ring", "d_psgd", "ring", "o", (0, 2.1, 2.1, 2.1))
-SOCIAL = Method("Gossip on a social network", "d_psgd", "social_network", "s", (2.3, 2.1, 2.3, 2.1))
-TREE = Method("RelaySum on a tree", "relaysgd", "binary_tree", "D", (0, 0.36, 4.6, 1.36))
-CHART_BOX = (5.35, 0.8, 2.65, 3.55)
+SORTED_RING = Method("d_psgd", "ring", "sequential")
+RANDOM_RING = Method("d_psgd", "ring", "random")
+SORTED_TREE = Method("relaysgd", "binary_tree", "sequential")
+RANDOM_TREE = Method("relaysgd", "binary_tree", "random")
+# A box is left, bottom, width and height, in inches.
+GRAPH_BOXES = {
+    "Gossip, sorted order": (SORTED_RING, (0, 2.1, 2.1, 2.1)),
+    "Gossip, random order": (RANDOM_RING, (2.4, 2.1, 2.1, 2.1)),
+    "RelaySGD on a tree, random order": (RANDOM_TREE, (0, 0.36, 4.6, 1.36)),
+}
+CHART_BOX = (5.35, 0.8, 3.15, 3.55)
 
 
 def cells_of(grid: Grid, method: Method, skew: str = SKEW) -> dict[int, Cell]:
     """Returns {workers: finished cell}, the fewest workers first. Raises Error if there is none."""
     cells = {}
     for row in grid.rows:
-        is_wanted = (row.options["algorithm"], row.options["topology"]) == (method.algorithm, method.topology)
+        is_wanted = Method(row.options["algorithm"], row.options["topology"], row.options["shard-order"]) == method
         if is_wanted and skew in row.cells and row.cells[skew].finished:
             cells[int(row.cells[skew].runs[0].config["workers"])] = row.cells[skew]
     if not cells:
@@ -53,19 +58,19 @@ def cells_of(grid: Grid, method: Method, skew: str = SKEW) -> dict[int, Cell]:
 def picture(grid: Grid) -> plt.Figure:
     """Returns the three graphs with their most workers, beside the accuracy against the number of workers."""
     figure = plt.figure(figsize=SIZE)
-    for method in (RING, SOCIAL, TREE):
+    for title, (method, box) in GRAPH_BOXES.items():
         cells = cells_of(grid, method)
         run = cells[max(cells)].runs[0]
-        panel = _panel(figure, method.box)
+        panel = _panel(figure, box)
         worker_graphs.draw(panel, worker_graphs.graph_of(run), run.class_histogram)
-        panel.set_title(method.name, loc="center", color=COLOURS[method.algorithm], pad=5)
+        panel.set_title(title, loc="center", color=COLOURS[method.algorithm], pad=5)
     _draw_chart(_panel(figure, CHART_BOX), grid)
 
     most_held = np.count_nonzero(run.class_histogram, axis=1).max()
     held = f"{max(cells)} workers, each with at most {most_held} of the {len(CLASSES)} classes"
-    _heading(figure, 0, "Skewed data on three graphs", held)
+    _heading(figure, 0, "Skewed data on a ring and a tree", held)
     steps, seeds = int(run.rows["step"][-1]), len(cells[max(cells)].finished)
-    training = f"an MLP on Fashion-MNIST, {steps} steps, {seeds} seeds"
+    training = f"MLP, {steps} steps, tuned learning rates, {seeds} seeds"
     _heading(figure, CHART_BOX[0] - 0.42, "Mean test accuracy of the workers", training)
 
     handles = [plt.Line2D([], [], label=name, **look) for name, look in worker_graphs.class_looks(CLASSES).items()]
@@ -86,10 +91,20 @@ def _heading(figure: plt.Figure, left: float, title: str, remark: str) -> None:
 
 
 def _draw_chart(panel: plt.Axes, grid: Grid) -> None:
-    workers, even = _accuracies(cells_of(grid, RING, "iid"))
-    panel.plot(workers, even, color=GREY, linewidth=1.2, linestyle=(0, (4, 2)))
-    remark = f"the ring without skew: {even[-1]:.0f} %"
-    panel.annotate(remark, (workers[-1], even[-1]), (0, 6), textcoords="offset points", ha="right", color=GREY)
+    lines = {
+        "gossip without skew": (cells_of(grid, RANDOM_RING, "iid"), GREY, ":"),
+        "RelaySGD, random order": (cells_of(grid, RANDOM_TREE), COLOURS["relaysgd"], "D-"),
+        "RelaySGD, sorted order": (cells_of(grid, SORTED_TREE), COLOURS["relaysgd"], "--"),
+        "gossip, random order": (cells_of(grid, RANDOM_RING), COLOURS["d_psgd"], "o-"),
+        "gossip, sorted order": (cells_of(grid, SORTED_RING), COLOURS["d_psgd"], "--"),
+    }
+    for name, (cells, colour, style) in lines.items():
+        workers = list(cells)
+        accuracies = np.array([cell.accuracies("mean") for cell in cells.values()])  # [workers, seeds]
+        means = accuracies.mean(axis=1)
+        panel.plot(workers, means, style, color=colour, linewidth=2, markersize=5, label=f"{means[-1]:.0f} %  {name}")
+        panel.fill_between(workers, accuracies.min(axis=1), accuracies.max(axis=1), color=colour, alpha=0.15, lw=0)
+    panel.legend(loc="lower left", title=f"With {workers[-1]} workers:", alignment="left", fontsize=10)
     panel.set(xscale="log", xlabel="workers", ylim=(0, 92))
     figure_style.fixed_ticks(panel.xaxis, workers)
     panel.yaxis.set_major_formatter("{x:.0f} %")
@@ -97,18 +112,6 @@ def _draw_chart(panel: plt.Axes, grid: Grid) -> None:
     panel.spines["left"].set_visible(False)
     panel.tick_params(axis="y", length=0)
     panel.tick_params(color=QUIET)
-
-    for method, name in ((TREE, "tree"), (SOCIAL, "social\nnetwork"), (RING, "ring")):
-        workers, means = _accuracies(cells_of(grid, method))
-        colour = COLOURS[method.algorithm]
-        panel.plot(workers, means, color=colour, linewidth=2.2, marker=method.marker, markersize=6)
-        end = {"xy": (workers[-1], means[-1]), "textcoords": "offset points", "color": colour}
-        panel.annotate(name, xytext=(9, -8), va="top", linespacing=1, **end)
-        panel.annotate(f"{means[-1]:.0f} %", xytext=(9, -4), fontsize=12, fontweight="bold", **end)
-
-
-def _accuracies(cells: dict[int, Cell]) -> tuple[list[int], list[float]]:
-    return list(cells), [np.mean(cell.accuracies("mean")) for cell in cells.values()]
 
 
 @click.command()
