@@ -37,8 +37,10 @@ QuadraticsData quadratics_of(const Settings& settings) {
   const auto [name, path, has_path] = split_argument(settings.located.at("dataset"));
   if (name != "file") {
     const Parameters of = parameters_of(settings);
+    const auto generator =
+        of.word("generator") == "relaysum" ? QuadraticsGenerator::relaysum : QuadraticsGenerator::philox;
     return random_quadratics(settings.workers, of.count("dimension"), of.number("zeta2"), of.number("distance"),
-                             settings.hyper.seed);
+                             settings.hyper.seed, generator);
   }
   QuadraticsData data = load_quadratics(path);
   REQUIRE(data.workers == settings.workers, "{} holds the functions of {} workers, not of {} (--workers)", path,

@@ -4,6 +4,10 @@
 #include <cmath>
 #include <cstring>
 #include <filesystem>
+#include <numbers>
+#include <numeric>
+#include <optional>
+#include <random>
 #include <span>
 #include <utility>
 
@@ -70,9 +74,8 @@ Vector random_orthogonal(Random& random, int64_t d) {
   return matrix;
 }
 
-// U diag(s) V with s evenly spaced.
-Vector random_matrix(Random& random, int64_t d) {
-  const Vector u = random_orthogonal(random, d), v = random_orthogonal(random, d);
+// U diag(s) V with s evenly spaced and ascending.
+Vector with_even_spectrum(const Vector& u, const Vector& v, int64_t d) {
   Vector a(index(d * d));
   for (int64_t k = 0; k < d; ++k) {
     const double position = d > 1 ? static_cast<double>(k) / static_cast<double>(d - 1) : 0;
@@ -81,6 +84,164 @@ Vector random_matrix(Random& random, int64_t d) {
       for (int64_t c = 0; c < d; ++c) a[index(r * d + c)] += u[index(r * d + k)] * s * v[index(k * d + c)];
   }
   return a;
+}
+
+// The random part of a problem.
+struct Draws {
+  Vector a;          // [n, d, d]
+  Vector optima;     // [n, d], each worker's own optimum, before centring and scaling
+  Vector direction;  // [d], from the start to the common optimum
+};
+
+Draws philox_draws(int workers, int64_t d, uint64_t seed) {
+  Draws draws;
+  for (int i = 0; i < workers; ++i) {
+    Random random(seed, static_cast<uint32_t>(i), kFunctions, Purpose::synthetic_data);
+    const Vector u = random_orthogonal(random, d), v = random_orthogonal(random, d);
+    const Vector a = with_even_spectrum(u, v, d), optimum = normals(random, d);
+    draws.a.insert(draws.a.end(), a.begin(), a.end());
+    draws.optima.insert(draws.optima.end(), optimum.begin(), optimum.end());
+  }
+  Random random(seed, 0, kOptimum, Purpose::synthetic_data);
+  draws.direction = normals(random, d);
+  return draws;
+}
+
+// The float64 values of torch.randn on a CPU, after torch.manual_seed(seed).
+class TorchNormals {
+ public:
+  explicit TorchNormals(uint64_t seed) : engine_(static_cast<uint32_t>(seed)) {}
+
+  Vector draw(int64_t count) {
+    Vector values(index(count));
+    if (values.size() < kBlock) {
+      for (double& value : values) value = single();
+      return values;
+    }
+    for (std::size_t first = 0; first + kBlock <= values.size(); first += kBlock) fill_block(&values[first]);
+    const std::size_t rest = values.size() % kBlock;
+    if (rest > 0) {  // PyTorch discards the uniforms of a partial block, and draws the last 16 values again
+      for (std::size_t k = 0; k < rest; ++k) uniform();
+      fill_block(&values[values.size() - kBlock]);
+    }
+    return values;
+  }
+
+ private:
+  static constexpr std::size_t kBlock = 16;
+
+  // In [0, 1), from the low 53 bits of two words.
+  double uniform() {
+    const uint64_t high = engine_(), low = engine_();
+    return std::ldexp(static_cast<double>((high << 32 | low) % (uint64_t{1} << 53)), -53);
+  }
+
+  static std::pair<double, double> box_muller(double for_radius, double for_angle) {
+    const double radius = std::sqrt(-2 * std::log1p(-for_radius));
+    const double angle = 2 * std::numbers::pi * for_angle;
+    return {radius * std::cos(angle), radius * std::sin(angle)};
+  }
+
+  double single() {
+    if (spare_) return *std::exchange(spare_, std::nullopt);
+    const double for_angle = uniform(), for_radius = uniform();
+    const auto [first, second] = box_muller(for_radius, for_angle);
+    spare_ = second;
+    return first;
+  }
+
+  void fill_block(double* block) {
+    for (std::size_t k = 0; k < kBlock; ++k) block[k] = uniform();
+    for (std::size_t k = 0; k < kBlock / 2; ++k) {
+      const auto [first, second] = box_muller(block[k], block[k + kBlock / 2]);
+      block[k] = first;
+      block[k + kBlock / 2] = second;
+    }
+  }
+
+  std::mt19937 engine_;
+  std::optional<double> spare_;
+};
+
+std::span<double> row_of(std::span<double> matrix, int64_t r, int64_t d) {
+  return matrix.subspan(index(r * d), index(d));
+}
+
+void rotate(std::span<double> x, std::span<double> y, double angle) {
+  const double cosine = std::cos(angle), sine = std::sin(angle);
+  for (std::size_t k = 0; k < x.size(); ++k) {
+    const double rotated = cosine * x[k] + sine * y[k];
+    y[k] = cosine * y[k] - sine * x[k];
+    x[k] = rotated;
+  }
+}
+
+// One-sided Jacobi SVD (Hestenes, 1958) of M = U diag(s) V. Replaces M by diag(s) V, with s unsorted, and returns U^T.
+Vector jacobi_svd(std::span<double> matrix, int64_t d) {
+  constexpr double kOrthogonal = 1e-14;  // largest cosine between two finished rows
+  Vector u_transposed(index(d * d));
+  for (int64_t r = 0; r < d; ++r) u_transposed[index(r * d + r)] = 1;
+  for (bool converged = false; !converged;) {
+    converged = true;
+    for (int64_t r = 0; r < d; ++r)
+      for (int64_t other = 0; other < r; ++other) {
+        const auto x = row_of(matrix, r, d), y = row_of(matrix, other, d);
+        const double xx = dot(x, x), yy = dot(y, y), xy = dot(x, y);
+        if (std::abs(xy) <= kOrthogonal * std::sqrt(xx * yy)) continue;
+        const double angle = std::atan(2 * xy / (xx - yy)) / 2;
+        rotate(x, y, angle);
+        rotate(row_of(u_transposed, r, d), row_of(u_transposed, other, d), angle);
+        converged = false;
+      }
+  }
+  return u_transposed;
+}
+
+// Keeps the singular vectors of a matrix. As in the source, its largest singular value becomes the smallest.
+void replace_spectrum(std::span<double> matrix, int64_t d) {
+  const Vector u_transposed = jacobi_svd(matrix, d);
+  const auto singular_value = [&](int64_t r) { return std::sqrt(dot(row_of(matrix, r, d), row_of(matrix, r, d))); };
+  std::vector<int64_t> descending(index(d));
+  std::iota(descending.begin(), descending.end(), 0);
+  std::ranges::sort(descending, std::greater(), singular_value);
+  Vector u(index(d * d)), v(index(d * d));
+  for (int64_t k = 0; k < d; ++k) {
+    const int64_t r = descending[index(k)];
+    const double s = singular_value(r);
+    for (int64_t c = 0; c < d; ++c) {
+      u[index(c * d + k)] = u_transposed[index(r * d + c)];
+      v[index(k * d + c)] = matrix[index(r * d + c)] / s;
+    }
+  }
+  std::ranges::copy(with_even_spectrum(u, v, d), matrix.begin());
+}
+
+Draws relaysum_draws(int workers, int64_t d, uint64_t seed) {
+  TorchNormals torch(seed);
+  Draws draws;
+  draws.a = torch.draw(workers * d * d);
+  draws.optima = torch.draw(workers * d);
+  draws.direction = torch.draw(d);
+  for (int i = 0; i < workers; ++i) replace_spectrum(row_of(draws.a, i, d * d), d);
+  return draws;
+}
+
+// The squared factor on the workers' optima that turns `unscaled` into zeta2, as the source's bisection finds it.
+double bisected_square_of_scale(double zeta2, double unscaled) {
+  constexpr double kTolerance = 1e-5;
+  if (zeta2 <= kTolerance) return 0;
+  double low = 0, high = std::numeric_limits<double>::infinity(), factor = 1;
+  while (low < factor && factor < high) {  // a huge zeta2 exhausts the precision before it meets the tolerance
+    const double excess = factor * factor * unscaled - zeta2;
+    if (std::abs(excess) <= kTolerance) break;
+    if (excess < 0) {
+      low = factor;
+    } else {
+      high = factor;
+    }
+    factor = std::isinf(high) ? 2 * factor : (low + high) / 2;
+  }
+  return factor * factor;
 }
 
 // Solves H x = y for a symmetric positive definite H by Cholesky factorisation, H = L L^T.
@@ -141,11 +302,13 @@ const std::vector<Parameter>& quadratics_parameters() {
       {"distance", "100", "[0, inf)", "distance from the start to the common optimum"},
       {"dimension", "10", "1 ..", "length of x"},
       {"noise", "0", "[0, inf)", "root mean square norm of the Gaussian gradient noise"},
+      {"generator", "philox", "philox | relaysum", "random numbers: ours, or those of the RelaySum paper's problems"},
   };
   return table;
 }
 
-QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed) {
+QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed,
+                                 QuadraticsGenerator generator) {
   REQUIRE(workers >= 1 && dimension >= 1 && dimension <= kLargestDimension,
           "quadratics need at least 1 worker and 1 to {} dimensions, not {} and {}", kLargestDimension, workers,
           dimension);
@@ -154,14 +317,10 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
   REQUIRE(workers > 1 || zeta2 == 0, "one worker has no gradient at its own optimum: zeta2 must be 0, not {}", zeta2);
   const int64_t d = dimension;
   REQUIRE(workers * d * d <= kMostElements, "quadratics of {} workers in {} dimensions are too large", workers, d);
-  QuadraticsData data{workers, d, {}, Vector(index(workers * d)), Vector(index(d)), 0};
-  Vector optima;  // each worker's own optimum
-  for (int i = 0; i < workers; ++i) {
-    Random random(seed, static_cast<uint32_t>(i), kFunctions, Purpose::synthetic_data);
-    const Vector a = random_matrix(random, d), optimum = normals(random, d);
-    data.a.insert(data.a.end(), a.begin(), a.end());
-    optima.insert(optima.end(), optimum.begin(), optimum.end());
-  }
+  const bool as_published = generator == QuadraticsGenerator::relaysum;
+  Draws draws = as_published ? relaysum_draws(workers, d, seed) : philox_draws(workers, d, seed);
+  QuadraticsData data{workers, d, std::move(draws.a), Vector(index(workers * d)), Vector(index(d)), 0};
+  Vector& optima = draws.optima;
   const auto set_b = [&] {
     for (int64_t i = 0; i < workers; ++i)
       multiply(&data.a[index(i * d * d)], &optima[index(i * d)], &data.b[index(i * d)], d);
@@ -180,12 +339,12 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
     const std::span<const double> b(&data.b[index(i * d)], index(d));
     data.lowest_loss += dot(b, b) / (2 * workers);
   }
-  const double square_of_scale = zeta2 > 0 ? zeta2 / mean_square : 0;
+  double square_of_scale = 0;
+  if (zeta2 > 0) square_of_scale = as_published ? bisected_square_of_scale(zeta2, mean_square) : zeta2 / mean_square;
   scale(optima, std::sqrt(square_of_scale));
   data.lowest_loss *= square_of_scale;
 
-  Random random(seed, 0, kOptimum, Purpose::synthetic_data);
-  Vector target = normals(random, d);
+  Vector& target = draws.direction;
   scale(target, r0 / std::sqrt(dot(target, target)));
   for (std::size_t k = 0; k < optima.size(); ++k) optima[k] += target[k % target.size()];
   set_b();

@@ -29,14 +29,18 @@ struct QuadraticsData {
 /// The parameters in `--dataset quadratics:zeta2=0.1,noise=0.1`.
 const std::vector<Parameter>& quadratics_parameters();
 
-/// Generates quadratics as in the source, but with our own random numbers.
+/// The origin of random quadratics. `relaysum` gives the source's own problem for a seed, up to rounding.
+enum class QuadraticsGenerator { philox, relaysum };
+
+/// Generates quadratics as in the source.
 /// Each A_i has singular values evenly spaced from 1/2 to 1 between two random rotations. The workers' optima are
 /// scattered so that mean_i |grad f_i(x*)|^2 = zeta2, and the common optimum x* is at distance r0 from x0 = 0.
-/// The source finds the scale by bisection to 1e-5; here it is exact, as zeta2 is quadratic in it.
+/// With `philox`, zeta2 is exact. With `relaysum`, it is within 1e-5, and only the low 32 bits of the seed count.
 ///
 /// Throws for workers < 1, a dimension outside 1 to 1,024, zeta2 > 0 with one worker,
 /// and a negative or non-finite zeta2 or r0.
-QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed);
+QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed,
+                                 QuadraticsGenerator generator = QuadraticsGenerator::philox);
 
 /// Reads the float64 datasets A [n, d, d], b [n, d] and x0 [d] from an HDF5 file.
 /// Throws if the file or a dataset is missing or malformed, or if a value is not finite.

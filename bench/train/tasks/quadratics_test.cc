@@ -222,6 +222,22 @@ TEST(RandomQuadratics, SeedsAndInvalidArguments) {
             std::string::npos);
 }
 
+// The values come from torch.randn and torch.linalg.svd. With odd counts, a spare normal carries over to the next draw.
+TEST(RandomQuadratics, RelaySumGeneratorMatchesPyTorch) {
+  const QuadraticsData data = random_quadratics(3, 3, 1, 1, 7, QuadraticsGenerator::relaysum);
+  const Vector elements = {data.a[1], data.a[10], data.a[19]};
+  EXPECT_TRUE(compare(elements, Vector{0.327732967094858, 0.205175929497642, 0.473887566111081}, 1e-12, 0).ok);
+  const Vector optimum = quadratics_optimum(data);
+  EXPECT_TRUE(compare(optimum, Vector{0.300342114862583, 0.811381989934254, -0.501451772805921}, 1e-12, 0).ok);
+}
+
+TEST(RandomQuadratics, BisectionEndsWhereItsToleranceIsBelowRounding) {
+  const auto lowest_loss = [](double zeta2) {
+    return random_quadratics(3, 3, zeta2, 1, 7, QuadraticsGenerator::relaysum).lowest_loss;
+  };
+  EXPECT_NEAR(lowest_loss(1e30) / lowest_loss(1), 1e30, 2e25);
+}
+
 // One dataset of a test file. Tests start from a valid file and replace or omit datasets.
 struct Stored {
   hid_t type;
