@@ -251,21 +251,20 @@ struct SkewScout : Algorithm {
 
 const Registered<SkewScout> skewscout{
     {.name = "skewscout",
-     .sentence =
-         "tunes another algorithm's communication by the accuracy that models lose on other shards (Hsieh et al. 2020)",
+     .sentence = "tunes another algorithm's communication by the accuracy that models lose on other shards "
+                 "(our design, after Hsieh et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00189",
      .runs_on = complete_graph,
      .own_topology = "complete",
-     .parameters =
-         {{"over", "dgc", "", "the algorithm to tune; its parameters may follow"},
-          {"spend", "1", "(0, inf)", "factor on the bytes to send; raise it if accuracy is lost"},
-          {"controller", "proportional", "proportional | climb | none",
-           "bytes in proportion to the lost accuracy (ours), hill climbing (the paper's, as recalled), or probes only"},
-          {"travel", "500", "1 ..", "steps between probes, in which each model visits the next worker"},
-          {"probe", "200", "1 ..", "training samples per worker on which the two models are compared"},
-          {"bound", "0.05", "[0, inf)", "climb: tolerated accuracy loss, as a fraction"},
-          {"loss_weight", "50", "[0, inf)", "climb: weight of the accuracy loss above the bound"},
-          {"bytes_weight", "1", "[0, inf)", "climb: weight of the bytes sent, measured in whole models"}},
+     .parameters = {{"over", "dgc", "", "the algorithm to tune; its parameters may follow"},
+                    {"spend", "1", "(0, inf)", "factor on the bytes to send; raise it if accuracy is lost"},
+                    {"controller", "proportional", "proportional | climb | none",
+                     "bytes in proportion to the lost accuracy, hill climbing, or probes only"},
+                    {"travel", "500", "1 ..", "steps between probes, in which each model visits the next worker"},
+                    {"probe", "200", "1 ..", "training samples per worker on which the two models are compared"},
+                    {"bound", "0.05", "[0, inf)", "climb: tolerated accuracy loss, as a fraction"},
+                    {"loss_weight", "50", "[0, inf)", "climb: weight of the accuracy loss above the bound"},
+                    {"bytes_weight", "1", "[0, inf)", "climb: weight of the bytes sent, measured in whole models"}},
      .has_own_weights = true}};
 
 }  // namespace skewbench::train
