@@ -60,10 +60,18 @@ def points_of(table: PublishedTable, results: list[CellResult]) -> list[Point]:
     return list(points.values())
 
 
+def by_paper(points: list[Point]) -> dict[str, list[Point]]:
+    """Groups the points. A median over all papers would mostly reflect those with many cheap cells."""
+    papers = defaultdict(list)
+    for point in points:
+        papers[point.paper].append(point)
+    return papers
+
+
 def summary(points: list[Point]) -> str:
     """Returns the number of points, which must not be 0, and their median distance from the diagonal."""
     median = statistics.median(point.distance for point in points)
-    return f"{len(points)} published accuracies, median distance {median:.2f} points"
+    return f"{len(points)} accuracies, median distance {median:.1f} points"
 
 
 def draw(points: list[Point], path: Path) -> None:
@@ -72,20 +80,19 @@ def draw(points: list[Point], path: Path) -> None:
 
     if not points:
         raise Error("no published accuracy has stored runs at full scale, so there is nothing to draw")
-    by_paper = defaultdict(list)
-    for point in points:
-        by_paper[point.paper].append(point)
+    papers = by_paper(points)
     values = [value for point in points for value in (point.published, point.ours)]
     ends = (min(values) - 2, max(values) + 2)
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, (axis,), _ = figure_style.panels(1, "published accuracy (%)", width=3.6, height=3.6)
         axis.plot(ends, ends, color=figure_style.QUIET, linewidth=1)
-        for (paper, own), look in zip(by_paper.items(), figure_style.distinct_looks(len(by_paper))):
+        for (paper, own), look in zip(papers.items(), figure_style.distinct_looks(len(papers))):
             published, ours = [point.published for point in own], [point.ours for point in own]
-            axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=paper)
+            label = f"{paper}\n{summary(own)}"
+            axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=label)
         _name_far_points(axis, points)
-        axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title=summary(points))
-        axis.legend(loc="upper left", bbox_to_anchor=(1.04, 0.92), handlelength=1, borderaxespad=0, borderpad=0)
+        axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title="Published accuracies and ours")
+        axis.legend(loc="upper left", bbox_to_anchor=(1.04, 1), handlelength=1, borderaxespad=0, borderpad=0)
         figure_style.save(figure, path)
 
 

@@ -13,18 +13,19 @@ import numpy as np
 
 from skewbench.analysis.papers import metrics, verdict
 from skewbench.analysis.papers.published import PublishedCell, PublishedTable, sweep_names
+from skewbench.analysis.papers.published_steps import PublishedSteps
 from skewbench.analysis.papers.verdict import Judgement
-from skewbench.analysis.runs import stored
+from skewbench.analysis.runs import step_counts, stored
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps.option_values import NOT_PART_OF_A_CASE, same_value
 
 SAME, TUNED = "same", "own"
 RATES = {SAME: "the paper's learning rates", TUNED: "learning rates of our own"}
 SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
-RATE_IN_CASE = re.compile(r"/lr=[^/ ]+")
+PER_SEED_OPTIONS = re.compile(r"/(?:lr|epochs)=[^/ ]+")  # in an exact table
 # A run may set these although its table does not. Any other option changes what is trained or measured.
 FREE_OPTIONS = {
-    *("lr", "seed", "stop-at", "trajectory"),
+    *("lr", "seed", "trajectory"),
     *("device", "kernels", "precision", "exchange", "all-reduce"),
     *("eval-every", "eval-samples", "eval-full", "eval-workers", "eval-gossip", "eval-own"),
     *("sample-time", "network", "mean-route", "latency", "bandwidth"),
@@ -76,6 +77,14 @@ def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:
     return results
 
 
+def main_results(results: list[CellResult]) -> dict[PublishedCell, CellResult]:
+    """Returns one result for each cell that ran. It prefers the paper's set-up, and then the paper's learning rate."""
+    chosen: dict[PublishedCell, CellResult] = {}
+    for result in sorted(results, key=lambda result: (bool(result.departures), result.rate != SAME)):
+        chosen.setdefault(result.cell, result)
+    return chosen
+
+
 def missing_runs(table: PublishedTable, cells: list[PublishedCell], results: list[CellResult]) -> list[dict]:
     """Returns the options of each run that these cells still lack in the paper's set-up, at one learning rate."""
     done: dict[PublishedCell, set[int]] = defaultdict(set)
@@ -95,11 +104,13 @@ def missing_runs(table: PublishedTable, cells: list[PublishedCell], results: lis
 
 
 def _value(cell: PublishedCell, outcome: Outcome) -> float:
+    if cell.exact:
+        return step_counts.count(outcome.required_run, cell.exact.max_steps, cell.exact.to_plateau)
     return metrics.value_of(outcome.required_run, cell.metric, cell.last, cell.epoch)
 
 
 def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Outcome]) -> dict[str, dict]:
-    """Returns {rate: {set-up: {seed: Outcome}}}. As in RelaySum, each seed of quadratics counts at its best rate."""
+    """Returns {rate: {set-up: {seed: Outcome}}}."""
     setups: dict[str, dict[str, dict[int, Outcome]]] = {rate: defaultdict(dict) for rate in RATES}
     for outcome in outcomes:
         replaced = _replaced_options(table, outcome)
@@ -108,11 +119,9 @@ def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Ou
         seed = int(outcome.options["seed"])
         is_published_rate = same_value(outcome.options["lr"], cell.rate_of(seed)) and "lr" not in replaced
         setup = SEED_IN_CASE.sub("", outcome.name)
-        if cell.counts_steps:
-            setup = RATE_IN_CASE.sub("", setup)
-        runs = setups[SAME if is_published_rate else TUNED][setup]
-        if seed not in runs or _value(cell, outcome) < _value(cell, runs[seed]):
-            runs[seed] = outcome
+        if cell.exact:
+            setup = PER_SEED_OPTIONS.sub("", setup)
+        setups[SAME if is_published_rate else TUNED][setup].setdefault(seed, outcome)
     return setups
 
 
@@ -125,12 +134,19 @@ def _replaced_options(table: PublishedTable, outcome: Outcome) -> dict:
 
 def _belongs_to(cell: PublishedCell, outcome: Outcome, replaced: dict) -> bool:
     is_quadratics = not math.isnan(outcome.required_run.lowest_loss)
-    if not cell.allowed or is_quadratics != cell.counts_steps:
+    if not cell.allowed or is_quadratics != bool(cell.exact):
         return False
     for option, values in cell.allowed.items():
         if option not in replaced and not any(same_value(outcome.options.get(option), value) for value in values):
             return False
-    return True
+    return not cell.exact or _repeats_a_published_run(cell.exact, outcome)
+
+
+def _repeats_a_published_run(exact: PublishedSteps, outcome: Outcome) -> bool:
+    seed = int(outcome.options["seed"])
+    if seed not in exact.steps:
+        return False
+    return all(same_value(outcome.options[option], str(value)) for option, value in exact.options(seed).items())
 
 
 def _closest_setup(
@@ -148,13 +164,16 @@ def _closest_setup(
 def _departures(table: PublishedTable, cell: PublishedCell, runs: dict[int, Outcome]) -> list[Departure]:
     first = next(iter(runs.values()))
     ours = first.options
-    length_matters = not cell.counts_steps and cell.epoch is None
+    length_matters = cell.epoch is None
     found = []
     for option, value in cell.setup.items():
         if (option != "epochs" or length_matters) and not same_value(ours.get(option), value):
             found.append(Departure(option, value, ours.get(option) or "none"))
+    expected = {*cell.setup, *cell.allowed, *table.setup, *FREE_OPTIONS}
+    if cell.exact:
+        expected.add("epochs")
     for option in first.named_options:
-        if option not in {*cell.setup, *cell.allowed, *table.setup, *FREE_OPTIONS}:
+        if option not in expected:
             found.append(Departure(option, "not set", ours[option]))
     return found
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 from skewbench import Error, paths
 from skewbench.analysis import names
-from skewbench.analysis.papers import metrics
+from skewbench.analysis.papers import metrics, published_steps
+from skewbench.analysis.papers.published_steps import PublishedSteps
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 
@@ -23,8 +24,8 @@ CSV_HEADER = (
     "std_kind,seeds,epochs,source"
 )
 NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
-# In `hyperparams`: "lr=0.1;", "lr=0.1|0.2" with a rate for each seed, or "lr 0.1 " within a sentence.
-PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")
+# In `hyperparams`: "lr=0.1;", or "lr 0.1 " within a sentence.
+PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e-]+)(?=;|$)| ([\d.]+)[ ;])")
 
 
 @dataclass(eq=False)
@@ -42,8 +43,9 @@ class PublishedCell:
     setup: dict[str, str]  # every option that the paper states
     own_options: dict[str, str]  # those that come from its row and column
     seeds: list[int]
-    rates: list[str]  # the published learning rates: one for all seeds, one for each of the paper's seeds, or none
+    rate: str | None  # the published learning rate, if all seeds share one
     no_verdict: list[str]  # the reasons why no run can confirm or refute the number
+    exact: PublishedSteps | None  # the paper's single runs, if ours must equal them seed by seed
 
     @property
     def name(self) -> str:
@@ -54,21 +56,16 @@ class PublishedCell:
         return self.metric in metrics.TOP_K
 
     @property
-    def counts_steps(self) -> bool:
-        """Whether the number is the steps to the optimum of quadratics."""
-        return self.metric.startswith("steps@")
-
-    @property
     def margin_text(self) -> str:
         if not self.is_accuracy:
             return f"{self.margin:g} %"
         return "1 point" if self.margin == 1 else f"{self.margin:g} points"
 
     def rate_of(self, seed: int) -> str | None:
-        """Returns the published learning rate for one of our seeds. Seeds beyond the paper's take its rates again."""
-        if not self.rates:
-            return None
-        return self.rates[(seed - self.seeds[0]) % len(self.rates)]
+        """Returns the published learning rate for a seed, or None."""
+        if self.exact and seed in self.exact.rates:
+            return str(self.exact.rates[seed])
+        return self.rate
 
 
 @dataclass
@@ -84,10 +81,13 @@ class PublishedTable:
     assumed: dict[str, str]  # our choices where the paper is silent
     against: dict[str, str]  # the options of the baseline run, if the numbers are relative to one
     notes: list[str]
-    repeats: str  # a table with nearly the same results, which the scoreboard counts instead
     run: dict  # this and the next two: sections in the format of a sweep file
     variants: dict[str, dict]
     smoke: dict
+
+    @property
+    def is_exact(self) -> bool:
+        return all(cell.exact for cell in self.cells)
 
     @property
     def smoke_name(self) -> str:
@@ -137,7 +137,6 @@ def load_table(name: str) -> PublishedTable:
             assumed=assumed,
             against=_as_text(content.get("against", {})),
             notes=content.get("notes", []),
-            repeats=content.get("repeats", ""),
             run=content.get("run", {}),
             variants=content.get("variant", {}),
             smoke=content.get("smoke", {}),
@@ -193,44 +192,39 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
     keys = content | column | row
     own_ours = column.get("ours", {}) | row["ours"]
     own_setup = _as_text(column.get("setup", {}) | row.get("setup", {}))
-    stated_rate = own_setup.pop("lr", "")
+    stated_rate = own_setup.pop("lr", None)
     ours = content.get("ours", {}) | own_ours
     allowed = {key: [str(item) for item in as_list(value)] for key, value in ours.items()}
     no_verdict = [part["no_verdict"] for part in (content, column, row) if "no_verdict" in part]
     if not row["ours"]:
         allowed = {}
         no_verdict.append("the suite lacks this method")
-    seeds = keys["seeds"]
+    exact = published_steps.read(number) if content.get("exact") else None
+    seeds = list(exact.steps) if exact else keys["seeds"]
     if isinstance(seeds, int):
         seeds = list(range(1, seeds + 1))
     return PublishedCell(
         row=row["label"],
         column=column["label"],
         published=number,
-        metric=keys["metric"],
+        metric="steps" if exact else keys["metric"],
         last=keys.get("last", 1),
         epoch=keys.get("epoch"),
-        margin=keys["margin"],
+        margin=0 if exact else keys["margin"],
         allowed=allowed,
         setup=_as_text(content.get("setup", {})) | own_setup | _as_text(ours),
         own_options=own_setup | _as_text(own_ours),
         seeds=seeds,
-        rates=_published_rates(number, stated_rate, keys),
+        rate=None if exact else _published_rate(number, stated_rate),
         no_verdict=no_verdict,
+        exact=exact,
     )
 
 
-def _published_rates(number: dict, stated_rate: str, keys: dict) -> list[str]:
-    """Returns the learning rates in a row of the CSV, or else the one that the table's file states."""
+def _published_rate(number: dict, stated_rate: str | None) -> str | None:
+    """Returns the learning rate in a row of the CSV, or else the one that the table's file states."""
     match = PUBLISHED_RATE.search(number.get("hyperparams", ""))
-    text = (match[1] or match[2]) if match else stated_rate
-    if not text:
-        return []
-    if "rate_factor" in keys:
-        return [str(keys["rate_factor"] * float(rate)) for rate in text.split("|")]
-    if keys["metric"].startswith("steps@"):  # without a factor, it is not known how rates of quadratics convert
-        return []
-    return text.split("|")
+    return (match[1] or match[2]) if match else stated_rate
 
 
 def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:
@@ -251,20 +245,12 @@ def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[Sweep
         sections = {variant: table.variants[variant]}
     else:
         sections = {name: table.run} | _variants_to_run(table.variants)
+    rates_folder = TABLES if paths.IN_CLONE else paths.WORK  # an installed suite may be read-only
     files = []
     for sweep, section in sections.items():
         content = _sweep_content(table, sweep, section)
-        files.append(_with_rates(SweepFile(content, path=f"jobs/papers/{name}.toml")))
+        files.append(SweepFile(content, rates_folder / f"{sweep}.rates.toml", path=f"jobs/papers/{name}.toml"))
     return files
-
-
-def _with_rates(file: SweepFile) -> SweepFile:
-    """An installed suite may be read-only, so the rates that it does not bring go to the user's folder."""
-    file.rates_path = TABLES / f"{file.name}.rates.toml"
-    if not paths.IN_CLONE:
-        file.shipped_rates = file.recorded_rates()
-        file.rates_path = paths.WORK / file.rates_path.name
-    return file
 
 
 def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
@@ -286,21 +272,20 @@ def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
 
 
 def _grids_of(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
-    """A cell runs at its published rate, and at a tuned one if the sweep tunes. Tuned quadratics run only at that."""
+    """A cell runs at its published rate, and at a tuned one if the sweep tunes."""
     if not cell.allowed:
         return []
+    if cell.exact:
+        return [cell.own_options | cell.exact.options(seed) | overrides for seed in cell.seeds]
     grids = []
     for baseline in ({}, against):
         options = {"seed": cell.seeds} | cell.own_options | baseline
         options = {key: value for key, value in options.items() if key not in overrides}
-        if "lr" in overrides or (tunes and cell.counts_steps):
+        if "lr" in overrides:
             grids.append(options)
             continue
-        if len(cell.rates) == 1:
-            grids.append(options | {"lr": cell.rates[0]})
-        elif cell.rates:
-            seeds = as_list(overrides.get("seed", cell.seeds))
-            grids += [options | {"lr": cell.rate_of(seed), "seed": seed} for seed in seeds]
+        if cell.rate:
+            grids.append(options | {"lr": cell.rate})
         if tunes:
             grids.append(options)
     return grids

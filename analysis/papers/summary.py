@@ -1,97 +1,91 @@
-"""A published table on one screen: laid out as in the paper, with our number beside each of its own."""
+"""What `skewbench paper show` prints by default: the published value, ours with its spread, and the difference."""
 
 from __future__ import annotations
 
 import math
 
-import numpy as np
+from skewbench.analysis.papers import comparison, costs, tables, verdict
+from skewbench.analysis.papers.comparison import CellResult
+from skewbench.analysis.papers.published import PublishedTable
+from skewbench.analysis.report.layout import Block
 
-from skewbench.analysis.papers import comparison, costs, verdict
-from skewbench.analysis.papers.comparison import RATES, CellResult
-from skewbench.analysis.papers.published import PublishedCell, PublishedTable
-from skewbench.analysis.papers.tables import unique
-from skewbench.analysis.papers.verdict import Judgement
-from skewbench.analysis.report import layout
-
-SIGNS = {verdict.AGREES: "=", verdict.OFF: "≠", verdict.UNDECIDED: "?"}
-NO_SIGN = "/"
-MISSED = "miss"
+MARKS = {
+    "*": "our set-up differs from the paper's, or the paper's is not fully known",
+    "†": "at a learning rate of our own",
+    "‡": "includes runs that diverged, or ended near chance level",
+}
 
 
-def text(table: PublishedTable, results: list[CellResult]) -> str:
-    """Returns the title, a grid for each learning rate that ran, and what the signs mean."""
-    results = [result for result in results if result.cell.published]
-    lines = [layout.wrap(table.title)]
-    for rate, description in RATES.items():
-        judgements = {result.cell: result.judgement for result in results if result.rate == rate}
-        if judgements:
-            lines += ["", f"Published and ours, at {description}:", layout.as_text(_grid(table, judgements))]
-    if not results:
-        lines += ["", "The published numbers. We have no run of this table.", layout.as_text(_grid(table, {}))]
-    notes = [*_legend(table, results), *_notes_on_runs(table, results)]
-    return "\n".join([*lines, *map(layout.wrap, notes)])
+def block(table: PublishedTable, results: list[CellResult]) -> Block:
+    """Returns a row for each published number, with notes on how to read them."""
+    shown = comparison.main_results([result for result in results if result.cell.published])
+    compared = "equal" if table.is_exact else "difference"
+    header = ["", table.axis, "published"]
+    if shown:
+        header += ["ours", compared]
+    rows = []
+    for cell in table.cells:
+        if not cell.published:
+            continue
+        row = [cell.row, cell.column, tables.published_text(cell)]
+        if cell in shown:
+            texts = tables.judgement_texts(shown[cell].judgement)
+            row += [texts["ours"] + _marks(shown[cell]), texts[compared] or "-"]
+        elif shown:
+            row += ["-", "-"]
+        rows.append(row)
+    notes = [*_legend(table, list(shown.values())), *_notes_on_runs(table, results)]
+    return Block(table.title, header, rows, 2, notes)
 
 
-def _grid(table: PublishedTable, judgements: dict[PublishedCell, Judgement]) -> layout.Block:
-    cells = [cell for cell in table.cells if cell.published]
-    columns = list(dict.fromkeys(cell.column for cell in cells))
-    rows: dict[str, dict[str, str]] = {}
-    for cell in cells:
-        row = rows.setdefault(cell.row, dict.fromkeys(columns, ""))
-        row[cell.column] = _cell_text(cell, judgements.get(cell))
-    return layout.Block("", [table.axis, *columns], [[label, *row.values()] for label, row in rows.items()])
+def equal_counts(results: list[CellResult]) -> str:
+    """Says how many runs of an exact table, of those in the paper's set-up, have the published step count."""
+    equal = runs = 0
+    for result in results:
+        if result.judgement.equal is not None:
+            equal += result.judgement.equal
+            runs += len(result.judgement.values)
+    return f"{equal} of {runs} step counts equal the published ones"
 
 
-def _cell_text(cell: PublishedCell, judgement: Judgement | None) -> str:
-    try:
-        theirs = _number_text(float(cell.published["value"]))
-    except ValueError:  # a word, such as "diverged"
-        theirs = cell.published["value"]
-    if judgement is None or not judgement.values:
-        return theirs
-    values = list(judgement.values.values())
-    mean = math.exp(np.log(values).mean()) if judgement.is_ratio else float(np.mean(values))
-    return f"{theirs} {SIGNS.get(judgement.verdict, NO_SIGN)} {_number_text(mean)}"
-
-
-def _number_text(value: float) -> str:
-    if math.isinf(value):
-        return MISSED
-    if 0 < abs(value) < 1:
-        return f"{value:.2g}"
-    return f"{value:.1f}" if abs(value) < 100 else f"{value:.0f}"
+def _marks(result: CellResult) -> str:
+    marks = ""
+    if result.departures or result.cell.no_verdict:
+        marks += "*"
+    if result.rate == comparison.TUNED:
+        marks += "†"
+    if result.judgement.failed:
+        marks += "‡"
+    return marks
 
 
 def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
     if not results:
         return []
-    verdicts = {result.judgement.verdict for result in results}
-    notes = []
-    if verdicts & SIGNS.keys():
-        margins = unique((result.cell.margin_text for result in results), " or ")
-        notes.append(f"= agrees within {margins}, ≠ is off, ? is undecided, at 95 % confidence.")
-    if verdict.NOT_COMPARABLE in verdicts:
-        notes.append(f"{NO_SIGN} has no verdict, because the set-up of our runs is not the paper's.")
-    elif verdicts - SIGNS.keys():
-        notes.append(f"{NO_SIGN} has no verdict; the details say why.")
-    if any(math.isinf(value) for result in results for value in result.judgement.values.values()):
-        notes.append(f"{MISSED}: some of our runs never reach the target.")
-    if any(result.judgement.failed for result in results):
-        notes.append("Some of our means include runs that diverged, or ended near chance level.")
-    if len({result.cell for result in results}) < sum(bool(cell.published) for cell in table.cells):
-        notes.append("A single number is the paper's; we have no run of it.")
-    return notes
+    notes = ["ours: mean ± standard deviation of n seeds"]
+    if any(result.judgement.is_ratio for result in results):
+        notes[0] += "; of ratios, the geometric mean"
+    if table.is_exact:
+        notes.append(equal_counts(results))
+    compared = [result.cell for result in results if result.judgement.difference]
+    if compared:
+        units = tables.unique(("points" if cell.is_accuracy else "%" for cell in compared), " or ")
+        notes.append(f"difference: ours minus published, in {units}, with its 95 % interval")
+    if any(verdict.published_sample(cell).count == math.inf for cell in compared):
+        notes.append("a published value without a known spread counts as exact")
+    used = "".join(map(_marks, results))
+    return notes + [f"({mark}) {meaning}" for mark, meaning in MARKS.items() if mark in used]
 
 
 def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str]:
     notes = []
     outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
     if outdated:
-        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources.")
+        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
     cells = [cell for cell in table.cells if cell.published]
     missing = comparison.missing_runs(table, cells, results)
     if missing:
-        notes.append(f"{len(missing)} runs are missing{_cost_text(missing)}.")
+        notes.append(f"{len(missing)} runs are missing{_cost_text(missing)}")
     return notes
 
 

@@ -1,4 +1,4 @@
-"""What `skewbench paper list` prints, and `skewbench paper show` in full. summary.py has its short form."""
+"""What `skewbench paper list` prints, and `skewbench paper show --details`. summary.py has its short form."""
 
 from __future__ import annotations
 
@@ -25,7 +25,6 @@ DATA = {
     "file:imagenet.h5": "your own copy of ImageNet (partitions/own_images.md)",
     "own": "see bench/python/examples/README.md",
 }
-FEWEST_CELLS_ON_ONE_SIDE = 5  # fewer often lie on one side of the paper by chance
 
 
 def list_block() -> Block:
@@ -75,7 +74,7 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
         raise Error(f"{table.name} has no cell '{name}'; name a row and a column, as in '{example}'")
     results = [result for result in results if result.cell is cell]
     rows = []
-    notes = [f"published: {_published_text(cell)}"]
+    notes = [f"published: {published_text(cell)}"]
     for key in ("hyperparams", "source"):
         if cell.published.get(key):
             notes.append(f"{key}: {cell.published[key].replace('|', ' ')}")
@@ -83,13 +82,16 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
         for seed, outcome in sorted(result.runs.items()):
             value = result.judgement.values.get(seed, math.nan)
             origin = "stored" if isinstance(outcome.run, stored.StoredRun) else "yours"
-            rows.append([result.rate, seed, outcome.options["lr"], f"{value:.5g}", outcome.required_run.id, origin])
+            theirs = [cell.exact.steps[seed]] if cell.exact else []
+            run_id = outcome.required_run.id
+            rows.append([result.rate, seed, outcome.options["lr"], *theirs, f"{value:.5g}", run_id, origin])
         texts = [f"{column} {text}" for column, text in judgement_texts(result.judgement).items() if text]
         notes.append(f"at the {result.rate} rate: {'; '.join(texts)}")
     if results:
         notes.append("`skewbench rerun ID` trains a stored run again, and compares the two")
     notes += _notes_on_runs(table, [cell], results)
-    return Block(f"{table.name}: {cell.name}", ["rate", "seed", "lr", "ours", "ID", "run"], rows, 2, notes)
+    values = ["published", "ours"] if cell.exact else ["ours"]
+    return Block(f"{table.name}: {cell.name}", ["rate", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
 
 
 def judgement_texts(judgement: Judgement) -> dict[str, str]:
@@ -105,8 +107,9 @@ def judgement_texts(judgement: Judgement) -> dict[str, str]:
             difference += f" [{low:+.2f}, {high:+.2f}]"
     return {
         "ours": _summary(list(judgement.values.values()), judgement.is_ratio),
-        "verdict": word,
         "difference": difference,
+        "equal": "" if judgement.equal is None else f"{judgement.equal} of {len(judgement.values)}",
+        "verdict": word,
         "failed": f"{judgement.failed} of {len(judgement.values)}" if judgement.failed else "",
         "seeds needed": str(judgement.seeds_needed or judgement.reason),
     }
@@ -122,13 +125,14 @@ def _summary(values: list[float], is_ratio: bool) -> str:
         return "nan"
     sample = Sample.of(values)
     mean = math.exp(np.log(values).mean()) if is_ratio else sample.mean
-    text = f"{mean:.1f}" if abs(mean) < 100 else f"{mean:.0f}"
+    text = f"{mean:.1f}"
     if not is_ratio and len(values) > 1:
-        text += f" ± {sample.deviation:.2f}" if sample.deviation < 10 else f" ± {sample.deviation:.0f}"
+        text += f" ± {sample.deviation:.2f}"
     return f"{text} n={len(values)}"
 
 
-def _published_text(cell: PublishedCell) -> str:
+def published_text(cell: PublishedCell) -> str:
+    """Returns the paper's number with its spread, as the CSV has them."""
     if not cell.published:
         return "-"
     return " ± ".join(filter(None, [cell.published["value"], cell.published["std"]]))
@@ -140,7 +144,7 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     columns = [column for column in texts[table.cells[0]] if any(row[column] for row in texts.values())]
     rows = []
     for cell in table.cells:
-        rows.append([cell.row, cell.column, _published_text(cell), *(texts[cell][column] for column in columns)])
+        rows.append([cell.row, cell.column, published_text(cell), *(texts[cell][column] for column in columns)])
     renamed = {"ours": f"ours, {rate} rate"} if judgements else {}
     if not any(cell.is_accuracy for cell in table.cells):
         renamed["difference"] = "difference in %"
@@ -239,6 +243,8 @@ def _metric_text(cell: PublishedCell) -> str:
 
 def _notes_on_verdicts(table: PublishedTable, results: list[CellResult]) -> list[str]:
     """Explains the verdict and the columns after it."""
+    if table.is_exact:
+        return ["AGREES: every seed has the published step count; OFF: at least one has not"]
     margins = unique((cell.margin_text for cell in table.cells), " / ")
     notes = [
         f"AGREES: the whole 95 % interval of ours minus published is within {margins}; OFF: none of it is; "
@@ -253,22 +259,6 @@ def _notes_on_verdicts(table: PublishedTable, results: list[CellResult]) -> list
     if any(reasons):
         meanings = "".join(f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons)
         notes.append(f"seeds needed: our total for a verdict, if our mean and spread stay as they are{meanings}")
-    shifted = _rows_on_one_side(compared)
-    if shifted:
-        notes.append(f"all differences of a row have one sign: {'; '.join(shifted)}")
     if results:
         notes.append(f"the runs of a cell: skewbench paper show {table.name} --cell '{results[0].cell.name}'")
     return notes
-
-
-def _rows_on_one_side(compared: list[CellResult]) -> list[str]:
-    rows = defaultdict(list)
-    for result in compared:
-        if result.judgement.difference:
-            rows[f"{result.cell.row} at the {result.rate} rate"].append(result.judgement.difference.middle)
-    shifted = []
-    for row, differences in rows.items():
-        low, high = min(differences), max(differences)
-        if len(differences) >= FEWEST_CELLS_ON_ONE_SIDE and (low > 0 or high < 0):
-            shifted.append(f"{row} ({low:+.1f} to {high:+.1f})")
-    return shifted

@@ -14,11 +14,11 @@ from skewbench.analysis.papers.published import PublishedCell
 AGREES, OFF, UNDECIDED = "AGREES", "OFF", "UNDECIDED"
 NOT_COMPARABLE, NOT_RUN, NO_VERDICT, UNPUBLISHED = "NOT COMPARABLE", "NOT RUN", "NO VERDICT", "unpublished"
 MORE_SEEDS, TOO_WIDE, AT_MARGIN, MISSED = "more", "none: wide", "none: margin", "none: missed"
-REASONS = {  # why a cell is UNDECIDED, the gravest last
+REASONS = {  # why a cell is UNDECIDED
     MORE_SEEDS: "more seeds of ours should decide",
     TOO_WIDE: "the paper's own 95 % interval is wider than the margin",
     AT_MARGIN: "the difference is too close to the margin for the paper's few seeds",
-    MISSED: "some of our runs never reach the target loss",
+    MISSED: "some of our runs never reach the target",
 }
 SEED_COUNTS = (*range(2, 11), 12, 15, 20, 25, 30, 40, 50, 100, 200, 500, 1000)  # a forecast is no more precise
 
@@ -107,6 +107,7 @@ class Judgement:
     difference: Interval | None = None  # ours minus published, in the unit of the cell's margin
     reason: str = ""  # a key of REASONS
     seeds_needed: int | None = None
+    equal: int | None = None  # in an exact table: how many seeds have the published step count
 
     @property
     def side(self) -> str:
@@ -142,15 +143,28 @@ def judge(cell: PublishedCell, values: dict[int, float], failed: int = 0, is_rat
     judgement = Judgement(UNDECIDED, values, failed, is_ratio)
     if not cell.published:
         judgement.verdict = UNPUBLISHED
-    elif cell.no_verdict:
-        judgement.verdict = NO_VERDICT
+    elif cell.exact:
+        _compare_by_seed(cell.exact.steps, judgement)
     elif cell.published["value"] == "diverged":
         judgement.verdict = _against_divergence(failed, len(numbers))
     elif np.isinf(numbers).any():
         judgement.reason = MISSED
     elif not np.isnan(numbers).any():
         _compare(cell, numbers, judgement)
+    if cell.published and cell.no_verdict:
+        return replace(judgement, verdict=NO_VERDICT, reason="", seeds_needed=None)
     return judgement
+
+
+def _compare_by_seed(published: dict[int, int], judgement: Judgement) -> None:
+    """Fills in the verdict on deterministic runs: all must equal the published ones."""
+    judgement.equal = sum(steps == published[seed] for seed, steps in judgement.values.items())
+    if judgement.equal < len(judgement.values):
+        judgement.verdict = OFF
+    elif judgement.equal == len(published):
+        judgement.verdict = AGREES
+    else:
+        judgement.reason = MORE_SEEDS
 
 
 def _against_divergence(failed: int, runs: int) -> str:

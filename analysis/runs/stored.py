@@ -20,7 +20,7 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.analysis.runs import results_file
+from skewbench.analysis.runs import results_file, step_counts
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps.file_names import LAUNCH
@@ -362,11 +362,14 @@ def row_of(run: Run, core_seconds: float | None = None) -> dict[str, str]:
 
 
 def _kept_evaluations(run: Run) -> np.ndarray:
-    """[E] bool. Quadratics have thousands of evaluations: we keep the first, the last and the one at the target."""
+    """[E] bool. Quadratics have thousands of evaluations: we keep the first, the last and those at the target."""
     steps = run.rows["step"]
     if "lowest_loss" not in run.model:
         return np.full(len(steps), True)
-    return np.isin(steps, [0, run.steps_to_optimum(), steps[-1]])
+    kept = [0, run.steps_to_optimum(), steps[-1]]
+    if "generator=relaysum" in run.config["dataset"]:
+        kept += step_counts.steps_to_store(run)
+    return np.isin(steps, kept)
 
 
 def _recorded(run: Run) -> dict[str, np.ndarray]:

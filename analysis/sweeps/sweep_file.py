@@ -61,7 +61,6 @@ class SweepFile:
         content = with_lower_keys(content)
         self.content = content
         self.rates_path = rates_path
-        self.shipped_rates: list[rates_file.Rate] = []  # those of an installed suite, whose files may be read-only
         # expansion.check_tasks() asks the driver for these two, by the keys of the rates.
         self.present_defaults: dict[str, dict[str, str]] = {}  # the values of all that the case leaves unstated
         self.present_tasks: dict[str, str] = {}  # the checksum of the user's task, or "" if it cannot be built
@@ -82,7 +81,6 @@ class SweepFile:
         """Returns a copy with more texts "OPTION=VALUE"."""
         copy = SweepFile(self.content, self.rates_path, overrides, self.path)
         copy.overrides = self.overrides | copy.overrides
-        copy.shipped_rates = self.shipped_rates
         return copy
 
     def rate_key(self, choice: dict) -> str | None:
@@ -101,7 +99,7 @@ class SweepFile:
 
     def recorded_rates(self) -> list[rates_file.Rate]:
         """Returns all rates of the sweep, whatever case they were tuned for."""
-        return self.shipped_rates + rates_file.read(self.rates_path)
+        return rates_file.read(self.rates_path)
 
     def tuned(self) -> dict[str, float]:
         """Returns {key: learning rate} for the rates that were tuned for the present cases."""

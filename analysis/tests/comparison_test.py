@@ -7,7 +7,7 @@ import types
 import pytest
 
 from skewbench import Error
-from skewbench.analysis.papers import comparison, published, tables
+from skewbench.analysis.papers import comparison, published, summary, tables
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
@@ -49,8 +49,9 @@ def compared(name):
 
 def row(cell, name=NORMS, block=0):
     """Returns the columns published, ours and verdict."""
-    rows = tables.table_blocks(*compared(name))[block].rows
-    return next(row[2:5] for row in rows if f"{row[0]}/{row[1]}" == cell)
+    shown = tables.table_blocks(*compared(name))[block]
+    found = next(row for row in shown.rows if f"{row[0]}/{row[1]}" == cell)
+    return [*found[2:4], found[shown.header.index("verdict")]]
 
 
 def text(name=NORMS):
@@ -158,6 +159,8 @@ def test_published_and_other_learning_rates_are_two_tables(write):
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]
     assert re.search("ours, same rate.*ours, own rate", text(name))
+    brief = {f"{row[0]}/{row[1]}": row[3:] for row in summary.block(*compared(name)).rows}
+    assert brief["RelaySGD/alpha 1"] == ["80.0 n=1*", "-"], "the paper's learning rate, in another set-up"
 
 
 def test_evaluations_on_a_part_of_the_test_set_are_not_compared(write):
@@ -172,13 +175,22 @@ def write_quadratics(folder, losses=(9, 4, 3), **options):
     write_example(folder, common | options, accuracy=[[math.nan] * 6] * 3, loss_of_average=losses, lowest_loss=3)
 
 
-def test_steps_on_quadratics_are_counted_to_half_the_published_distance_at_the_best_rate(no_runs):
+@pytest.mark.parametrize(
+    "change, wanted",
+    [
+        ({}, ["10.0 n=1", "OFF"]),
+        ({"eval-every": "10"}, ["10.0 n=1", "NOT COMPARABLE"]),
+        ({"lr": "1"}, ["-", "NOT RUN"]),
+        ({"seed": "10"}, ["-", "NOT RUN"]),
+        ({"dataset": "quadratics"}, ["-", "NOT RUN"]),
+    ],
+)
+def test_an_exact_table_judges_only_the_published_runs(no_runs, change, wanted):
     name = "relaysum-figure2"
-    # The losses after 0, 10 and 20 steps.
-    for seed, rate, losses in (("1", "1", [9, 3 + 0.9e-6, 3]), ("2", "2", [9, 3 + 0.4e-6, 3]), ("2", "3", [9, 4, 3])):
-        write_quadratics(no_runs / name, losses, algorithm="relaysgd", topology="chain", seed=seed, lr=rate)
-    assert row("RelaySGD, chain/6", name)[:2] == ["20.8 ± 1.23", "15.0 ± 7.07 n=2"]
-    assert "accuracy" not in text(name)
+    cell = next(cell for cell in published.load_table(name).cells if cell.name == "RelaySGD, chain/6")
+    options = cell.setup | {option: str(value) for option, value in cell.exact.options(0).items()}
+    write_quadratics(no_runs / name, [9, 3, 3], model="quadratics", norm="none", **(options | change))
+    assert row(cell.name, name)[1:] == wanted
 
 
 def test_quadratics_fill_no_cell_of_accuracy(no_runs):
@@ -189,7 +201,7 @@ def test_quadratics_fill_no_cell_of_accuracy(no_runs):
 def test_a_diverged_run_counts_as_chance_accuracy(write):
     write(SETUP, 0.80, verdict="DIVERGED")
     assert row("BSP, GroupNorm/iid") == ["78.9", "10.0 n=1", "UNDECIDED"]
-    assert "-68.90 1 of 1" in text()
+    assert "-68.90" in text() and "1 of 1" in text()
 
 
 def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(write):

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from skewbench import Error, paths
-from skewbench.analysis.papers import comparison, metrics, published
+from skewbench.analysis.papers import comparison, metrics, published, published_steps
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.option_values import same_value
 from skewbench.jobs.cases import driver
@@ -115,9 +115,9 @@ def test_a_table_makes_the_cases_that_fill_it():
 
 
 def test_variants_follow_their_table_and_are_not_inherited():
-    names = [file.name for file in published.sweep_files("relaysum-figure2")]
-    assert names == ["relaysum-figure2", "relaysum-figure2-published-rates", "relaysum-figure2-more-seeds"]
-    assert [file.name for file in published.sweep_files("relaysum-figure2-similar")] == ["relaysum-figure2-similar"]
+    names = [file.name for file in published.sweep_files("quagmire-norms")]
+    assert names == ["quagmire-norms", "quagmire-more-seeds", "quagmire-two-workers", "quagmire-short-rounds"]
+    assert [file.name for file in published.sweep_files("quagmire-models")] == ["quagmire-models"]
 
 
 def test_a_variant_can_come_only_by_its_name():
@@ -144,9 +144,11 @@ def test_a_table_without_a_smoke_test_says_so():
         published.sweep_files("dpa-fashion-mnist", smoke=True)
 
 
-def test_seeds_beyond_the_published_ones_take_their_rates_again():
-    cell = next(cell for cell in published.load_table("relaysum-figure2").cells if cell.name == "RelaySGD, chain/6")
-    assert [float(cell.rate_of(seed)) for seed in (1, 2, 11, 12)] == [2 * 0.78125, 2 * 0.8984375] * 2
+@pytest.mark.parametrize("old, new", [("seeds=0-9", "seeds=0-8"), ("=20000", "=500"), ("tuned lr", "rate")])
+def test_incomplete_step_counts_are_refused(old, new):
+    row = published.load_table("relaysum-figure2").cells[0].published
+    with pytest.raises(Error, match="a published step count needs"):
+        published_steps.read(row | {"hyperparams": row["hyperparams"].replace(old, new)})
 
 
 def test_a_row_may_have_seeds_of_its_own():
@@ -178,7 +180,8 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
     [
         ("dpa-fashion-mnist", 145),
         ("fedavg-fashion-mnist", 20),
-        ("relaysum-figure2", 300 + 300 + 500),
+        ("relaysum-figure2", 300),
+        ("relaysum-appendix-quadratics", 26),
         ("relaysum-table2", 156),
         ("quagmire-norms", 96 + 4 + 1 + 1),
         ("quagmire-models", 192),
@@ -209,9 +212,3 @@ def test_an_installed_suite_keeps_new_rates_outside_itself(tmp_path, monkeypatch
     monkeypatch.setattr(paths, "IN_CLONE", False)
     monkeypatch.setattr(paths, "WORK", tmp_path)
     assert published.sweep_files("relaysum-table2")[0].rates_path == tmp_path / "relaysum-table2.rates.toml"
-    partly_tuned = published.sweep_files("relaysum-appendix-quadratics")[0].with_overrides([])
-    shipped = dict(partly_tuned.tuned())
-    assert shipped and partly_tuned.rates_path.parent == tmp_path
-    key = next(iter(partly_tuned.untuned()))
-    partly_tuned.save_rate(key, 0.5)
-    assert partly_tuned.tuned() == shipped | {key: 0.5}

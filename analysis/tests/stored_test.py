@@ -202,22 +202,10 @@ def test_runs_at_chance_level_count_and_are_shown_as_failed(make_run):
     assert rows["DPA/0.01"]["difference"].split()[0] == f"{(70 + 10 + 80) / 3 - 83.15:+.2f}"
 
 
-def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(make_run):
-    options = {"dataset": "quadratics", "algorithm": "relaysgd", "topology": "chain", "workers": 6}
-    options |= {"momentum": 0, "weight-decay": 0}
-    first_rate, second_rate = 2 * 0.78125, 2 * 0.8984375
-    for seed, rate, evaluations in (
-        (1, first_rate, 3),
-        (2, second_rate, 3),
-        (2, first_rate, 2),  # the rate of another seed
-        (12, second_rate, 3),  # the paper has 10 seeds, so this one takes the second rate again
-    ):
-        losses = [3 + 6e-7] * evaluations + [3 + 4e-7] * (9 - evaluations)
-        run = make_run([[np.nan]] * 9, options | {"seed": seed, "lr": rate}, lowest_loss=3, loss_of_average=losses)
-        stored.add("relaysum-figure2", run)
+def test_quadratics_keep_the_first_and_last_evaluation_and_the_one_at_the_target(make_run):
+    losses = [3 + 6e-7] * 3 + [3 + 4e-7] * 6
+    stored.add("mine", make_run([[np.nan]] * 9, {"dataset": "quadratics"}, lowest_loss=3, loss_of_average=losses))
     assert stored.runs()[0].row["step"] == "0 30 80"
-    rows = table_rows("relaysum-figure2")
-    assert [rows[rate, "RelaySGD, chain/6"]["ours"] for rate in ("same", "own")] == ["30.0 ± 0.00 n=3", "20.0 n=1"]
 
 
 def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):

@@ -80,10 +80,20 @@ def test_spreads_come_from_the_columns_and_not_from_the_text():
     assert verdict.published_sample(cell) == Sample(90.13, 0.26, 7)
 
 
-def test_seeds_at_published_rates_get_the_two_sample_interval():
-    cell, steps = cell_of("relaysum-figure2", "D2, ring/12"), [46, 35, 45, 50, 36, 42, 43, 44, 54, 49]
-    assert judge(cell, steps).difference[1:] == approx((-9.149, 15.181), abs=0.01)  # from ttest_ind, in % of 43.1
-    assert judge(cell, steps * 10).verdict == "UNDECIDED"  # more seeds than the paper has rates
+def test_two_samples_get_welchs_interval():
+    ours = Sample.of([46, 35, 45, 50, 36, 42, 43, 44, 54, 49])
+    assert verdict.difference(ours, Sample(43.1, 5.22, 10))[1:] == approx((-3.943, 6.543), abs=0.005)  # ttest_ind
+
+
+def test_an_exact_cell_agrees_only_if_every_seed_is_equal():
+    cell = cell_of("relaysum-figure2", "D2, ring/12")
+    steps = cell.exact.steps
+    assert verdict.judge(cell, steps).verdict == "AGREES"
+    assert verdict.judge(cell, {0: steps[0]}).verdict == "UNDECIDED"
+    same_mean = {0: steps[0] + 1, 1: steps[1] - 1}
+    for change in (same_mean, {0: math.nan, 1: math.inf}):
+        judgement = verdict.judge(cell, steps | change)
+        assert (judgement.verdict, judgement.equal) == ("OFF", 8)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +124,7 @@ def test_published_divergence_agrees_if_all_runs_fail(numbers, wanted):
 
 def test_ratios_are_averaged_by_their_logarithms():
     shown = texts(cell_of("scadles-table4", "ResNet-152/S1"), [2238, 4 * 2238], is_ratio=True)
-    assert (shown["ours"], shown["difference"][:7]) == ("4476 n=2", "+100.00")
+    assert (shown["ours"], shown["difference"][:7]) == ("4476.0 n=2", "+100.00")
 
 
 def counted_rows(name):
@@ -131,32 +141,18 @@ def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts():
     assert {row for row in counted_rows("scadles-table6") if "ResNet" in row} == {"ResNet-152, more"}
 
 
-@pytest.mark.parametrize(
-    "same, own, wanted", [("AGREES", "OFF", "OFF"), ("OFF", "UNDECIDED", "OFF"), ("UNDECIDED", "AGREES", "UNDECIDED")]
-)
-def test_the_worse_verdict_of_two_rates_counts(same, own, wanted):
-    assert CellScore(None, None, {"same": Judgement(same), "own": Judgement(own)}).worst.verdict == wanted
-
-
-@pytest.mark.parametrize(
-    "reason, wanted",
-    [(verdict.MORE_SEEDS, "wider"), (verdict.AT_MARGIN, "too close"), (verdict.MISSED, "at the paper's learning")],
-)
-def test_an_undecided_result_names_its_gravest_reason(reason, wanted):
-    by_rate = {"same": Judgement("UNDECIDED", reason=reason), "own": Judgement("UNDECIDED", reason=verdict.TOO_WIDE)}
-    assert wanted in scoreboard.explain(CellScore(None, None, by_rate))
-
-
-@pytest.mark.parametrize("same, is_said", [("AGREES", True), ("OFF", False)])
-def test_off_says_if_only_our_own_rates_cause_it(same, is_said):
-    score = CellScore(None, cell_of("relaysum-figure2", "SGP/12"), {"same": Judgement(same), "own": Judgement("OFF")})
-    assert ("only at learning rates of our own" in scoreboard.explain(score)) == is_said
+def test_the_verdict_at_the_papers_learning_rate_counts():
+    table = published.load_table("quagmire-norms")
+    own = comparison.CellResult(table.cells[0], comparison.TUNED, {}, [], Judgement("OFF"))
+    same = comparison.CellResult(table.cells[0], comparison.SAME, {}, [], Judgement("AGREES"))
+    for results, wanted in (([own, same], "AGREES"), ([own], "OFF")):
+        assert scoreboard.scores_of(table, results)[0].judgement.verdict == wanted
 
 
 def test_off_names_the_failed_runs():
     cell = cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01")
-    score = CellScore(None, cell, {"same": judge(cell, SEVEN_FAIL, failed=7)})
-    assert "is lower at the paper's learning rates, and 7 of 40 runs fail" in scoreboard.explain(score)
+    score = CellScore(None, cell, judge(cell, SEVEN_FAIL, failed=7))
+    assert "is lower, and 7 of 40 runs fail" in scoreboard.explain(score)
 
 
 def test_a_repeat_counts_only_if_all_its_runs_have_the_same_bits():

@@ -7,14 +7,24 @@ from pathlib import Path
 
 import click
 
-from skewbench.analysis.papers import agreement, claims, claims_report, comparison, published, summary, tables
+from skewbench import paths
+from skewbench.analysis.papers import (
+    agreement,
+    claims,
+    claims_report,
+    comparison,
+    published,
+    steps_figure,
+    summary,
+    tables,
+)
 from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
 from skewbench.analysis.waiting import Waiting
-from skewbench.jobs.cases import paper_runs
+from skewbench.jobs.cases import paper_runs, sweep_cases
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run import launch, papers
-from skewbench.jobs.run.progress import advise
+from skewbench.jobs.run.progress import advise, say
 from skewbench.jobs.run.runner import Runner, Settings
 
 format_option = click.option(
@@ -64,7 +74,8 @@ def run(
         raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
     if cluster and (ranks or jobs > 1):
         raise click.UsageError("--ranks and --jobs are for this machine; with --cluster, its file sets them")
-    name = published.load_table(name).name
+    table = published.load_table(name)
+    name = table.name
     files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
     parts = papers.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
     if cluster:
@@ -73,8 +84,24 @@ def run(
     runner = Runner(Settings(jobs, ranks, store=store))
     papers.run_table(runner, parts, dry_run)
     if not (dry_run or runner.is_stopped):
+        if table.is_exact:
+            report_step_counts(table)
         advise("For the comparison", ["paper", "show", name])
     sys.exit(runner.finish())
+
+
+def report_step_counts(table: published.PublishedTable) -> None:
+    """Compares the user's own runs of an exact table with the paper, and draws them. Stored runs do not count."""
+    with Waiting(READING):
+        results = comparison.compare(table, paper_runs.own_runs([table.name]).outcomes)
+    results = [result for result in results if not result.departures]
+    if not results:
+        return
+    say(f"Your runs: {summary.equal_counts(results)}.")
+    figure = sweep_cases.RUNS / table.name / "figure.svg"
+    with Waiting("Drawing the figure"):
+        steps_figure.draw(table, results, figure)
+    say(f"Figure: {paths.relative(figure)}")
 
 
 @command.command("list")
@@ -91,9 +118,10 @@ def list_tables(format: str) -> None:
 @command.command()
 @click.argument("name")
 @click.option("--cell", metavar="ROW/COLUMN", help="List the runs behind one cell.")
-@details_option
+@click.option("--details", is_flag=True, help="Add verdicts, caveats, and runs at other learning rates.")
+@shared.figure
 @format_option
-def show(name: str, cell: str | None, details: bool, format: str) -> None:
+def show(name: str, cell: str | None, details: bool, figure: Path | None, format: str) -> None:
     """Print a table's published numbers beside ours.
 
     Ours come from the stored runs and from your own runs of the table.
@@ -102,16 +130,22 @@ def show(name: str, cell: str | None, details: bool, format: str) -> None:
     with Waiting(READING):
         found = paper_runs.runs_of(table)
         results = comparison.compare(table, found.outcomes)
-    if format == "text" and not (cell or details):
-        click.echo("\n".join([summary.text(table, results), *map(layout.wrap, found.faults)]))
-        advise("For spreads, seeds, caveats and what to run", ["paper", "show", table.name, "--details"])
-        return
     if cell:
         blocks = [tables.cell_block(table, results, cell)]
-    else:
+    elif details:
         blocks = tables.table_blocks(table, results)
+    else:
+        blocks = [summary.block(table, results)]
     blocks[-1].notes = found.faults + blocks[-1].notes
     layout.show(*blocks, format=format)
+    if format == "text" and not (cell or details):
+        advise("For verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
+    if figure:
+        with Waiting("Drawing the figure"):
+            if table.is_exact:
+                steps_figure.draw(table, results, figure)
+            else:
+                agreement.draw(agreement.points_of(table, results), figure)
 
 
 @command.command()

@@ -1,6 +1,7 @@
 """Tests the commands of `skewbench paper` that only read: they need neither programs nor datasets."""
 
 import csv
+import re
 
 import pytest
 from click.testing import CliRunner
@@ -29,19 +30,25 @@ def test_show_prints_the_published_number_beside_ours():
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
 
 
-def test_show_fits_one_screen_and_gives_details_on_request():
-    lines = paper("show", "RelaySum-Figure2").splitlines()
-    assert len(lines) < 24 and max(map(len, lines)) <= 80
-    at_their_rate, at_ours = (" ".join(line.split()) for line in lines if line.startswith("all-reduce"))
-    assert at_their_rate == "all-reduce 8.9 = 8.9 7.5 = 7.4 6.8 = 6.7 6.2 = 6.1 5.6 ? 5.8"
-    assert at_ours.endswith("6.2 ≠ 5.1 5.6 ≠ 4.5")
-    assert "8.9 ± 0.85 n=50" in paper(*lines[-1].split()[2:])
+def test_show_prints_the_difference_and_gives_verdicts_on_request():
+    shown = paper("show", "DPA-Fashion-MNIST")
+    assert re.search(r"DSGD +0.1 +85.974 ± 2.374 +86.4 ± 1.53 n=5 +\+0.4\d \[-\S+, \+\S+\]", shown)
+    assert "n=40‡" in shown and "UNDECIDED" not in shown
+    assert "UNDECIDED" in paper(*shown.splitlines()[-1].split()[2:])
+
+
+@pytest.mark.parametrize("name, runs", [("relaysum-figure2", 300), ("relaysum-appendix-quadratics", 26)])
+def test_the_stored_step_counts_equal_the_published_ones(tmp_path, monkeypatch, name, runs):
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    assert f"- {runs} of {runs} step counts equal" in paper("show", name, "--figure", str(tmp_path / "figure.svg"))
+    assert "RelaySGD, chain" in (tmp_path / "figure.svg").read_text()
 
 
 @pytest.mark.parametrize("name", published.table_names())
-def test_the_summary_of_every_table_fits_one_screen(name):
-    lines = summary.text(published.load_table(name), results=[]).splitlines()
-    assert len(lines) <= 21 and max(map(len, lines)) <= 80
+def test_a_table_without_runs_shows_its_published_numbers(name):
+    block = summary.block(published.load_table(name), results=[])
+    assert block.header[2:] == ["published"] and all(len(row) == 3 for row in block.rows)
+    assert "runs are missing" in block.notes[-1]
 
 
 def test_claims_are_counted_then_named_then_given_with_numbers():

@@ -64,14 +64,13 @@ def test_a_claim_is_tuned_and_runs_only_what_its_findings_lack(tmp_path):
 
 
 def test_a_stored_claim_runs_nothing(cli, tmp_path):
-    assert "SEEN" in cli("paper", "claims", "quadratics", "--run", SKEWBENCH_WORK=str(tmp_path)).stdout
+    assert "messages lost" in cli("paper", "claims", "lost_messages", "--run", SKEWBENCH_WORK=str(tmp_path)).stdout
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_table_runs_the_matching_cases_of_its_variants_too(cli, tmp_path):
-    only = "/n6/iid/relaysgd/seed1/"
-    output = cli("paper", "run", "relaysum-figure2", "--only", only, "--jobs", 2, SKEWBENCH_WORK=str(tmp_path)).stdout
-    assert re.findall(r"(?m)^(\S+): 2 PASSED", output) == ["relaysum-figure2", "relaysum-figure2-published-rates"]
+def test_a_table_runs_the_matching_cases_of_its_variants_too(cli):
+    output = cli("paper", "run", "quagmire-norms", "--dry-run", "--only", "/group/.*/all_reduce_sgd/").stdout
+    assert set(re.findall(r"--out results/runs/(.+)/", output)) == {"quagmire-norms", "quagmire-more-seeds"}
     assert "no case of relaysum-figure2" in cli("paper", "run", "relaysum-figure2", "--only", "nothing", code=1).stderr
 
 
@@ -100,8 +99,8 @@ def test_published_rates_need_no_tuning(cli, tmp_path):
 
 
 def test_a_variant_runs_alone_by_its_name(cli):
-    variant = "relaysum-figure2-published-rates"
-    command = ["paper", "run", "relaysum-figure2", "--variant", variant, "--dry-run", "--only", "/n6/.*/seed1/"]
+    variant = "quagmire-two-workers"
+    command = ["paper", "run", "quagmire-norms", "--variant", variant, "--dry-run"]
     assert set(re.findall(r"--out results/runs/(.+)/", cli(*command).stdout)) == {variant}
 
 
@@ -137,7 +136,7 @@ def configs_of(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("name", "count"),
     [
-        ("relaysum-figure2", 1050),
+        ("relaysum-figure2", 300),
         ("dpa-fashion-mnist", 145),
         ("fedavg-fashion-mnist", 20),
         ("jobs/sweeps/accuracy_lost.toml", 1470),

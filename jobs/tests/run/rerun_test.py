@@ -17,7 +17,7 @@ def test_a_stored_run_takes_the_same_steps_again():
     assert ["steps", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
     assert done.stdout.startswith(f"Training the stored run {original.id} again:")
     assert max(map(len, done.stdout.splitlines())) <= 80
-    assert ("SAME VALUES" in done.stdout) == (done.returncode == 0)
+    assert ("SAME BITS" in done.stdout) == (done.returncode == 0)
 
 
 def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
