@@ -1,4 +1,4 @@
-"""Judges the findings of a claim file as SEEN, NOT SEEN or UNDECIDED. jobs/claims/README.md has the rules."""
+"""Estimates the effect of each finding of a claim file. jobs/claims/README.md has the rules."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 from skewbench.paths import ROOT
 
 CLAIMS = ROOT / "jobs/claims"
-SEEN, UNDECIDED, NOT_SEEN = "SEEN", "UNDECIDED", "NOT SEEN"
-BEST_FIRST = (SEEN, UNDECIDED, NOT_SEEN)
+SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
+BEST_FIRST = (SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED)
 FINDING_KEYS = ("statement", "metric", "target", "of", "minus", "over", "each", "above", "below")
 FEWEST_SEEDS, MOST_SEEDS = 3, 20
 
@@ -120,9 +120,9 @@ class Finding:
         """Returns the least favourable Effect of the variants, over the seeds whose cases have all run."""
         seeds = [seed for seed, cases in self.cases_by_seed.items() if all(case.run for case in cases)]
         if len(seeds) < 2:
-            return Effect(UNDECIDED, len(seeds), reason="too few seeds have run")
+            return Effect(INCONCLUSIVE, len(seeds), reason="too few seeds have run")
         if self.metric == CLOCK and any(case.run and case.run.has_old_clock for case in self.cases):
-            return Effect(UNDECIDED, len(seeds), reason=f"some runs were {OLD_CLOCK}")
+            return Effect(INCONCLUSIVE, len(seeds), reason=f"some runs were {OLD_CLOCK}")
         name = self.metric if self.target is None else f"{self.metric}@{self.target:g}"
         effects = []
         for variant, terms in self.variants:
@@ -130,7 +130,7 @@ class Finding:
             effects.append(replace(effect, variant=variant))
         worst = max(effects, key=self._disfavour)
         if len(seeds) < self.seeds:
-            return replace(worst, verdict=UNDECIDED)
+            return replace(worst, verdict=INCONCLUSIVE)
         return worst
 
     def _disfavour(self, effect: Effect) -> tuple[int, float]:
@@ -145,12 +145,12 @@ class Finding:
         larger_supports = (self.signs > 0) == self.is_above
         values = np.where(missed & larger_supports[:, None], at_the_end, values)
         if np.isnan(values).any():
-            return Effect(UNDECIDED, seeds, reason="a number is NaN")
+            return Effect(INCONCLUSIVE, seeds, reason="a number is NaN")
         seeds_against = np.isinf(values).any(axis=0).sum()
         if seeds_against:
             all_terms_miss = missed.all(axis=0).any()
             reason = f"the target is not reached on {seeds_against} of {seeds} seeds"
-            return Effect(UNDECIDED if all_terms_miss else NOT_SEEN, seeds, reason=reason)
+            return Effect(INCONCLUSIVE if all_terms_miss else NOT_SUPPORTED, seeds, reason=reason)
 
         if self.is_ratio:
             means = np.exp(np.log(values).mean(axis=1))
@@ -159,16 +159,16 @@ class Finding:
             means = values.mean(axis=1)
             interval = mean_interval(self.signs @ values)
         verdict = self._verdict(interval)
-        if verdict == NOT_SEEN and missed.any():
-            verdict = UNDECIDED
+        if verdict == NOT_SUPPORTED and missed.any():
+            verdict = INCONCLUSIVE
         return Effect(verdict, seeds, means, interval)
 
     def _verdict(self, interval: Interval) -> str:
         if interval.low > self.margin:
-            return SEEN if self.is_above else NOT_SEEN
+            return SUPPORTED if self.is_above else NOT_SUPPORTED
         if interval.high < self.margin:
-            return NOT_SEEN if self.is_above else SEEN
-        return UNDECIDED
+            return NOT_SUPPORTED if self.is_above else SUPPORTED
+        return INCONCLUSIVE
 
 
 def _check_keys(keys: dict, where: str) -> None:

@@ -1,14 +1,14 @@
-"""Shows the verdicts on claims: as text, as tables, and as a figure with one row for each finding."""
+"""Shows the effect sizes of claims: as text, as tables, and as a figure with one row for each finding."""
 
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
+from collections import defaultdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from skewbench.analysis.papers import metrics
-from skewbench.analysis.papers.claims import BEST_FIRST, NOT_SEEN, SEEN, UNDECIDED, Claim, Finding
+from skewbench.analysis.papers.claims import INCONCLUSIVE, NOT_SUPPORTED, SUPPORTED, Claim, Finding
 from skewbench.analysis.papers.tables import unique
 from skewbench.analysis.report import layout
 from skewbench.analysis.report.result_table import sampling_notes
@@ -17,78 +17,69 @@ from skewbench.analysis.runs.stored import StoredRun
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-COLOURS = {SEEN: "#00764f", NOT_SEEN: "#b3261e", UNDECIDED: "#8a6100"}
+COLOURS = {SUPPORTED: "#00764f", NOT_SUPPORTED: "#b3261e", INCONCLUSIVE: "#8a6100"}
 GREY = "#8c959f"
 POINTS = "points of accuracy"
 POINT_TICKS = (-50, -20, -10, -5, -2, 0, 2, 5, 10, 20, 50)
-CAVEAT = "These verdicts describe our small runs, not the experiments of the papers."
+CAVEAT = "Brackets hold 95 % intervals. These are our small runs, not the papers' own."
+HEADER = ["effect", "95 % interval", "hypothesis", "verdict"]
 ROW_INCHES = 0.4
 ROWS_BELOW_PANEL = 1.6
 
 
-def report(claims: list[Claim], format: str = "text") -> list[str | layout.Block]:
-    """Returns the claims, grouped by paper, as parts for layout.show()."""
+def report(claims: list[Claim], format: str = "text", details: bool = False) -> list[str | layout.Block]:
+    """Returns the claims, grouped by paper, as parts for layout.show(). In text, `details` adds the calculations."""
     claims = sorted(claims, key=lambda claim: claim.source)
     if format == "text":
-        return [*map(_as_text, claims), f"{tally(claims)}\n{CAVEAT}"]
+        return [*(_as_text(claim, details) for claim in claims), CAVEAT]
     if format == "csv":
-        rows = [[claim.name, *_as_row(finding)] for claim in claims for finding in claim.findings]
-        return [layout.Block("", ["claim", "finding", "verdict", "on", "mean (95 % interval)"], rows)]
+        rows = []
+        for claim in claims:
+            rows += [[claim.name, *_as_row(one), scope_text(one), effect_text(one)] for one in claim.findings]
+        return [layout.Block("", ["claim", *HEADER, "runs", "calculation"], rows)]
     return [_as_block(claim) for claim in claims]
 
 
 def overview(claims: list[Claim]) -> layout.Block:
-    """Returns a row for each claim, with the number of its findings by verdict."""
+    """Returns a row for each claim, with its source and the number of its findings."""
     rows = []
     for claim in sorted(claims, key=lambda claim: claim.source):
-        counts = Counter(finding.effect.verdict for finding in claim.findings)
-        authors = claim.source.partition(",")[0]
-        rows.append([claim.name, authors, *(counts[verdict] for verdict in BEST_FIRST)])
-    return layout.Block("", ["claim", "by", *(verdict.lower() for verdict in BEST_FIRST)], rows, 2)
+        rows.append([claim.name, _authors(claim), len(claim.findings)])
+    incomplete = [claim.name for claim in claims if any(finding.lacks_seeds for finding in claim.findings)]
+    notes = [f"runs are missing for {', '.join(incomplete)}"] if incomplete else []
+    return layout.Block("", ["claim", "source", "findings"], rows, 2, notes)
 
 
-def verdicts(claim: Claim) -> str:
-    """Returns a claim and the verdict on each of its findings, without the numbers."""
-    lines = [layout.wrap(_title(claim))]
-    lines += [layout.wrap(finding.statement, f"  {finding.effect.verdict:<11}") for finding in claim.findings]
-    lines += [layout.wrap(note, "  - ") for note in _notes(claim)]
-    return "\n".join(lines)
+def _authors(claim: Claim) -> str:
+    """Returns the source without its venue and year."""
+    return claim.source.rsplit(",", 1)[0]
 
 
-def tally(claims: list[Claim]) -> str:
-    """Counts the verdicts, as in "Findings: 3 SEEN, 2 UNDECIDED (1 with seeds missing), 1 NOT SEEN."."""
-    findings = [finding for claim in claims for finding in claim.findings]
-    counts = Counter(finding.effect.verdict for finding in findings)
-    texts = {verdict: f"{counts[verdict]} {verdict}" for verdict in BEST_FIRST}
-    waiting = sum(finding.lacks_seeds for finding in findings)
-    if waiting:
-        texts[UNDECIDED] += f" ({waiting} with seeds missing)"
-    return f"Findings: {', '.join(texts.values())}."
-
-
-def _title(claim: Claim) -> str:
-    return f"{claim.name} ({claim.source}): {claim.statement}"
-
-
-def _as_text(claim: Claim) -> str:
-    lines = [layout.wrap(_title(claim))]
+def _as_text(claim: Claim, details: bool) -> str:
+    lines = [layout.wrap(f"{claim.name} ({claim.source}): {claim.statement}")]
     for finding in claim.findings:
-        head = f"  {finding.effect.verdict:<11}"
-        lines.append(layout.wrap(finding.statement, head))
-        lines += [layout.wrap(text, " " * len(head)) for text in (scope_text(finding), effect_text(finding))]
+        lines.append(layout.wrap(f"{_effect_size(finding)}: {_measure_text(finding)}", "  "))
+        texts = [f"{finding.effect.verdict}: {finding.statement}"]
+        if details:
+            texts += [scope_text(finding), effect_text(finding)]
+        lines += [layout.wrap(text, " " * 6) for text in texts]
     lines += [layout.wrap(note, "  - ") for note in _notes(claim)]
     return "\n".join(lines)
+
+
+def _effect_size(finding: Finding) -> str:
+    mean, interval = _measured(finding)
+    return f"{mean} [{interval}]" if interval else mean
 
 
 def _as_row(finding: Finding) -> list[str]:
-    return [finding.statement, finding.effect.verdict, scope_text(finding), effect_text(finding)]
+    return [*_measured(finding), finding.statement, finding.effect.verdict]
 
 
 def _as_block(claim: Claim) -> layout.Block:
-    rows = [[finding.statement, finding.effect.verdict, *_measured(finding)] for finding in claim.findings]
+    rows = [_as_row(finding) for finding in claim.findings]
     scopes = dict.fromkeys(f"{_measure_text(finding)}: {scope_text(finding)}" for finding in claim.findings)
-    header = ["finding", "verdict", "measured", "95 % interval"]
-    return layout.Block(f"Claim: {claim.statement}", header, rows, 2, [*scopes, *_notes(claim)])
+    return layout.Block(f"Claim: {claim.statement}", HEADER, rows, len(HEADER), [*scopes, *_notes(claim)])
 
 
 def _measured(finding: Finding) -> list[str]:
@@ -96,7 +87,7 @@ def _measured(finding: Finding) -> list[str]:
     if finding.effect.reason:
         return [finding.effect.reason, ""]
     middle, low, high = _interval_texts(finding)
-    unit = {"ratio": " times", POINTS: " points"}.get(_unit(finding), "")
+    unit = {"ratio": "x", POINTS: " points"}.get(_unit(finding), "")
     return [middle + unit, f"{low} to {high}"]
 
 
@@ -152,7 +143,7 @@ def effect_text(finding: Finding) -> str:
     """Formats an effect, as in "accuracy in %: 81.20 - 75.10 = 6.10 (4.90 to 7.30), claimed above 2"."""
     what = _measure_text(finding)
     for option, value in finding.effect.variant.items():
-        what += f", rival's {option} {value}"
+        what += f", baseline's {option} {value}"
     side = "above" if finding.is_above else "below"
     return f"{what}: {finding.effect.reason or _calculation(finding)}, claimed {side} {finding.margin:g}"
 
@@ -196,7 +187,7 @@ def draw(claims: list[Claim], path: Path) -> None:
                 _draw_row(axis, place, claim, finding)
             if unit == "ratio":
                 log_ticks(axis.xaxis)
-        figure.axes[0].set_title("Seen in our small runs? Mean and 95 % interval", loc="left")
+        figure.axes[0].set_title("Effects in our small runs: mean and 95 % interval", loc="left")
         figure.axes[0].tick_params(labeltop=True)  # the first panel is taller than a screen
         save(figure, path)
 
@@ -240,8 +231,7 @@ def _draw_row(axis: Axes, place: int, claim: Claim, finding: Finding) -> None:
     axis.plot([low, high], [place, place], color=colour, linewidth=2.4, solid_capstyle="butt")
     face = "white" if finding.lacks_seeds else colour
     axis.plot([middle], [place], color=colour, marker="o", markersize=5.5, markerfacecolor=face)
-    authors = claim.source.partition(",")[0]
     write(finding.statement, -0.02, below=-0.18, ha="right")
-    write(f"{authors}: {scope_text(finding)}", -0.02, below=0.2, fontsize=8, ha="right", alpha=0.75)
-    write(effect.reason, 0.02, color=colour)
-    write(effect.verdict, 1.02, color=colour, weight="bold")
+    write(f"{_authors(claim)}: {scope_text(finding)}", -0.02, below=0.2, fontsize=8, ha="right", alpha=0.75)
+    write(_effect_size(finding), 1.02, below=-0.18, weight="bold")
+    write(effect.verdict, 1.02, below=0.2, fontsize=8, color=colour)

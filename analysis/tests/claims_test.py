@@ -46,10 +46,10 @@ def judge(monkeypatch):
 @pytest.mark.parametrize(
     "gains, above, below",
     [
-        ((3, 3.5, 4, 3.5, 3), "SEEN", "NOT SEEN"),
-        ((1, 0.5, 0, 0.5, 1), "NOT SEEN", "SEEN"),
-        ((-3, -3.5, -4, -3.5, -3), "NOT SEEN", "SEEN"),
-        ((1, 2, 3, 4, 5), "UNDECIDED", "UNDECIDED"),
+        ((3, 3.5, 4, 3.5, 3), "supported", "not supported"),
+        ((1, 0.5, 0, 0.5, 1), "not supported", "supported"),
+        ((-3, -3.5, -4, -3.5, -3), "not supported", "supported"),
+        ((1, 2, 3, 4, 5), "inconclusive", "inconclusive"),
     ],
 )
 def test_the_three_verdicts(judge, gains, above, below):
@@ -66,7 +66,7 @@ def test_an_effect_shows_its_terms(judge):
 
 def test_a_difference_of_differences(judge):
     effect = judge([80] * 5, [70] * 5, (60, 61, 62, 61, 60), of=[A, C], minus=[B, B]).effect
-    assert (effect.verdict, effect.interval.middle) == ("NOT SEEN", approx(0.8))
+    assert (effect.verdict, effect.interval.middle) == ("not supported", approx(0.8))
 
 
 def test_ratios_use_geometric_means(judge):
@@ -74,7 +74,7 @@ def test_ratios_use_geometric_means(judge):
     mean = (-2 + 0 - 1 - 1 - 3) / 5  # of the binary logarithms
     half = 2.7764451052 * math.sqrt((0.36 + 1.96 + 0.16 + 0.16 + 2.56) / 4 / 5)
     assert effect.interval == approx((2**mean, 2 ** (mean - half), 2 ** (mean + half)))
-    assert effect.verdict == "UNDECIDED"
+    assert effect.verdict == "inconclusive"
 
 
 def test_a_list_of_values_takes_the_minimum(judge):
@@ -85,10 +85,10 @@ def test_a_list_of_values_takes_the_minimum(judge):
 @pytest.mark.parametrize(
     "c, wanted",
     [
-        ([75] * 5, ("SEEN", 5, C)),
-        ([60] * 5, ("SEEN", 10, B)),
-        ([79] * 5, ("NOT SEEN", 1, C)),
-        ((80, 80, 80, 80, 10), ("UNDECIDED", 14, C)),
+        ([75] * 5, ("supported", 5, C)),
+        ([60] * 5, ("supported", 10, B)),
+        ([79] * 5, ("not supported", 1, C)),
+        ((80, 80, 80, 80, 10), ("inconclusive", 14, C)),
     ],
 )
 def test_the_least_favourable_rival_counts(judge, c, wanted):
@@ -98,20 +98,20 @@ def test_the_least_favourable_rival_counts(judge, c, wanted):
 
 def test_missing_or_nan_values_are_undecided(judge):
     effect = judge((80, 80, math.nan, 80, 80), [10] * 5).effect
-    assert (effect.verdict, effect.reason) == ("UNDECIDED", "a number is NaN")
+    assert (effect.verdict, effect.reason) == ("inconclusive", "a number is NaN")
     effect = judge((80, 80, 80, 80, None), [10] * 5).effect
-    assert (effect.verdict, effect.seeds, effect.interval.low) == ("UNDECIDED", 4, 70)
+    assert (effect.verdict, effect.seeds, effect.interval.low) == ("inconclusive", 4, 70)
 
 
 def test_a_target_that_is_never_reached(judge):
     cheap, misses = (1e6, 1.1e6, 1e6, 1.1e6, 1e6), (8e6, math.inf, 8e6, 8e6, 8e6)
     keys = RATIO | {"target": 80, "below": 0.5}
     effect = judge(cheap, misses, **keys).effect
-    assert (effect.verdict, effect.means[1]) == ("SEEN", approx((8e6**4 * WHOLE_RUN) ** 0.2))
+    assert (effect.verdict, effect.means[1]) == ("supported", approx((8e6**4 * WHOLE_RUN) ** 0.2))
     effect = judge(misses, cheap, **keys).effect
-    assert (effect.verdict, effect.reason) == ("NOT SEEN", "the target is not reached on 1 of 5 seeds")
-    assert judge(misses, misses, **keys).effect.verdict == "UNDECIDED"
-    assert judge([8e6] * 5, [math.inf] * 5, **keys).effect.verdict == "UNDECIDED"  # the rival's cost is only a bound
+    assert (effect.verdict, effect.reason) == ("not supported", "the target is not reached on 1 of 5 seeds")
+    assert judge(misses, misses, **keys).effect.verdict == "inconclusive"
+    assert judge([8e6] * 5, [math.inf] * 5, **keys).effect.verdict == "inconclusive"  # the rival's cost is only a bound
 
 
 @pytest.mark.parametrize(
@@ -191,9 +191,9 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
         stored.add("another-sweep", read_run(write(tmp_path, seed, 0.9)))
     write(no_runs / "claim", 5, 0.2, lr="0.4")  # another case
     write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
-    assert re.search(r"(?s)good \| UNDECIDED .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
+    assert re.search(r"(?s)good \| inconclusive .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
     write(no_runs / "claim", 5, 0.9)
-    assert "| good | SEEN | 90.00 points | 90.00 to 90.00 |" in page()
+    assert "| 90.00 points | 90.00 to 90.00 | good | supported |" in page()
     assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
     assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()
 

@@ -189,10 +189,10 @@ def judge_claims(
     figure: Path | None,
     format: str,
 ) -> None:
-    """Judge the papers' claims from small runs.
+    """Measure the papers' claims in small runs.
 
-    NAME is a file of jobs/claims, without .toml. The verdicts come from the
-    stored runs and your own, and need no dataset.
+    NAME is a file of jobs/claims, without .toml. The effect sizes come from
+    the stored runs and your own, and need no dataset.
     """
     if not run and (jobs or overrides or store):
         raise click.UsageError("--jobs, --set and --store need --run")
@@ -203,16 +203,12 @@ def judge_claims(
         sys.exit(runner.finish())
     with Waiting("Judging the claims") as waiting:
         judged = [paper_runs.judged_claim(path) for path in waiting.over(claims.files(names))]
-    if details or format != "text":
-        layout.show(*claims_report.report(judged, format), format=format)
-    elif names:
-        layout.show(*map(claims_report.verdicts, judged), claims_report.CAVEAT)
-        advise("For the numbers", ["paper", "claims", *(claim.name for claim in judged), "--details"])
+    if names or details or format != "text":
+        layout.show(*claims_report.report(judged, format, details), format=format)
     else:
         overview = claims_report.overview(judged)
-        overview.notes += [claims_report.tally(judged), claims_report.CAVEAT]
         layout.show(overview)
-        advise("For the findings of one claim", ["paper", "claims", overview.rows[0][0]])
+        advise("For the effect sizes of one claim", ["paper", "claims", overview.rows[0][0]])
     if figure:
         with Waiting("Drawing the figure"):
             claims_report.draw(judged, figure)

@@ -48,7 +48,7 @@ NETWORKS = {
     "skewscout_cifar": "GN-LeNet-5, CIFAR-10",
 }
 CONTROLLERS = {
-    "the paper's controller, over Gaia": "skewscout:over=gaia,controller=climb,travel=20,probe=100,updates=mean",
+    "our hill climbing, over Gaia": "skewscout:over=gaia,controller=climb,travel=20,probe=100,updates=mean",
     "ours, over Gaia": "skewscout:over=gaia,updates=mean",
     "ours, over FedAvg": "skewscout:over=fedavg",
 }

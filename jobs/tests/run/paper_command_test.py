@@ -51,13 +51,13 @@ def test_a_table_without_runs_shows_its_published_numbers(name):
     assert "runs are missing" in block.notes[-1]
 
 
-def test_claims_are_counted_then_named_then_given_with_numbers():
+def test_claims_are_listed_and_lead_with_their_effect_size():
     printed = paper("claims").splitlines()
     overview = [line for line in printed if not line.startswith("Judging the claims")]  # progress, on a busy machine
     assert len(overview) < 24
-    assert ["gossip", "Lin", "et", "al.", "4", "1", "3"] in [line.split() for line in overview]
-    named = paper("claims", "Gossip")
-    assert "NOT SEEN   Quasi-global beats D2 at Dirichlet 0.1" in named and "claimed" not in named
+    assert "streams Tyagi and Swany 3".split() in [line.split() for line in overview]
+    named = paper("claims", "Uneven_Speeds")
+    assert re.search(r"\n  1.19 points \[1.14 to 1.23\]: .*\n +not supported: IID", named) and "claimed" not in named
     assert "claimed" in paper("claims", "streams", "--details")
 
 
@@ -101,7 +101,7 @@ def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
 
 def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
     done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
-    assert "NOT SEEN" in done.stdout and "missing" not in done.stdout
+    assert "4.59x [4.12 to 5.1]" in done.stdout and "missing" not in done.stdout
     assert "ScaDLES is over 3 times sooner" in (tmp_path / "claims.svg").read_text()
 
 

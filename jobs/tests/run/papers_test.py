@@ -57,10 +57,10 @@ def test_a_claim_is_tuned_and_runs_only_what_its_findings_lack(tmp_path):
     command = [sys.executable, "-c", RUN_CLAIM, path]
     environment = os.environ | {"SKEWBENCH_WORK": str(tmp_path)}
     _, output = capture(command, env=environment)
-    assert output.endswith("\nSEEN 0\n"), output
+    assert output.endswith("\nsupported 0\n"), output
     assert list(sweep_file.load(path).tuned()) == ["workers=4"]
     assert len(list(tmp_path.glob("results/runs/mine/*.h5"))) == 3
-    assert capture(command, env=environment) == (0, "SEEN 0\n")
+    assert capture(command, env=environment) == (0, "supported 0\n")
 
 
 def test_a_stored_claim_runs_nothing(cli, tmp_path):
