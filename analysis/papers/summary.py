@@ -27,9 +27,9 @@ def block(table: PublishedTable, results: list[CellResult]) -> Block:
     for cell in table.cells:
         if not cell.published:
             continue
-        row = [cell.row, cell.column, tables.published_text(cell)]
+        row = [cell.row, cell.column, cell.published["value"]]
         if cell in shown:
-            texts = tables.judgement_texts(shown[cell].judgement)
+            texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
             row += [texts["ours"] + _marks(shown[cell]), texts[compared] or "-"]
         elif shown:
             row += ["-", "-"]

@@ -74,7 +74,7 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
         raise Error(f"{table.name} has no cell '{name}'; name a row and a column, as in '{example}'")
     results = [result for result in results if result.cell is cell]
     rows = []
-    notes = [f"published: {published_text(cell)}"]
+    notes = [f"published: {_published_text(cell)}"]
     for key in ("hyperparams", "source"):
         if cell.published.get(key):
             notes.append(f"{key}: {cell.published[key].replace('|', ' ')}")
@@ -94,17 +94,17 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
     return Block(f"{table.name}: {cell.name}", ["rate", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
 
 
-def judgement_texts(judgement: Judgement) -> dict[str, str]:
-    """Returns the columns that show a Judgement."""
+def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
+    """Returns the columns that show a Judgement. `decimals` are those of the difference."""
     word = judgement.verdict
     if word == verdict.UNDECIDED and judgement.side:
         word += f", {judgement.side}"
     difference = ""
     if judgement.difference:
         middle, low, high = judgement.difference
-        difference = f"{middle:+.2f}"
+        difference = f"{middle:+.{decimals}f}"
         if len(judgement.values) > 1:
-            difference += f" [{low:+.2f}, {high:+.2f}]"
+            difference += f" [{low:+.{decimals}f}, {high:+.{decimals}f}]"
     return {
         "ours": _summary(list(judgement.values.values()), judgement.is_ratio),
         "difference": difference,
@@ -131,8 +131,7 @@ def _summary(values: list[float], is_ratio: bool) -> str:
     return f"{text} n={len(values)}"
 
 
-def published_text(cell: PublishedCell) -> str:
-    """Returns the paper's number with its spread, as the CSV has them."""
+def _published_text(cell: PublishedCell) -> str:
     if not cell.published:
         return "-"
     return " ± ".join(filter(None, [cell.published["value"], cell.published["std"]]))
@@ -144,7 +143,7 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     columns = [column for column in texts[table.cells[0]] if any(row[column] for row in texts.values())]
     rows = []
     for cell in table.cells:
-        rows.append([cell.row, cell.column, published_text(cell), *(texts[cell][column] for column in columns)])
+        rows.append([cell.row, cell.column, _published_text(cell), *(texts[cell][column] for column in columns)])
     renamed = {"ours": f"ours, {rate} rate"} if judgements else {}
     if not any(cell.is_accuracy for cell in table.cells):
         renamed["difference"] = "difference in %"

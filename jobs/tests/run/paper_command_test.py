@@ -24,7 +24,7 @@ def test_list_as_csv_names_the_tables():
 
 
 def test_show_prints_the_published_number_beside_ours():
-    assert "| DSGD | 0.1 | 85.974 ± 2.374 | 86.4 ± 1.53 n=5 |" in paper(
+    assert "| DSGD | 0.1 | 85.974 | 86.4 ± 1.53 n=5 |" in paper(
         "show", "dpa-fashion-mnist", "--format=markdown"
     )
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
@@ -32,7 +32,7 @@ def test_show_prints_the_published_number_beside_ours():
 
 def test_show_prints_the_difference_and_gives_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
-    assert re.search(r"DSGD +0.1 +85.974 ± 2.374 +86.4 ± 1.53 n=5 +\+0.4\d \[-\S+, \+\S+\]", shown)
+    assert re.search(r"DSGD +0.1 +85.974 +86.4 ± 1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
     assert "n=40‡" in shown and "UNDECIDED" not in shown
     assert "UNDECIDED" in paper(*shown.splitlines()[-1].split()[2:])
 
@@ -59,6 +59,11 @@ def test_claims_are_listed_and_lead_with_their_effect_size():
     named = paper("claims", "Uneven_Speeds")
     assert re.search(r"\n  1.19 points \[1.14 to 1.23\]: .*\n +not supported: IID", named) and "claimed" not in named
     assert "claimed" in paper("claims", "streams", "--details")
+
+
+@pytest.mark.parametrize("name", ["quagmire-norms", "fedavg-fashion-mnist"])
+def test_the_difference_fits_beside_the_numbers_in_80_columns(name):
+    assert re.search(r"published +ours +difference\n", paper("show", name))
 
 
 def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
@@ -95,6 +100,7 @@ def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
     assert points["round 10, split iid"].paper == "FLBenchmark, 2026 (no verdict)"
     paper("scoreboard", "--brief", "--figure", str(tmp_path / "figure.svg"))
     assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
+    assert "22 accuracies, median distance 0.3 points" in (tmp_path / "figure.svg").read_text(), "of DPA alone"
     with pytest.raises(Error, match="--figure must end in"):
         paper("scoreboard", "--figure", "figure.xyz")
 
