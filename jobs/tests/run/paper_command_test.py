@@ -24,9 +24,7 @@ def test_list_as_csv_names_the_tables():
 
 
 def test_show_prints_the_published_number_beside_ours():
-    assert "| DSGD | 0.1 | 85.974 | 86.4 ± 1.53 n=5 |" in paper(
-        "show", "dpa-fashion-mnist", "--format=markdown"
-    )
+    assert "| DSGD | 0.1 | 85.974 | 86.4 ± 1.53 n=5 |" in paper("show", "dpa-fashion-mnist", "--format=markdown")
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
 
 
