@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 #include <iterator>
+#include <numeric>
 #include <sstream>
 
 #include "kernels/base/error.h"
@@ -62,16 +63,33 @@ bool is_valid(const Event& event, int workers) {
 /// The clocks of all workers in one process. comm/exchange/virtual_clock.h does the same on any number of ranks.
 class Clocks {
  public:
-  Clocks(const Network& network, const Route& route, int workers)
-      : network_(network), route_(route), workers_(workers), now_(workers), busy_until_(workers), incoming_(workers) {}
+  Clocks(RoutedNetwork& routed, const Placement& placement)
+      : routed_(routed), network_(routed.network()), placement_(placement),
+        workers_(static_cast<int>(placement.size())), now_(workers_), busy_until_(workers_), incoming_(workers_) {}
 
   double latest() const { return std::ranges::max(now_); }
+  bool has_unreceived_messages() const {
+    return std::ranges::any_of(incoming_, [](const Incoming& incoming) { return incoming.bytes > 0; });
+  }
+
+  /// Returns when each worker can compute and when it can send, in seconds after latest().
+  /// Without unreceived messages, these decide how long all further events take.
+  std::vector<double> offsets() const {
+    const double origin = latest();
+    std::vector<double> offsets;
+    offsets.reserve(2 * now_.size());
+    for (int i = 0; i < workers_; ++i) {
+      offsets.push_back(now_[i] - origin);
+      offsets.push_back(std::max(now_[i], busy_until_[i]) - origin);
+    }
+    return offsets;
+  }
 
   void follow(const Event& event) {
     const std::vector<double>& numbers = event.numbers;
     switch (event.kind) {
       case Kind::compute:
-        return compute(static_cast<int>(numbers[0]), numbers[1]);
+        return compute(placed(numbers[0]), numbers[1]);
       case Kind::send:
         return send(numbers);
       case Kind::round:
@@ -85,20 +103,21 @@ class Clocks {
       case Kind::await:
         return await();
       case Kind::mean_among:
-        return mean_among(numbers[0], {numbers.begin() + 1, numbers.end()});
+        return mean_among(numbers);
     }
   }
 
  private:
   static void set_all(std::vector<double>& times, double seconds) { std::ranges::fill(times, seconds); }
 
+  int placed(double worker) const { return placement_[static_cast<int>(worker)]; }
+
   void compute(int worker, double seconds) { now_[worker] += seconds * network_.slowdown(worker); }
 
   void send(const std::vector<double>& numbers) {
-    const int from = static_cast<int>(numbers[0]);
+    const int from = placed(numbers[0]);
     messages_.clear();
-    for (std::size_t at = 1; at < numbers.size(); at += 2)
-      messages_.push_back({static_cast<int>(numbers[at]), numbers[at + 1]});
+    for (std::size_t at = 1; at < numbers.size(); at += 2) messages_.push_back({placed(numbers[at]), numbers[at + 1]});
     busy_until_[from] = send_round(network_, from, std::max(busy_until_[from], now_[from]), messages_, incoming_);
   }
 
@@ -112,30 +131,77 @@ class Clocks {
   }
 
   double end_of(Collective collective, double bytes) {
-    const std::pair key{collective, bytes};
-    if (!seconds_.contains(key)) seconds_[key] = time_collective(network_, workers_, collective, bytes, route_).seconds;
-    return latest() + seconds_[key];
+    return latest() + routed_.collective_seconds(collective, bytes);
   }
 
-  void mean_among(double bytes, const std::vector<int>& members) {
-    if (!hubs_.contains(bytes)) {
-      const Route through_hub{Route::Kind::hub, route_.hub};
-      hubs_[bytes] = time_collective(network_, workers_, Collective::mean, bytes, through_hub).route.hub.value_or(0);
-    }
-    set_all(now_, latest() + hub_seconds(network_, hubs_[bytes], members, bytes));
+  void mean_among(const std::vector<double>& numbers) {
+    std::vector<int> members;
+    for (std::size_t at = 1; at < numbers.size(); ++at) members.push_back(placed(numbers[at]));
+    set_all(now_, latest() + routed_.partial_mean_seconds(members, numbers[0]));
   }
 
+  RoutedNetwork& routed_;
   const Network& network_;
-  const Route route_;
+  const Placement placement_;
   const int workers_;
   std::vector<double> now_, busy_until_;
   std::vector<Incoming> incoming_;
   std::vector<Outgoing> messages_;
-  std::map<std::pair<Collective, double>, double> seconds_;  // by bytes
-  std::map<double, int> hubs_;                               // by bytes
 };
 
+/// Detects that the clocks' offsets repeat, by comparing them with a snapshot that is renewed whenever the number of
+/// steps has doubled (Brent, BIT 20, 1980).
+class PeriodFinder {
+ public:
+  /// Call it after each cycle of the timetable. Returns the period in steps, or 0 if none is known yet.
+  int64_t observe(const Clocks& clocks, int64_t step) {
+    if (clocks.has_unreceived_messages()) return 0;
+    const double rounding = 1e-13 * clocks.latest();
+    const auto is_close = [&](double a, double b) { return std::fabs(a - b) <= rounding; };
+    const std::vector<double> offsets = clocks.offsets();
+    if (std::ranges::equal(offsets, snapshot_, is_close)) return step - snapshot_step_;
+    if (step >= 2 * snapshot_step_) {
+      snapshot_ = offsets;
+      snapshot_step_ = step;
+    }
+    return 0;
+  }
+
+ private:
+  std::vector<double> snapshot_;
+  int64_t snapshot_step_ = 0;
+};
+
+/// Returns the time after `step`, from the times after steps 0, 1, ..., whose last `period` steps repeat for ever.
+double extrapolate(const std::vector<double>& seconds, int64_t period, int64_t step) {
+  const int64_t last = std::ssize(seconds) - 1;
+  if (step <= last) return seconds[step];
+  const int64_t first = last - period;
+  const int64_t periods = (step - first) / period;
+  return seconds[step - periods * period] + static_cast<double>(periods) * (seconds[last] - seconds[first]);
+}
+
 }  // namespace
+
+double RoutedNetwork::collective_seconds(Collective collective, double bytes) {
+  const std::pair key{collective, bytes};
+  if (!seconds_.contains(key)) seconds_[key] = time_collective(network_, workers_, collective, bytes, route_).seconds;
+  return seconds_[key];
+}
+
+double RoutedNetwork::partial_mean_seconds(const std::vector<int>& members, double bytes) {
+  if (!hubs_.contains(bytes)) {
+    const Route through_hub{Route::Kind::hub, route_.hub};
+    hubs_[bytes] = time_collective(network_, workers_, Collective::mean, bytes, through_hub).route.hub.value_or(0);
+  }
+  return hub_seconds(network_, hubs_[bytes], members, bytes);
+}
+
+Placement identity_placement(int workers) {
+  Placement placement(workers);
+  std::iota(placement.begin(), placement.end(), 0);
+  return placement;
+}
 
 Timetable::Timetable(std::istream& text) {
   Line line = read_line(text);
@@ -194,14 +260,37 @@ void Timetable::set_steps(int64_t steps) {
 
 std::vector<double> Timetable::replay(const Network& network, const Route& route,
                                       const std::vector<int64_t>& steps) const {
-  Clocks clocks(network, route, workers_);
+  RoutedNetwork routed(network, route, workers_);
+  Clocks clocks(routed, identity_placement(workers_));
   std::vector<double> seconds;
   int64_t step = 0;
   for (const int64_t last : steps) {
     REQUIRE(last >= step, "the steps of a replay must ascend, but {} follows {}", last, step);
     for (; step < last; ++step)
-      for (const Event& event : kinds_[steps_[static_cast<std::size_t>(step) % steps_.size()]]) clocks.follow(event);
+      for (const Event& event : step_at(step)) clocks.follow(event);
     seconds.push_back(clocks.latest());
+  }
+  return seconds;
+}
+
+std::vector<double> Timetable::fast_replay(RoutedNetwork& network, const Placement& placement,
+                                           const std::vector<int64_t>& steps) const {
+  REQUIRE(std::ranges::is_permutation(placement, identity_placement(workers_)),
+          "a placement must name each of the {} workers once, not '{}'", workers_, fmt::join(placement, " "));
+  Clocks clocks(network, placement);
+  PeriodFinder finder;
+  std::vector<double> simulated = {0};  // seconds, by step
+  std::vector<double> seconds;
+  int64_t step = 0, period = 0;
+  for (const int64_t last : steps) {
+    REQUIRE(last >= 0, "the steps of a replay must be at least 0, not {}", last);
+    while (step < last && period == 0) {
+      for (const Event& event : step_at(step)) clocks.follow(event);
+      simulated.push_back(clocks.latest());
+      ++step;
+      if (step % std::ssize(steps_) == 0) period = finder.observe(clocks, step);
+    }
+    seconds.push_back(extrapolate(simulated, period, last));
   }
   return seconds;
 }

@@ -22,6 +22,29 @@
 
 namespace skewbench::topology {
 
+/// A network and the route of its collectives. It caches their times, so replays should share one.
+class RoutedNetwork {
+ public:
+  RoutedNetwork(Network network, Route route, int workers)
+      : network_(std::move(network)), route_(route), workers_(workers) {}
+
+  const Network& network() const { return network_; }
+  double collective_seconds(Collective collective, double bytes);
+  /// Returns the seconds of a mean of some workers, through the hub that a mean of all would take.
+  double partial_mean_seconds(const std::vector<int>& members, double bytes);
+
+ private:
+  Network network_;
+  Route route_;
+  int workers_;
+  std::map<std::pair<Collective, double>, double> seconds_;  // by bytes
+  std::map<double, int> hubs_;                               // by bytes
+};
+
+/// A permutation: worker k of a run has the links and the speed of worker placement[k] of the network.
+using Placement = std::vector<int>;
+Placement identity_placement(int workers);
+
 class Timetable {
  public:
   enum class Kind { compute, send, round, mean, gather, start_mean, await, mean_among };
@@ -49,9 +72,15 @@ class Timetable {
   /// Returns the time of the latest worker after each of the `steps`, in seconds. They must ascend.
   /// `route` is that of the collectives.
   std::vector<double> replay(const Network& network, const Route& route, const std::vector<int64_t>& steps) const;
+  /// Like replay(), but with a placement, and much faster: once all clocks advance periodically, it skips whole
+  /// periods. So the times agree only to about nine digits. Throws unless the placement is a permutation.
+  std::vector<double> fast_replay(RoutedNetwork& network, const Placement& placement,
+                                  const std::vector<int64_t>& steps) const;
 
  private:
   using Step = std::vector<Event>;
+
+  const Step& step_at(int64_t step) const { return kinds_[steps_[static_cast<std::size_t>(step) % steps_.size()]]; }
 
   int workers_ = 0;
   double model_bytes_ = 0;

@@ -68,6 +68,49 @@ TEST(Timetable, AStartedMeanTravelsWhileTheWorkersCompute) {
   EXPECT_EQ(after("start_mean 40\ncompute 1 7\nawait\n"), 7);
 }
 
+TEST(Timetable, FastReplayAgreesWithTheExactOne) {
+  const std::vector<int64_t> steps = {0, 1, 2, 7, 100, 101, 102, 3001};
+  const std::string ring = "send 0 1 9000\nsend 1 2 500\nsend 2 0 70000\n";
+  const std::vector<std::string> endings = {
+      ring + "round\ncycle 0\n",                                   // waiting travels round the ring
+      "round\n" + ring + "cycle 0\n",                              // messages outlast the cycle
+      "send 0 1 9e6\nround\ncycle 0\n",                            // the clocks drift apart
+      "await\nstart_mean 1e6\ncycle 0\n",                          // only the senders' clocks show the mean
+      "step\n" + ring + "round\nstep\nmean 40\ncycle 0 1 0 2\n"};  // steps differ
+  for (const char* name : {"ethernet", "regions", "edge"}) {
+    RoutedNetwork routed(make_network(name, 3), kDirect, 3);
+    for (const std::string& ending : endings) {
+      const Timetable timetable = parsed("timetable 3 40\nstep\ncompute 0 0.01\ncompute 2 0.002\n" + ending);
+      const Seconds exact = timetable.replay(routed.network(), kDirect, steps);
+      const Seconds fast = timetable.fast_replay(routed, {0, 1, 2}, steps);
+      for (std::size_t at = 0; at < steps.size(); ++at)
+        EXPECT_NEAR(fast[at], exact[at], 1e-9 * exact[at]) << name << ", step " << steps[at] << "\n" << ending;
+    }
+  }
+}
+
+TEST(Timetable, FastReplaySkipsPeriods) {
+  RoutedNetwork routed(kNetwork, kDirect, 2);
+  const Timetable timetable = parsed("timetable 2 40\nstep\nmean 40\ncycle 0\n");
+  EXPECT_EQ(timetable.fast_replay(routed, {0, 1}, {1'000'000'000'000}), Seconds{6e12});
+}
+
+TEST(Timetable, APlacementRenumbersTheWorkers) {
+  RoutedNetwork routed(make_network("edge", 4), kDirect, 4);
+  const Timetable original =
+      parsed("timetable 4 4\nstep\ncompute 0 1\nsend 0 2 900\nround\nmean_among 80 1 2\ncycle 0\n");
+  const Timetable moved = parsed("timetable 4 4\nstep\ncompute 1 1\nsend 1 3 900\nround\nmean_among 80 2 3\ncycle 0\n");
+  EXPECT_EQ(original.fast_replay(routed, {1, 2, 3, 0}, {1}), moved.replay(routed.network(), kDirect, {1}));
+  EXPECT_THROW(original.fast_replay(routed, {0, 1, 2, 2}, {1}), Error);
+  EXPECT_THROW(original.fast_replay(routed, {0, 1, 2}, {1}), Error);
+}
+
+TEST(Timetable, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
+  RoutedNetwork routed(kNetwork, {Route::Kind::best}, 4);
+  EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 4), 1 + 3 * 0.4);
+  EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
+}
+
 TEST(Timetable, RefusesADamagedText) {
   for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
                            "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",

@@ -161,6 +161,8 @@ std::string Route::name() const {
       return "tree";
     case Kind::direct:
       return "direct";
+    case Kind::best:
+      return "best";
     case Kind::hub:
       return hub ? fmt::format("hub:{}", *hub) : "hub";
     default:
@@ -188,6 +190,11 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
   if (workers == 1) return {allowed.kind == Kind::fastest ? Route{Kind::ring} : allowed, 0};
   const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
   if (allowed.kind == Kind::direct) return {allowed, timer.direct()};
+  if (allowed.kind == Kind::best) {
+    const double ring_tree_or_hub = time_collective(network, workers, collective, bytes).seconds;
+    const double one_hop = time_collective(network, workers, Collective::gather, bytes, {Kind::direct}).seconds;
+    return {allowed, std::min({ring_tree_or_hub, timer.direct(), one_hop})};
+  }
   const auto is_allowed = [&](Kind kind) { return allowed.kind == kind || allowed.kind == Kind::fastest; };
   TimedRoute best{allowed, std::numeric_limits<double>::infinity()};
   const auto consider = [&](Route route, double seconds) {

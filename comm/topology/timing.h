@@ -63,9 +63,11 @@ double step_seconds(const Network& network, const Topology& topology, double byt
 ///   hub      one round to a worker, and one back
 ///   direct   one round from every worker to every other, each message with one slice. The driver sums in this way.
 ///   fastest  the best of ring, tree and hub. It is never direct, because stored times rest on these three.
-/// Without a hub, a mean goes through the rounds twice: to sum the slices, and to spread them.
+///   best     the best of all these and of one hop, in which every worker sends its whole vector to every other.
+///            Only replays offer it.
+/// On a ring, a tree or directly, a mean goes through the rounds twice: to sum the slices, and to spread them.
 struct Route {
-  enum class Kind { fastest, ring, tree, hub, direct };
+  enum class Kind { fastest, ring, tree, hub, direct, best };
   Kind kind = Kind::fastest;
   std::optional<int> hub{};  ///< unset: the best of the first 256 workers
 
@@ -81,7 +83,7 @@ enum class Collective {
 };
 
 struct TimedRoute {
-  Route route;  ///< with its kind and its hub decided
+  Route route;  ///< with its kind and its hub decided, unless it is `best`
   double seconds;
 };
 

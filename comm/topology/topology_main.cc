@@ -3,6 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <fmt/ranges.h>
 
+#include <cctype>
 #include <cmath>
 #include <cstdio>
 #include <iostream>
@@ -99,22 +100,34 @@ void run(const std::string& name, int workers, const std::string& weights, bool 
   }
 }
 
-/// Reads timetables, each followed by a line of ascending steps. Prints a line for each: the seconds of one exact mean
-/// of the model, and then the seconds after each of those steps.
+/// Reads a line of integers. Throws an Error that names `what` if it is empty or holds anything else.
+template <typename Integer>
+std::vector<Integer> read_integers(std::istream& input, const char* what) {
+  std::string line;
+  std::getline(input, line);
+  std::istringstream words(line);
+  const std::vector<Integer> integers(std::istream_iterator<Integer>(words), {});
+  REQUIRE(words.eof() && !integers.empty(), "{} must be a line of integers, not '{}'", what, line);
+  return integers;
+}
+
+/// Reads timetables. Each is followed by a line of steps, and optionally by a line for each placement.
+/// Prints a line for each timetable and placement: the seconds of one all-reduce of the model, and then the seconds
+/// after each of those steps.
 void replay(std::istream& input, const PlanOptions& options, const std::string& mean_route) {
-  const Network network = make_network(options.network, options.workers);
-  const Route route = parse_route(mean_route, options.workers);
+  const Route route = mean_route == "best" ? Route{Route::Kind::best} : parse_route(mean_route, options.workers);
+  RoutedNetwork network(make_network(options.network, options.workers), route, options.workers);
   while (!(input >> std::ws).eof()) {
     const Timetable timetable(input);
     REQUIRE(timetable.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
             timetable.workers(), options.workers);
-    std::string line;
-    std::getline(input, line);
-    std::istringstream words(line);
-    const std::vector<int64_t> steps(std::istream_iterator<int64_t>(words), {});
-    REQUIRE(words.eof() && !steps.empty(), "a timetable must be followed by its steps, not by '{}'", line);
-    const TimedRoute mean = time_collective(network, options.workers, Collective::mean, timetable.model_bytes(), route);
-    fmt::print("{} {}\n", mean.seconds, fmt::join(timetable.replay(network, route, steps), " "));
+    const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a timetable");
+    std::vector<Placement> placements;
+    while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
+    if (placements.empty()) placements.push_back(identity_placement(options.workers));
+    const double all_reduce = network.collective_seconds(Collective::mean, timetable.model_bytes());
+    for (const Placement& placement : placements)
+      fmt::print("{} {}\n", all_reduce, fmt::join(timetable.fast_replay(network, placement, steps), " "));
   }
 }
 
@@ -138,9 +151,11 @@ int main(int argc, char** argv) {
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
   app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
       ->needs("--network");
-  app.add_flag("--replay", with_replay, "Time the timetables of the standard input,\neach followed by a line of steps")
+  app.add_flag("--replay", with_replay,
+               "Time the timetables of the standard input,\neach followed by a line of steps, and\noptionally by lines "
+               "of placements")
       ->needs("--network");
-  app.add_option("--mean-route", mean_route, "Way of their exact means, as in training")->needs("--replay");
+  app.add_option("--mean-route", mean_route, "All-reduce route: as in training, or best")->needs("--replay");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
       "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); },
