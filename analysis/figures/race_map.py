@@ -7,11 +7,11 @@ from pathlib import Path
 from skewbench.analysis.figures import figure_style
 from skewbench.analysis.figures.figure_style import plt
 from skewbench.analysis.report import layout
-from skewbench.analysis.report.race import Race
+from skewbench.analysis.report.race import Entrant, Race
 
 CAPTION = (
-    "Numbers: how many times sooner than all-reduce the winner arrives, on a simulated clock. "
-    "Pale: it is not the first with every seed."
+    "Numbers: speed-up of the fastest entry over all-reduce, in simulated time. "
+    "Pale: it is not the fastest with every seed."
 )
 
 
@@ -48,24 +48,21 @@ def _draw_cell(panel: plt.Axes, place: tuple[int, int], race: Race, network: str
     if winner is None:
         panel.text(column, row, "none", ha="center", va="center")
         return
-    is_clear = _is_first_with_every_seed(race, network)
+    is_clear = _is_first_with_every_seed(winner, race, network)
     square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, facecolor=colours[winner.name], edgecolor="white")
     square.set_alpha(1 if is_clear else 0.35)
     panel.add_patch(square)
     if race.can_be_scored and winner is not race.reference:
-        factor = race.speed_up(winner.seconds(network), network)
+        factor = race.speed_up(winner.name, network)
         text = f"{factor:.1f}×" if factor < 9.95 else f"{factor:.0f}×"
         panel.text(column, row, text, ha="center", va="center", color="white" if is_clear else figure_style.INK)
 
 
-def _is_first_with_every_seed(race: Race, network: str) -> bool:
-    seconds = {
-        entrant.name: [attempt.seconds[network] for attempt in entrant.fastest_by_seed(network)]
-        for entrant in race.entrants
-    }
-    winner = race.winner(network)
-    assert winner
-    return seconds[winner.name] == [min(of_seed) for of_seed in zip(*seconds.values())]
+def _is_first_with_every_seed(winner: Entrant, race: Race, network: str) -> bool:
+    for seed in race.rules.seeds:
+        if winner.seconds(network, seed) > min(entrant.seconds(network, seed) for entrant in race.entrants):
+            return False
+    return True
 
 
 def _bandwidth_text(bits: float) -> str:

@@ -12,7 +12,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs.results_file import Run
-from skewbench.analysis.sweeps.race_rules import Rules, Target, Workload, setting_text
+from skewbench.analysis.sweeps.race_rules import COMMUNICATION, DIVISIONS, OPEN, Rules, Target, Workload, setting_text
 
 
 def scores(run: Run, is_loss: bool) -> np.ndarray:
@@ -67,22 +67,35 @@ class Entrant:
     """An entry's runs on one workload."""
 
     name: str
+    division: str
     attempts: list[Attempt]
 
-    def by_seed(self) -> list[list[Attempt]]:
-        seeds = dict.fromkeys(attempt.seed for attempt in self.attempts)
-        return [[attempt for attempt in self.attempts if attempt.seed == seed] for seed in seeds]
+    def by_setting(self) -> list[list[Attempt]]:
+        """Returns the runs of each setting, one for each seed."""
+        groups: dict[frozenset, dict[int, Attempt]] = {}
+        for attempt in self.attempts:
+            groups.setdefault(frozenset(attempt.setting.items()), {})[attempt.seed] = attempt
+        return [list(group.values()) for group in groups.values()]
 
-    def fastest_by_seed(self, network: str) -> list[Attempt]:
-        return [min(attempts, key=lambda attempt: attempt.seconds[network]) for attempts in self.by_seed()]
+    def chosen(self, network: str) -> list[Attempt]:
+        """Returns the runs of the setting with the lowest median time. Among equals, the fastest seed decides."""
+
+        def median_then_all(attempts: list[Attempt]) -> list[float]:
+            seconds = sorted(attempt.seconds[network] for attempt in attempts)
+            return [statistics.median_high(seconds), *seconds]
+
+        return min(self.by_setting(), key=median_then_all)
 
     def counted(self, network: str) -> Attempt:
-        """Returns the fastest run of the median seed."""
-        ranked = sorted(self.fastest_by_seed(network), key=lambda attempt: attempt.seconds[network])
+        """Returns the chosen setting's run with the median time."""
+        ranked = sorted(self.chosen(network), key=lambda attempt: attempt.seconds[network])
         return ranked[len(ranked) // 2]
 
-    def seconds(self, network: str) -> float:
-        return self.counted(network).seconds[network]
+    def seconds(self, network: str, seed: int | None = None) -> float:
+        """Returns the chosen setting's time with that seed, or else its median time. A miss is infinite."""
+        if seed is None:
+            return self.counted(network).seconds[network]
+        return next(attempt.seconds[network] for attempt in self.chosen(network) if attempt.seed == seed)
 
 
 @dataclass
@@ -108,71 +121,91 @@ class Race:
         """Whether the reference arrives, which does not depend on the network."""
         return math.isfinite(self.reference.seconds(self.networks[0]))
 
-    def winner(self, network: str) -> Entrant | None:
-        first = min(self.entrants, key=lambda entrant: entrant.seconds(network))
+    def winner(self, network: str, division: str = OPEN) -> Entrant | None:
+        """Returns the fastest entrant that the division admits, or None if all miss. The open one admits all."""
+        admitted = [entrant for entrant in self.entrants if division in (OPEN, entrant.division)]
+        first = min(admitted, key=lambda entrant: entrant.seconds(network))
         return first if math.isfinite(first.seconds(network)) else None
 
-    def speed_up(self, seconds: float, network: str) -> float:
-        """Returns how many times sooner than the reference that is. To arrive late is no worse than to miss."""
-        return max(self.rules.miss, self.reference.seconds(network) / seconds)
+    def speed_up(self, name: str, network: str, seed: int | None = None) -> float:
+        """Returns the reference's time over an entry's: both with that seed, or else both medians.
 
-    def speed_ups(self, name: str) -> list[float]:
-        """Returns those of an entry on each network. If it has not entered this workload, they count as misses."""
-        entrant = self.entrant(name)
-        return [self.speed_up(entrant.seconds(each) if entrant else math.inf, each) for each in self.networks]
-
-    def speed_ups_of_seed(self, name: str, position: int) -> list[float]:
-        """The same, if only the seed at this position in the rules counted for the entry."""
+        It is at least the rules' `miss`, also for an entry without runs. A miss of the reference alone gives 1 / miss.
+        """
         entrant = self.entrant(name)
         if not entrant:
-            return self.speed_ups(name)
-        return [self.speed_up(entrant.fastest_by_seed(each)[position].seconds[each], each) for each in self.networks]
+            return self.rules.miss
+        seconds, baseline = entrant.seconds(network, seed), self.reference.seconds(network, seed)
+        if math.isinf(baseline):
+            return 1 if math.isinf(seconds) else 1 / self.rules.miss
+        return max(self.rules.miss, baseline / seconds)
 
 
-def score(name: str, races: list[Race]) -> float:
-    """Returns the geometric mean of an entry's speed-ups over all workloads and networks."""
-    return statistics.geometric_mean([factor for race in races for factor in race.speed_ups(name)])
+def score(name: str, races: list[Race], seed: int | None = None) -> float:
+    """Returns the geometric mean of Race.speed_up() over all workloads and networks."""
+    return statistics.geometric_mean(race.speed_up(name, network, seed) for race in races for network in race.networks)
 
 
-def board(races: list[Race], title: str) -> layout.Block:
-    """Returns the entries by their scores. The reference must have arrived in all the races."""
+def paired_range(name: str, races: list[Race]) -> tuple[float, float]:
+    """Returns an entry's lowest and highest score with a single seed."""
+    paired = [score(name, races, seed) for seed in races[0].rules.seeds]
+    return min(paired), max(paired)
+
+
+def boards(races: list[Race], title: str) -> list[layout.Block]:
+    """Returns a table of scores for each division that has entries. All races must be ones that can_be_scored."""
     rules = races[0].rules
-    names = dict.fromkeys(entrant.name for race in races for entrant in race.entrants)
-    winners = [race.winner(network) for race in races for network in race.networks]
-    rows = []
-    for name in sorted(names, key=lambda name: -score(name, races)):
-        of_seeds = [_score_of_seed(name, races, position) for position in range(len(rules.seeds))]
-        of_workloads = [f"{score(name, [race]):.2f}" if race.entrant(name) else "-" for race in races]
-        wins = sum(winner is not None and winner.name == name for winner in winners)
-        seeds = f"{min(of_seeds):.2f}-{max(of_seeds):.2f}"
-        rows.append([name, f"{score(name, races):.2f}", seeds, wins, *of_workloads])
-    notes = [
-        f"score: how many times sooner than {rules.reference.lower()}, as the geometric mean over the workloads and "
+    divisions = {entrant.name: entrant.division for race in races for entrant in race.entrants}
+    ranked = sorted(divisions, key=lambda name: -score(name, races))
+    communication = [name for name in ranked if divisions[name] == COMMUNICATION]
+    blocks = [_board(communication, races, f"{title}: communication division")]
+    if OPEN in divisions.values():
+        shown = [name for name in ranked if divisions[name] == OPEN or name == communication[0]]
+        blocks.append(_board(shown, races, "Open division, with the top entry of the table above"))
+    blocks[-1].notes = [
+        f"score: speed-up over {rules.reference.lower()} in median time, as the geometric mean over workloads and "
         f"networks; a miss counts as {rules.miss:g}",
-        "by seed: the lowest and the highest score that a single seed gives",
-        f"wins: of the {len(winners)} pairs of a workload and a network",
+        f"paired range: the lowest and highest score of one seed, against {rules.reference.lower()} with that seed; "
+        "the score compares medians, so it can lie outside",
+        "rank: best and worst possible; entries tie if their paired ranges overlap",
     ]
-    header = ["entry", "score", "by seed", "wins", *(race.workload.name for race in races)]
-    return layout.Block(title, header, rows, notes=notes)
+    return blocks
+
+
+def _board(names: list[str], races: list[Race], title: str) -> layout.Block:
+    ranges = [paired_range(name, races) for name in names]
+    rows = []
+    for name, (low, high) in zip(names, ranges):
+        best_rank = 1 + sum(other_low > high for other_low, _ in ranges)
+        worst_rank = len(names) - sum(other_high < low for _, other_high in ranges)
+        rank = str(best_rank) if best_rank == worst_rank else f"{best_rank}-{worst_rank}"
+        of_workloads = [f"{score(name, [race]):.2f}" if race.entrant(name) else "-" for race in races]
+        rows.append([name, f"{score(name, races):.2f}", f"{low:.2f}-{high:.2f}", rank, *of_workloads])
+    header = ["entry", "score", "paired range", "rank", *(race.workload.name for race in races)]
+    return layout.Block(title, header, rows)
 
 
 def times(race: Race) -> layout.Block:
-    """Returns each entrant's seconds on each network. The notes name the settings that win."""
+    """Returns each entrant's median seconds on each network. The notes name the fastest settings."""
     rows = []
+    notes = [
+        "→: the fastest of all, and the fastest of the communication division",
+        f"own: the accuracy of the workers' own models at the target, from {race.workload.options['eval-workers']} "
+        "workers of each seed; in brackets, the best score of a miss",
+    ]
+    winners = {
+        (network, division): race.winner(network, division) for network in race.networks for division in DIVISIONS
+    }
     for entrant in sorted(race.entrants, key=lambda entrant: _rank(entrant, race)):
         cells = []
+        networks_won: dict[str, list[str]] = {}  # by setting
         for network in race.networks:
-            mark = "→ " if entrant is race.winner(network) else ""
-            cells.append(mark + _seconds_text(entrant.seconds(network)))
+            is_winner = entrant is winners[network, entrant.division]
+            cells.append(("→ " if is_winner else "") + _seconds_text(entrant.seconds(network)))
+            if is_winner:
+                networks_won.setdefault(setting_text(entrant.counted(network).setting), []).append(network)
         rows.append([entrant.name, *cells, _own_text(entrant, race)])
-    notes = [
-        f"own: the accuracy of the workers' own models on arrival, from {race.workload.options['eval-workers']} "
-        "workers of each seed; in brackets, the best score of a miss"
-    ]
-    for network in race.networks:
-        winner = race.winner(network)
-        if winner:
-            notes.append(f"first on {network}: {setting_text(winner.counted(network).setting)}")
+        notes += [f"{entrant.name} on {', '.join(networks)}: {setting}" for setting, networks in networks_won.items()]
     title = f"{race.workload.name}: simulated seconds to {race.workload.target}"
     return layout.Block(title, ["entry", *race.networks, "own"], rows, notes=notes)
 
@@ -187,17 +220,13 @@ def listing(races: list[Race]) -> layout.Block:
             if attempt.arrival is not None:
                 step = int(attempt.run.rows["step"][attempt.arrival])
                 of_run = [f"{attempt.seconds[network]:.6g}", step, attempt.run.id, setting_text(attempt.setting)]
-            rows.append([race.workload.name, network, entrant.name, *of_run])
-    return layout.Block("", ["workload", "network", "entry", "seconds", "steps", "run", "setting"], rows)
-
-
-def _score_of_seed(name: str, races: list[Race], position: int) -> float:
-    return statistics.geometric_mean([factor for race in races for factor in race.speed_ups_of_seed(name, position)])
+            rows.append([race.workload.name, network, entrant.name, *of_run, entrant.division])
+    return layout.Block("", ["workload", "network", "entry", "seconds", "steps", "run", "setting", "division"], rows)
 
 
 def _best_of_median_seed(entrant: Entrant, is_loss: bool) -> float:
     best_of = min if is_loss else max
-    return statistics.median(best_of(best_score(each.run, is_loss) for each in seed) for seed in entrant.by_seed())
+    return best_of(reached([each.run for each in attempts], is_loss, math.inf) for attempts in entrant.by_setting())
 
 
 def _rank(entrant: Entrant, race: Race) -> tuple[float, float]:
@@ -208,15 +237,13 @@ def _rank(entrant: Entrant, race: Race) -> tuple[float, float]:
 
 
 def _own_text(entrant: Entrant, race: Race) -> str:
-    """The accuracy is a mean over each seed's fastest run on each network."""
+    """The accuracy is a mean over the chosen setting's runs on each network."""
     is_loss = race.workload.target.is_loss
     if math.isinf(entrant.seconds(race.networks[0])):
         best = _best_of_median_seed(entrant, is_loss)
         return f"({best:.3g})" if is_loss else f"({best:.1f} %)"
-    fastest = [attempt for network in race.networks for attempt in entrant.fastest_by_seed(network)]
-    percent = statistics.fmean(
-        each.run.accuracy_percent()[each.arrival] for each in fastest if each.arrival is not None
-    )
+    chosen = [attempt for network in race.networks for attempt in entrant.chosen(network)]
+    percent = statistics.fmean(each.run.accuracy_percent()[each.arrival] for each in chosen if each.arrival is not None)
     return "-" if math.isnan(percent) else f"{percent:.0f} %"
 
 

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import math
 import shlex
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.analysis.names import unknown
+from skewbench.analysis.names import in_lower_case, unknown
 from skewbench.analysis.sweeps.toml_file import read_toml
 
 RULES = paths.ROOT / "jobs/race/rules.toml"
 ENTRIES = paths.ROOT / "jobs/race/entries.toml"
+COMMUNICATION, OPEN = DIVISIONS = ("communication", "open")
 
 
 @dataclass(frozen=True)
@@ -114,6 +115,8 @@ class Entry:
 
     name: str
     settings: dict[str, list[dict]]  # by the name of the workload
+    division: str = COMMUNICATION
+    trials: dict[str, list[dict]] = field(default_factory=dict)  # the settings tried in tuning, by workload
 
 
 @dataclass(frozen=True)
@@ -124,9 +127,12 @@ class Rules:
     free_options: list[str]
     barred: list[str]
     settings: int
+    max_trials: int
+    exempt_from_trials: list[str]
     seeds: list[int]
     target_seed: int
     networks: list[str]
+    placements: int
     mean_route: str
     reference: str
     miss: float
@@ -152,35 +158,69 @@ def read_rules(path: Path = RULES) -> Rules:
 
 def read_entries(path: Path | str, rules: Rules) -> list[Entry]:
     """Returns the entries of a file such as ENTRIES. Raises Error if one is malformed, or breaks the rules."""
-    entries = []
-    for name, table in read_toml(path).items():
-        where = f'{path} ["{name}"]'
-        if not isinstance(table, dict) or not table:
-            raise Error(f"{where} must be a table with a list of settings for each workload, as in {ENTRIES.name}")
-        settings = {}
-        for workload, lines in table.items():
-            if workload not in rules.workloads:
-                raise unknown(f"workload in {where}", workload, rules.workloads)
-            if not isinstance(lines, list) or not all(isinstance(line, str) for line in lines):
-                raise Error(f"{where}: {workload} must be a list of texts, each with options of `skewbench train`")
-            if not 1 <= len(lines) <= rules.settings:
-                raise Error(f"{where}: {workload} may have 1 to {rules.settings} settings, not {len(lines)}")
-            settings[workload] = [_parse_setting(line, where, rules) for line in lines]
-        entries.append(Entry(name, settings))
+    entries = [_parse_entry(name, table, f'{path} ["{name}"]', rules) for name, table in read_toml(path).items()]
     if not entries:
         raise Error(f"{path} has no entry")
     return entries
 
 
-def entry_with_rates(name: str, options: dict, rules: Rules) -> Entry:
+def leaderboard_entries(rules: Rules) -> list[Entry]:
+    """Returns the entries in ENTRIES. Raises Error as read_entries() does, or if one does not list its trials."""
+    entries = read_entries(ENTRIES, rules)
+    for entry in entries:
+        for workload in entry.settings:
+            if workload not in entry.trials and entry.name not in rules.exempt_from_trials:
+                raise Error(f"{ENTRIES}: {entry.name} must list its tuning runs as trials.{workload}, or [] for none")
+    return entries
+
+
+def entry_with_rates(name: str, options: dict, division: str, rules: Rules) -> Entry:
     """Returns an entry whose settings are these options, with each of the workload's learning rates."""
     settings = {each.name: [options | {"lr": rate} for rate in each.rates] for each in rules.workloads.values()}
-    return Entry(name, settings)
+    return Entry(name, settings, division)
 
 
 def setting_text(setting: dict) -> str:
     """Returns a setting as it stands in a file of entries."""
     return " ".join(f"--{name} {shlex.quote(str(value))}" for name, value in setting.items())
+
+
+def _parse_entry(name: str, table: object, where: str, rules: Rules) -> Entry:
+    content = dict(table) if isinstance(table, dict) else {}
+    division = str(content.pop("division", COMMUNICATION)).lower()
+    if division not in DIVISIONS:
+        raise unknown(f"division in {where}", division, DIVISIONS)
+    trials = {}
+    if "trials" in content:
+        trials = _parse_workloads(content.pop("trials"), 0, rules.max_trials, f"{where} trials", rules)
+    settings = _parse_workloads(content, 1, rules.settings, where, rules)
+    algorithms = {_algorithm(setting) for of_workload in settings.values() for setting in of_workload}
+    if len(algorithms) > 1:
+        raise Error(f"{where}: an entry has one algorithm, not {' and '.join(sorted(algorithms))}")
+    return Entry(name, settings, division, trials)
+
+
+def _algorithm(setting: dict) -> str:
+    """Returns its name, or the absolute path of its file, without parameters."""
+    name = in_lower_case(setting["algorithm"]).partition(":")[0]
+    stem, suffix, _ = name.rpartition(".py")  # a hash may follow
+    return str(paths.find(stem + suffix).resolve()) if suffix else name
+
+
+def _parse_workloads(table: object, minimum: int, maximum: int, where: str, rules: Rules) -> dict[str, list[dict]]:
+    """Returns {workload: its `minimum` to `maximum` settings}."""
+    if not isinstance(table, dict) or not table:
+        raise Error(f"{where} must be a table with a list of settings for each workload, as in {ENTRIES.name}")
+    settings = {}
+    for workload, lines in table.items():
+        if workload not in rules.workloads:
+            raise unknown(f"workload in {where}", workload, rules.workloads)
+        if not isinstance(lines, list) or not all(isinstance(line, str) for line in lines):
+            raise Error(f"{where}: {workload} must be a list of texts, each with options of `skewbench train`")
+        if not minimum <= len(lines) <= maximum:
+            raise Error(f"{where}: {workload} may have {minimum} to {maximum} settings, not {len(lines)}")
+        settings[workload] = [_parse_setting(line, where, rules) for line in lines]
+    return settings
 
 
 def _parse_setting(line: str, where: str, rules: Rules) -> dict:

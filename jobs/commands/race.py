@@ -19,7 +19,7 @@ from skewbench.analysis.report import layout
 from skewbench.analysis.report import race as report
 from skewbench.analysis.runs import stored
 from skewbench.analysis.sweeps import race_rules
-from skewbench.analysis.sweeps.race_rules import Entry, Rules, Target, Workload
+from skewbench.analysis.sweeps.race_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.commands import shared
@@ -44,6 +44,7 @@ class Request:
     topology: str | None
     entry_file: str | None
     only: str
+    division: str | None
     skew: str | None
     model: str | None
     task: str | None
@@ -88,12 +89,13 @@ class Plan:
 
 @click.command()
 @click.option("--network", metavar="NAME|FILE.csv", help="Links, with commas between several. [those of the rules]")
-@click.option("--mean-route", type=click.Choice(replay.ROUTES), help="The way of exact means. [direct]")
-@click.option("--workload", metavar="NAME", help="mlp16, mlp64, lenet5 or gpt, with commas. [all that are stored]")
+@click.option("--mean-route", type=click.Choice(replay.ROUTES), help="All-reduce algorithm in the replay. [best]")
+@click.option("--workload", metavar="NAME", help="mlp16, mlp64, lenet5 or gpt, with commas. [all]")
 @click.option("--algorithm", multiple=True, metavar="FILE.py[:KEY=VALUE,...]", help="Enter it with five rates.")
 @click.option("--topology", metavar="GRAPH", help="The graph of --algorithm. [its own]")
 @click.option("--entry", "entry_file", metavar="FILE.toml", help="Enter your own settings.")
 @click.option("--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take only these rivals.")
+@click.option("--division", type=click.Choice(DIVISIONS), help="Show only this one, and enter --algorithm in it.")
 @click.option("--skew", metavar="SKEW", help="Race off the board, with another split of the data.")
 @click.option("--model", metavar="NAME", help="Likewise, with another model.")
 @click.option("--task", metavar="FILE.py[:KEY=VALUE,...]", help="Likewise, with your PyTorch task.")
@@ -150,11 +152,13 @@ def _trained_fields(plan: Plan, request: Request) -> list[Field] | None:
             return None
         plan.workloads = [_with_found_target(field) for field in fields]
     fields = plan.fields()
+    if not (request.workload or request.target or request.store or plan.changes):
+        _require_stored(fields, plan.rules)
     return fields if _train(runner, fields, request.dry_run) else None
 
 
 def _plan(request: Request, rules: Rules) -> Plan:
-    rivals = _rivals(rules, request.only)
+    rivals = _rivals(rules, request.only, request.division)
     guests = _guests(request, rules, rivals)
     changes = _changes(request, rules)
     networks = rules.networks
@@ -168,9 +172,9 @@ def _plan(request: Request, rules: Rules) -> Plan:
     elif changes or request.samples or request.target:  # none of these suits all workloads
         workloads = list(rules.workloads.values())[:1]
     else:
-        workloads = _stored_workloads(rules, rivals, notes)
+        workloads = list(rules.workloads.values())
     workloads = [replace(each.with_options(changes), samples=request.samples or each.samples) for each in workloads]
-    workloads = _fitting(workloads, networks, route, notes)
+    workloads = _fitting(workloads, networks, notes)
     entries = _runnable(rivals, guests, workloads, rules, notes)
 
     if not any(_differs(each, _reference(entries, rules), rules) for each in workloads):
@@ -184,21 +188,23 @@ def _reference(entries: list[Entry], rules: Rules) -> Entry:
     return next(entry for entry in entries if entry.name == rules.reference)
 
 
-def _rivals(rules: Rules, only: str) -> list[Entry]:
+def _rivals(rules: Rules, only: str, division: str | None) -> list[Entry]:
     """The reference always takes part."""
-    standing = race_rules.read_entries(race_rules.ENTRIES, rules)
-    matching = [entry.name for entry in standing if re.search(only, entry.name, re.IGNORECASE)]
+    standing = race_rules.leaderboard_entries(rules)
+    in_division = [entry.name for entry in standing if division in (None, entry.division)]
+    matching = [name for name in in_division if re.search(only, name, re.IGNORECASE)]
     if not matching:
-        raise Error(f"--only '{only}' matches none of {', '.join(entry.name for entry in standing)}")
+        raise Error(f"--only '{only}' matches none of {', '.join(in_division)}")
     return [entry for entry in standing if entry.name in (*matching, rules.reference)]
 
 
 def _guests(request: Request, rules: Rules, rivals: list[Entry]) -> list[Entry]:
     guests = race_rules.read_entries(request.entry_file, rules) if request.entry_file else []
+    division = request.division or COMMUNICATION
     for text in map(in_lower_case, request.algorithm):
         options = {"algorithm": text} | ({"topology": in_lower_case(request.topology)} if request.topology else {})
         file, colon, arguments = text.partition(":")
-        guests.append(race_rules.entry_with_rates(Path(file).name + colon + arguments, options, rules))
+        guests.append(race_rules.entry_with_rates(Path(file).name + colon + arguments, options, division, rules))
     names = [entry.name for entry in rivals + guests]
     for guest in guests:
         if names.count(guest.name) > 1:
@@ -218,24 +224,25 @@ def _changes(request: Request, rules: Rules) -> dict[str, str]:
     return changes | {name: in_lower_case(value) for name, value in named.items() if value}
 
 
-def _stored_workloads(rules: Rules, rivals: list[Entry], notes: list[str]) -> list[Workload]:
-    """Returns those for which all the rivals' runs are stored. The others get a note."""
-    unstored = {name: Field.of_entries(each, rivals, rules).unstored() for name, each in rules.workloads.items()}
-    if all(unstored.values()):
-        entries = ", ".join(dict.fromkeys(start.entry for start in min(unstored.values(), key=len)))
-        raise Error(f"no workload has stored runs of {entries} as it is now; --workload NAME trains them")
-    if any(unstored.values()):
-        notes.append(f"not run yet, and left out: {', '.join(name for name in unstored if unstored[name])}")
-    return [each for name, each in rules.workloads.items() if not unstored[name]]
+def _require_stored(fields: list[Field], rules: Rules) -> None:
+    """Raises Error if an entry of the leaderboard lacks runs, so that printing it never starts hours of training."""
+    standing = race_rules.leaderboard_entries(rules)
+    for field in fields:
+        for start in field.unstored():
+            if start.entry in standing:
+                name = field.workload.name
+                raise Error(
+                    f"{name} lacks stored runs of {start.entry.name} as it is now; --workload {name} trains them"
+                )
 
 
-def _fitting(workloads: list[Workload], networks: list[str], route: str, notes: list[str]) -> list[Workload]:
+def _fitting(workloads: list[Workload], networks: list[str], notes: list[str]) -> list[Workload]:
     """Returns those for whose workers the networks have all links. Raises Error if there is none."""
     fitting, errors = [], []
     for workload in workloads:
         try:
             for network in networks:
-                replay.seconds_to_averaged_model([], network, workload.workers, route)
+                replay.links_text(network, workload.workers)
         except Error as error:
             errors.append(error)
             notes.append(f"{workload.name} is left out: {error}")
@@ -257,6 +264,8 @@ def _runnable(
     for entry in rivals + guests:
         must_fit = entry in guests or entry.name == rules.reference
         for workload in workloads:
+            if entry in rivals and workload == rules.workloads[workload.name]:
+                continue  # known to fit, and asking the driver is slow
             entry, reasons = race.without_refused(entry, workload, rules)
             if reasons and must_fit:
                 raise Error(reasons[0])
@@ -268,6 +277,8 @@ def _runnable(
 
 def _differs(workload: Workload, reference: Entry, rules: Rules) -> bool:
     """Returns whether its cases are others than those of the rules. Options such as --data do not change a case."""
+    if workload == rules.workloads[workload.name]:
+        return False
     fields = [Field.for_target(each, reference, rules) for each in (workload, rules.workloads[workload.name])]
     own, of_rules = ([start.case.name for start in field.starts] for field in fields)
     return own != of_rules
@@ -326,7 +337,7 @@ def _title(plan: Plan, request: Request) -> str:
     stated = [f"{name} {value}" for name, value in departures.items() if value]
     if stated:
         return f"A race off the board, with {', '.join(stated)}"
-    return f"The leaderboard, by version {plan.rules.version} of the rules"
+    return f"The leaderboard, rules version {plan.rules.version}"
 
 
 def _show(fields: list[Field], plan: Plan, request: Request) -> None:
@@ -340,10 +351,10 @@ def _show(fields: list[Field], plan: Plan, request: Request) -> None:
         if not each.can_be_scored:
             block.notes.append(f"{each.rules.reference} missed the target, so nobody gets a score here")
     scored = [each for each in races if each.can_be_scored]
-    if scored:
-        blocks.insert(0, report.board(scored, _title(plan, request)))
-    blocks[0].notes += plan.notes + stored.notes(outcome for field in fields for outcome in field.stored_outcomes())
-    layout.show(*blocks, format=request.format)
+    boards = report.boards(scored, _title(plan, request)) if scored else []
+    annotated = boards[-1] if boards else blocks[0]
+    annotated.notes += plan.notes + stored.notes(outcome for field in fields for outcome in field.stored_outcomes())
+    layout.show(*boards, *blocks, format=request.format)
 
 
 def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:

@@ -34,7 +34,7 @@ EVALUATIONS_IN_A_DECADE = 24  # they lie 10 % apart
 class Start:
     """One setting of an entry, with one seed."""
 
-    entry: str
+    entry: Entry
     setting: dict
     case: Case
 
@@ -42,7 +42,7 @@ class Start:
 class Field:
     """The runs that some entries need on one workload. A stored run counts before one of the user's own."""
 
-    def __init__(self, workload: Workload, stated: list[tuple[str, dict, dict]]):
+    def __init__(self, workload: Workload, stated: list[tuple[Entry, dict, dict]]):
         """`stated` has each run's entry, setting and options. Raises Error if the driver refuses one."""
         self.workload = workload
         self.folder = sweep_cases.RUNS / workload.sweep
@@ -59,14 +59,14 @@ class Field:
         stated = []
         for entry in entries:
             for setting in entry.settings.get(workload.name, []):
-                stated += [(entry.name, setting, workload.case(setting, seed)) for seed in rules.seeds]
+                stated += [(entry, setting, workload.case(setting, seed)) for seed in rules.seeds]
         return Field(workload, stated)
 
     @staticmethod
     def for_target(workload: Workload, reference: Entry, rules: Rules) -> Field:
         """Returns the runs that set the target."""
         settings = reference.settings[workload.name]
-        stated = [(reference.name, each, workload.case_for_target(each, rules.target_seed)) for each in settings]
+        stated = [(reference, each, workload.case_for_target(each, rules.target_seed)) for each in settings]
         return Field(workload, stated)
 
     def unstored(self) -> list[Start]:
@@ -82,7 +82,7 @@ class Field:
         """Trains what is due. A runner that stores also stores the user's finished runs."""
         starts = self.unstored() if runner.settings.store else self.due(runner)
         for start in starts:
-            start.case.label = f"{start.entry}, {self._number_of(start)}, seed {start.case.config['seed']}"
+            start.case.label = f"{start.entry.name}, {self._number_of(start)}, seed {start.case.config['seed']}"
         cases = {start.case.name: start.case for start in starts}
         if cases:
             sweeps.run(runner, Sweep(self.workload.sweep, ranks=1, cases=list(cases.values())))
@@ -94,7 +94,7 @@ class Field:
         for start in self.starts:
             outcome = self._stored.get(start.case.name) or sweep_cases.find_case(self.folder, start.case, now)
             if not outcome.finished:
-                raise Error(f"{start.entry} has no result for {start.case.name}: it is {outcome.state}")
+                raise Error(f"{start.entry.name} has no result for {start.case.name}: it is {outcome.state}")
             runs.append(outcome.required_run)
         first_of_seed: dict[str, Run] = {}
         for run in runs:
@@ -159,13 +159,13 @@ def core_seconds(starts: list[Start]) -> float:
     """
     firsts: dict[tuple[str, str, str], Case] = {}
     for start in starts:
-        firsts.setdefault((start.entry, start.case.config["model"], start.case.config["workers"]), start.case)
+        firsts.setdefault((start.entry.name, start.case.config["model"], start.case.config["workers"]), start.case)
     with Waiting("Estimating the time to train") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
         costs = dict(zip(firsts, waiting.over(pool.map(_probe, firsts.values()), len(firsts))))
     seconds = 0.0
     for start in starts:
         config = start.case.config
-        of_start, of_sample, of_evaluation = costs[start.entry, config["model"], config["workers"]]
+        of_start, of_sample, of_evaluation = costs[start.entry.name, config["model"], config["workers"]]
         steps = _steps(start.case)
         evaluations = min(steps, 10 + EVALUATIONS_IN_A_DECADE * max(0, math.log10(steps / 10)))
         seconds += of_start + steps * int(config["batch"]) * of_sample + evaluations * of_evaluation
@@ -211,13 +211,15 @@ def timed(field: Field, networks: list[str], route: str, rules: Rules) -> race.R
         index = race.arrival(run, workload.target)
         seconds = dict.fromkeys(networks, math.inf)
         attempt = race.Attempt(start.setting, int(start.case.config["seed"]), run, index, seconds)
-        entrants.setdefault(start.entry, race.Entrant(start.entry, [])).attempts.append(attempt)
+        entrant = entrants.setdefault(start.entry.name, race.Entrant(start.entry.name, start.entry.division, []))
+        entrant.attempts.append(attempt)
         if index is not None:
             arrived.append(attempt)
     ends = [(attempt.run, int(attempt.run.rows["step"][attempt.arrival])) for attempt in arrived]
 
     def time_on(network: str) -> None:
-        for attempt, seconds in zip(arrived, replay.seconds_to_averaged_model(ends, network, workload.workers, route)):
+        times = replay.seconds_to_averaged_model(ends, network, workload.workers, route, rules.placements)
+        for attempt, seconds in zip(arrived, times):
             attempt.seconds[network] = seconds
 
     with Waiting(f"Timing the runs of {workload.name}") as waiting, ThreadPoolExecutor(launch.cores()) as pool:

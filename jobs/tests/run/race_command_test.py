@@ -4,6 +4,7 @@ import csv
 import gzip
 import itertools
 import re
+import statistics
 
 import pytest
 
@@ -36,8 +37,8 @@ def trained(options, path):
     return read_run(path)
 
 
-def replayed(run, network, step=6):
-    (seconds,) = replay.seconds_to_averaged_model([(run, step)], str(network), 4, "direct")
+def replayed(run, network, step=6, placements=1):
+    (seconds,) = replay.seconds_to_averaged_model([(run, step)], str(network), 4, "direct", placements)
     return seconds
 
 
@@ -66,6 +67,18 @@ def test_a_ring_follows_the_short_tour(tmp_path):
     assert replayed(run, path) - replayed(run, path, step=0) == pytest.approx(6 * (0.032 + 0.010), rel=0.05)
 
 
+def test_a_time_is_the_geometric_mean_over_the_sites_of_a_stars_centre(tmp_path):
+    run = trained({"algorithm": "relaysgd", "topology": "star"}, tmp_path / "star.h5")
+    path = tmp_path / "links.csv"
+    seconds = []
+    for central in "abcd":
+        path.write_text(links({pair: 10 if central in pair else 500 for pair in itertools.combinations("abcd", 2)}))
+        seconds.append(replayed(run, path))
+    assert seconds[1] > 2 * seconds[0]
+    for placements in (4, 6):
+        assert replayed(run, path, placements=placements) == pytest.approx(statistics.geometric_mean(seconds))
+
+
 def test_larger_messages_take_the_time_of_slower_links(tmp_path):
     pairs = dict.fromkeys(map("".join, itertools.combinations("abcd", 2)), 1)
     for name in ("100", "2"):
@@ -91,6 +104,7 @@ def test_each_stored_timetable_gives_the_clock_of_its_run(name):
     field = race.Field.of_entries(workload, ENTRIES, RULES)
     assert not field.unstored()
     runs = field.runs()
+    assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
     request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
     printed = programs.output(
         "topology", "--replay", "--network=ethernet", "--workers", workload.workers, given=request
@@ -132,6 +146,21 @@ def test_progress_stays_out_of_a_csv(cli):
 def test_a_target_is_for_the_first_workload_unless_others_are_named(capsys):
     command.main(["--target=80%", "--only=all-reduce", "--format=csv"], standalone_mode=False)
     assert {row["workload"] for row in csv.DictReader(capsys.readouterr().out.splitlines())} == {"mlp16"}
+
+
+@pytest.mark.parametrize(("division", "entry"), [("open", "Averaged Muon"), ("communication", "PowerSGD")])
+def test_a_division_shows_its_entries_and_the_baseline(capsys, division, entry):
+    command.main(
+        [f"--division={division}", "--only=muon|power", "--workload=gpt", "--format=csv"], standalone_mode=False
+    )
+    shown = {(row["entry"], row["division"]) for row in csv.DictReader(capsys.readouterr().out.splitlines())}
+    assert shown == {("All-reduce", "communication"), (entry, division)}
+
+
+def test_printing_the_leaderboard_does_not_train_its_missing_runs(monkeypatch):
+    monkeypatch.setattr(stored, "outcomes", lambda sweep: {})
+    with pytest.raises(Error, match="mlp16 lacks stored runs of All-reduce"):
+        command.main(["--only=all-reduce", "--dry-run"])
 
 
 def test_stored_runs_do_not_stand_for_other_data(tmp_path):
