@@ -169,10 +169,8 @@ class Folder:
         see_log = f"log: {paths.relative(self.folder / stem)}.log"
         if mark["failed"]:
             return Status("FAILED", f"{mark['failed']}; {see_log}")
-        if mark["exit"] == "0":
-            return Status("FAILED", f"exit code 0, but no result file; {see_log}")
         if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
-            reason = driver.failure_reason(output) or f"exit code {mark['exit']}"
+            reason = driver.failure_reason(output, int(mark["exit"]))
             return Status("FAILED", f"{driver.with_sweep_options(reason)}; {see_log}")
         has_left_queue = mark["job"] and self.knows_jobs
         if mark["pid"] and not has_left_queue:

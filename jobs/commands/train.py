@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +17,7 @@ import click
 
 from skewbench import Error, paths
 from skewbench.analysis.sweeps import file_names
+from skewbench.jobs.cases.driver import KEPT_LINES, first_cause
 from skewbench.jobs.commands.shared import POSITIVE, ProgramCommand, error_text
 from skewbench.jobs.run import launch, progress
 
@@ -86,6 +88,7 @@ class Training:
     def __init__(self) -> None:
         self.process: subprocess.Popen | None = None
         self.stop_requested = False
+        self._errors: deque[str] = deque(maxlen=KEPT_LINES)
         launch.catch_signals()
         signal.signal(signal.SIGUSR1, self._request_stop)
 
@@ -117,10 +120,17 @@ class Training:
                 print(f"\n{INTERRUPTED}", file=sys.stderr)
             else:
                 self._forward_errors()  # ranks report where they stopped
+        if code != 0 and not self.stop_requested:
+            self._print_cause()
         if code >= 0:
             return code
         print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
         return 128 - code
+
+    def _print_cause(self) -> None:
+        cause = first_cause(self._errors)
+        if cause and not cause.startswith("train: "):  # the driver's own errors are already printed
+            print(error_text(f"train: {cause}"), file=sys.stderr)
 
     def _suspend(self, *_: object) -> None:
         if self.process is not None:
@@ -136,6 +146,7 @@ class Training:
         assert self.process and self.process.stderr
         hide_launcher = False
         for line in launch.watch(self.process, self.process.stderr):
+            self._errors.append(line)
             from_driver = line.startswith("train: ")
             if from_driver or (self.stop_requested and line.startswith("-----")):
                 hide_launcher = True

@@ -7,12 +7,12 @@ import os
 import re
 import shlex
 import shutil
-import signal
 import socket
 import subprocess
 import tempfile
 import threading
 import time
+from collections import deque
 from pathlib import Path
 
 from skewbench.analysis.runs import liveness
@@ -28,12 +28,11 @@ class Attempt:
     """
 
     def __init__(self, command: list[str], log: Path, environment: dict[str, str]):
-        self.latest_line = ""
-        self.driver_error = ""
         self.has_resumed = False
         self.has_trained = False
         self.fraction_done = 0.0
         self.fraction_resumed = 0.0  # the work of earlier attempts
+        self._output: deque[str] = deque(maxlen=driver.KEPT_LINES)
         self._started = time.monotonic()
         self._log = open(log, "ab", buffering=0)
 
@@ -83,13 +82,7 @@ class Attempt:
 
     def failure(self) -> str:
         """Says why an ended attempt left no result."""
-        code = self.process.returncode
-        if code == 0:
-            return "exit code 0, but no result file"
-        if self.driver_error:
-            return driver.with_sweep_options(self.driver_error)
-        how = f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
-        return f"{how}: {self.latest_line}".rstrip(": ")
+        return driver.with_sweep_options(driver.failure_reason(self._output.copy(), self.process.returncode))
 
     def close_log(self, mark: str) -> None:
         """Writes the last mark, which says how the attempt ended."""
@@ -114,10 +107,7 @@ class Attempt:
                 progress = driver.PROGRESS_LINE.match(line)
                 if progress:
                     self._note_progress(progress)
-                if line.startswith("train: "):
-                    self.driver_error = self.driver_error or line  # later ones say where the other ranks were
-                elif re.search(r"\w", line):
-                    self.latest_line = line
+                self._output.append(line)
 
     def _note_progress(self, progress: re.Match[str]) -> None:
         self.fraction_done = max(self.fraction_done, driver.fraction_done(progress))

@@ -42,8 +42,8 @@ def test_a_case_without_a_mark_is_missing(state_of_log):
     [
         ([], "INTERRUPTED", "log: "),  # this process started later, so the pid was reused
         (["epoch 1", "train: no data", "train: rank 1 waits", mark("exit 1")], "FAILED", "train: no data; log: "),
-        (["Killed", "-----", mark("exit 137")], "FAILED", "Killed; log: "),
-        ([mark("exit 137")], "FAILED", "exit code 137; log: "),
+        (["Killed", "-----", mark("exit 137")], "FAILED", "killed by SIGKILL: Killed; log: "),
+        ([mark("exit 3")], "FAILED", "exit code 3; log: "),
         ([mark("exit 0")], "FAILED", "exit code 0, but no result file; log: "),
         ([mark("failed: still running after 4 s, killed")], "FAILED", "still running after 4 s, killed; log: "),
         (["its state is saved", mark("exit 42")], "INTERRUPTED", "log: "),
