@@ -1,6 +1,6 @@
 """Determines the state of each case from file names, log marks and the Slurm queue, without opening result files.
 
-COMPLETE     CASE.h5 exists and holds the verdict
+COMPLETE     CASE.h5 exists; sweep_cases.find_case() reads its verdict
 RUNNING      its process is alive, or Slurm reports it as running
 QUEUED       it is waiting in the Slurm queue
 FAILED       the log gives the reason
@@ -118,6 +118,15 @@ class Folder:
             return Status("RUNNING", f"job {job.id}")
         return Status("QUEUED", f"job {job.id}")
 
+    def result_files(self, stem: str) -> list[Path]:
+        """Returns the files of a case's finished and unfinished runs."""
+        return self._result_files.get(stem, [])
+
+    def is_known_to_slurm(self, stem: str) -> bool:
+        """Returns whether the queue shows if a case runs: it is in the queue, or a submitted job started it last."""
+        start = self._last_start(stem)
+        return stem in self.queue or bool(self.knows_jobs and start and start["job"])
+
     def failures(self) -> list[str]:
         """Returns the reason for each case that has FAILED, whatever sweep it belongs to."""
         stems = sorted(min(known)[1] for known in self._stems_by_id.values())
@@ -142,6 +151,15 @@ class Folder:
         if stem not in self._stems_with_checkpoint:
             return 0.0
         return self._fraction_done(stem)
+
+    @functools.cached_property
+    def _result_files(self) -> dict[str, list[Path]]:
+        by_stem = collections.defaultdict(list)
+        for name in sorted(self.names):
+            file = file_names.FILE.fullmatch(name)
+            if file and name.endswith((".h5", ".txt")):
+                by_stem[file["stem"]].append(self.folder / name)
+        return by_stem
 
     @functools.cached_property
     def _stems_with_checkpoint(self) -> set[str]:
@@ -204,7 +222,8 @@ class Folder:
 
         The latest start misses the work before a restart, and the driver's clock misses the launch. The longer counts.
         """
-        started = self._started(stem) or end
+        start = self._last_start(stem)
+        started = liveness.unix_time(start["at"]) if start else end
         row = self._last_match(stem, driver.EVALUATION_ROW)
         return max(end - started, driver.seconds_so_far(row) if row else 0)
 
@@ -219,12 +238,12 @@ class Folder:
                 return found
         return None
 
-    def _started(self, stem: str) -> float | None:
-        """Returns the Unix time of a case's latest start, or None if it is not logged."""
+    def _last_start(self, stem: str) -> re.Match[str] | None:
+        """Returns the mark of a case's latest start, or None if it is not logged."""
         for line in reversed(self._log(stem)):
             mark = LOG_MARK.match(line)
             if mark and mark["pid"]:
-                return liveness.unix_time(mark["at"])
+                return mark
         return None
 
 

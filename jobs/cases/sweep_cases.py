@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import collections
+import contextlib
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -127,7 +129,10 @@ def _failure_notes(now: case_state.Folder) -> list[str]:
 def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
     """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse."""
     now = now or case_state.Folder(folder)
-    runs, _ = read_folder(folder, now.find(case))
+    runs = []
+    for path in now.result_files(now.find(case)):
+        with contextlib.suppress(UnreadableResult):  # _outcome_of_case() explains a damaged result
+            runs.append(read_run(path))
     return _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
 
 
@@ -173,16 +178,18 @@ def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
 
 
 def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
+    path = now.folder / f"{now.find(case)}.h5"
+    is_complete = run is not None and run.state == "complete"
+    if not is_complete and os.path.lexists(path):  # the driver will not overwrite it
+        try:
+            run = read_run(path)  # the run may just have finished
+        except UnreadableResult as error:
+            return Outcome(case.config, case.text, "UNREADABLE", reason=str(error))
+        if run.name != case.name:
+            return Outcome(case.config, case.text, "UNREADABLE", reason=f"{path.name} holds another case: {run.name}")
     if run is not None:
         return _outcome_of_run(run, case.build_hash, now, case)
-    state, reason = now.state(now.find(case))
-    path = now.folder / f"{case.stem}.h5"
-    if path.exists():  # the driver will not overwrite it
-        state = "UNREADABLE"
-        try:
-            reason = f"{path.name} holds another case: {read_run(path).name}"
-        except UnreadableResult as error:
-            reason = str(error)
+    state, reason = now.state(case.stem)
     return Outcome(case.config, case.text, state, reason=reason)
 
 
@@ -193,10 +200,12 @@ def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, ca
         edited = [user_sources.TASK]
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
-    if run.state == "running":
+    stem = UNFINISHED_NAME.sub("", run.path.name)
+    is_job = run.environment.get("job") != "none"
+    if run.state == "running" and not (is_job and now.is_known_to_slurm(stem)):  # a heartbeat outlasts a killed job
         state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
-    elif run.state == "interrupted":
-        state, reason = now.state(UNFINISHED_NAME.sub("", run.path.name))
+    elif run.state != "complete":
+        state, reason = now.state(stem)
         if state == "MISSING":  # started by hand, so there is no log
             state, reason = "INTERRUPTED", ""
     elif run.evaluations == 0:

@@ -23,7 +23,8 @@ from skewbench.analysis.sweeps.toml_file import read_toml, with_lower_keys
 from skewbench.jobs.cases import case_state, sweep_cases
 from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import Sweep
-from skewbench.jobs.run import launch
+from skewbench.jobs.run import launch, sweeps
+from skewbench.jobs.run.progress import say
 from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
 
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
@@ -88,8 +89,11 @@ class Cluster:
         nodes = nodes or math.ceil(ranks / self.ranks_per_node)
         return Allocation(nodes, math.ceil(ranks / nodes))
 
-    def header(self, allocation: Allocation, options: list[str]) -> str:
-        """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder."""
+    def header(self, allocation: Allocation, options: list[str], without_modules: str = "exit") -> str:
+        """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder.
+
+        The script runs the command `without_modules` if they cannot be loaded.
+        """
         tasks = allocation.ranks_per_node * allocation.cases
         options = list(options)
         if self.partition:
@@ -110,7 +114,7 @@ class Cluster:
         lines = ["#!/bin/bash -l" if self.modules else "#!/bin/bash"]
         lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
         if self.modules:
-            lines.append(f"module load {shlex.join(self.modules)} || exit")
+            lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
         lines.append(f"cd {work} || exit")
         return "\n".join(lines) + "\n"
 
@@ -272,7 +276,7 @@ class JobArray:
             output_option(path.parent, "%A_%a.out"),
         ]
         return (
-            cluster.header(self.allocation, options)
+            cluster.header(self.allocation, options, without_modules="modules_failed=yes")
             + f"cases={shlex.quote(relative(path.with_suffix('.txt')))}\n"
             + f"per_job={per_job} ranks={ranks} gpus={ranks * cluster.gpus_per_rank}\n\n"
             + (ROOT / "jobs/run/slurm_job.sh").read_text()
@@ -352,11 +356,14 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
         require_slurm()
     folder = Path(folder or sweep_cases.RUNS / sweep.name).resolve()
     now = case_state.Folder(folder)
-    due = [case for case in sweep.cases if now.state(now.find(case))[0] in case_state.DUE]
+    outcomes = sweeps.read_outcomes(sweep, now)
+    sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
+    sweeps.explain_kept_results(outcomes)
+    due = [case for case, outcome in zip(sweep.cases, outcomes) if outcome.state in case_state.DUE]
     for sentence in sweep_cases.missing_models(folder, sweep.cases):
         _note(sentence)
     if not due:
-        print(f"{sweep.name}: nothing to submit; all {len(sweep.cases)} cases are done, running or queued")
+        say(f"{sweep.name}: nothing to submit; {sweeps.count_states(outcomes)}")
         return
     for case in due:
         _use_cluster_build(case, cluster)

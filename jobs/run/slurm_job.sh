@@ -2,6 +2,7 @@
 #   cases        a file with one command line per case
 #   per_job      the number of cases that a job runs side by side
 #   ranks, gpus  per case and node
+#   modules_failed  set if `module load` has failed
 # `sbatch N.sh` runs the cases as a job array. `bash N.sh [LINE...]` runs them here, one after the other.
 
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
@@ -35,6 +36,13 @@ watch_launcher() {
   kill -KILL $1
 }
 
+# Fails in the case's log, where `sweep status` looks for the reason.
+require_modules() {
+  [ -z "$modules_failed" ] && return
+  echo "the modules of the cluster file cannot be loaded${job:+; see ${cases%/*}/$job.out}"
+  exit 1
+}
+
 # Runs the case in line $line, unless it has a result.
 run_case() {
   eval "set -- $(sed -n "${line}p" "$cases")"
@@ -42,7 +50,7 @@ run_case() {
   log=${result%.h5}.log
   [ -e "$result" ] && return
   earlier=$(stat -c %s "$log" 2>/dev/null)
-  { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; exec "$@"; } >>"$log" 2>&1 &
+  { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; require_modules; exec "$@"; } >>"$log" 2>&1 &
   launcher=$!
   (watch_launcher $launcher ${earlier:-0} &>/dev/null &)
   supervise $launcher

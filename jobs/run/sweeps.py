@@ -102,7 +102,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
-    _explain_outdated(outcomes)
+    explain_kept_results(outcomes)
     for sentence in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(sentence)
 
@@ -113,7 +113,10 @@ def _explain_chosen_batches(cases: list[Case]) -> None:
         say(f"Chosen: batch {batch} for {count} of the cases, because the default needs more samples.")
 
 
-def _explain_outdated(outcomes: list[Outcome]) -> None:
+def explain_kept_results(outcomes: list[Outcome]) -> None:
+    """Says how to replace unreadable and outdated results, which no command overwrites by itself."""
+    if any(outcome.state == "UNREADABLE" for outcome in outcomes):
+        say("To run an UNREADABLE case again, move its .h5 file away.")
     outdated = sum(outcome.outdated for outcome in outcomes)
     if outdated:
         edits = user_code.edits_text(outcomes)
@@ -140,27 +143,37 @@ def run_missing(runner: Runner, files: list[SweepFile]) -> None:
     runner.run(tasks)
 
 
-def status(sweep: Sweep) -> None:
-    """Prints each running, failed or interrupted case, then the totals.
+def read_outcomes(sweep: Sweep, snapshot: case_state.Folder) -> list[Outcome]:
+    """Returns the outcome of each case, as the runner would find it."""
+    with Waiting("Reading the results"):
+        return [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
 
-    It opens only the results of the user's own code, to see whether that has changed.
-    """
+
+def print_cases(sweep: Sweep, outcomes: list[Outcome], states: tuple[str, ...]) -> None:
+    """Prints the cases that are in one of these states, each with its reason."""
+    for case, outcome in zip(sweep.cases, outcomes):
+        if outcome.state in states:
+            say(f"{outcome.state:<11}  {case.label}")
+            if outcome.reason:
+                say(f"  {outcome.reason}")
+
+
+def count_states(outcomes: list[Outcome]) -> str:
+    """Returns a text such as "12 COMPLETE, 2 QUEUED"."""
+    return tally(["COMPLETE" if outcome.state == "PASSED" else outcome.state for outcome in outcomes])
+
+
+def status(sweep: Sweep) -> None:
+    """Prints each case that is running or needs attention, then the totals."""
     snapshot = case_state.Folder(RUNS / sweep.name)
-    states, outdated = {}, {}
-    for case in sweep.cases:
-        state, reason = snapshot.state(snapshot.find(case))
-        states[case.stem] = state
-        if state == "COMPLETE" and case.runs_user_code:
-            outcome = sweep_cases.find_case(snapshot.folder, case, snapshot)
-            if outcome.outdated:
-                outdated[case.stem] = outcome
-        if state in ("RUNNING", "FAILED", "INTERRUPTED"):
-            say(f"{state:<11}  {case.label}")
-            say(f"  {reason}")
-    shown = states | dict.fromkeys(outdated, "OUTDATED")
-    summary = f"{sweep.name}: {tally(list(shown.values()))}"
+    outcomes = read_outcomes(sweep, snapshot)
+    print_cases(sweep, outcomes, ("RUNNING", "FAILED", "INTERRUPTED", "UNREADABLE", "DIVERGED"))
+    summary = f"{sweep.name}: {count_states(outcomes)}"
+    states = {case.stem: "COMPLETE" if one.complete else one.state for case, one in zip(sweep.cases, outcomes)}
     seconds_left = snapshot.seconds_left(states)
     if seconds_left is not None and seconds_left > 0:
         summary += f"; about {duration(seconds_left)} left"
     say(summary)
-    _explain_outdated(list(outdated.values()))
+    if not snapshot.knows_jobs and any(state in case_state.DUE for state in states.values()):
+        say("squeue does not answer, so the cases without a result may still be queued.")
+    explain_kept_results(outcomes)

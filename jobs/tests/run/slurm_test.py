@@ -62,6 +62,25 @@ def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     assert re.fullmatch(r"mpirun -np 16 --bind-to core --map-by slot:PE=2 .* --threads 2 .*\n", line)
 
 
+def test_status_run_and_submit_agree_on_damaged_diverged_and_outdated_results(work):
+    work.write('[[grid]]\nskew = ["iid", "label", "diverge"]\n')
+    work.sweep("run")
+    (result,) = work.results.glob("iid*.h5")
+    os.truncate(result, result.stat().st_size // 2)
+    (work.bin / "built").write_text("second")
+    for output in (work.sweep("status"), work.sweep("run", code=1), submit(work, "")):
+        assert "1 DIVERGED, 1 OUTDATED, 1 UNREADABLE" in output
+        assert f"{result.name} cannot be read" in output
+
+
+def test_a_module_that_cannot_be_loaded_fails_the_case(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    submit(work, 'modules = ["no_such_module"]')
+    assert by_hand(work) == 1
+    assert work.starts() == []
+    assert "the modules of the cluster file cannot be loaded" in work.sweep("status")
+
+
 def test_the_cluster_file_sets_the_warning(work):
     work.write('[[grid]]\nskew = ["iid"]\n')
     assert " --signal=B:USR1@900\n" in submit(work, "warning-seconds = 900", "--dry-run")

@@ -73,7 +73,7 @@ def test_a_failed_case_is_reported_and_the_others_run(work):
     assert "train: the data ran away" in (work.root / log).read_text()
     status = work.sweep("status")
     assert "the data ran away" in status
-    assert "trial: 2 COMPLETE, 3 FAILED\n" in status
+    assert "trial: 1 COMPLETE, 1 DIVERGED, 3 FAILED\n" in status
     work.sweep("run", code=1)
     assert work.starts()[5:] == ["fail", "crash", "silent"], "failed cases run again, finished ones do not"
 
