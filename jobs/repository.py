@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import shutil
 from pathlib import Path
 
 from skewbench import Error
@@ -75,3 +76,11 @@ def revision_of(train: Path) -> str:
             "Commit your changes to its sources, and run `make build`."
         )
     return revision
+
+
+def copy_build(train: Path, target: Path) -> Path:
+    """Makes `target` a build folder with a copy of the driver `train`, and returns the copy."""
+    (target / "bin").mkdir(parents=True)
+    for name in ("share", "bin/python"):  # where it looks for datasets and for PyTorch
+        (target / name).symlink_to(train.parents[1] / name)
+    return Path(shutil.copy(train, target / "bin"))

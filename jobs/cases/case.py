@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import paths, user_sources
 from skewbench.analysis.sweeps import file_names
-from skewbench.jobs.cases import driver
+from skewbench.jobs.cases import driver, inputs
 
 
 @dataclass
@@ -73,6 +74,7 @@ class Case:
     def program(self, folder: Path) -> list[str]:
         """Returns the command of one rank, which writes its result to `folder`. Paths are relative to WORK."""
         options = self.options | {"variant": self.variant or False, "out": paths.relative(folder / f"{self.stem}.h5")}
+        options |= self._pinned_files()
         command = [paths.relative(self.train)]
         for word in driver.arguments(options):
             command.append(os.fsdecode(word.encode(errors="surrogateescape")))  # the same bytes in every locale
@@ -81,3 +83,12 @@ class Case:
         # Launchers differ in the variables that they forward, so each rank sets its own.
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         return ["env", *variables, *command]
+
+    def _pinned_files(self) -> dict[str, str]:
+        """Returns the data files as file:PATH@CHECKSUM. The driver then rejects one that changed while it waited."""
+        pinned = {}
+        for name in inputs.DATA_FILES:
+            file = re.search(r"file:.*(?P<checksum>@[0-9a-f]{8})$", self.config.get(name, ""))
+            if file and name in self.options:
+                pinned[name] = self.options[name].removesuffix(file["checksum"]) + file["checksum"]
+        return pinned

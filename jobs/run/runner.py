@@ -12,7 +12,6 @@ import math
 import os
 import re
 import shlex
-import shutil
 import signal
 import sys
 import tempfile
@@ -393,9 +392,6 @@ def archive(result: Path) -> Path:
 def copy_driver() -> Path:
     """Returns a build folder that lasts as long as this process, and that neither a rebuild nor a commit changes."""
     build = Path(tempfile.mkdtemp(dir=launch.process_folder()))
-    (build / "bin").mkdir()
-    revision = repository.revision_of(Path(shutil.copy(paths.program("train"), build / "bin")))
+    revision = repository.revision_of(repository.copy_build(paths.program("train"), build))
     (build / "bin/revision").write_text(f"{revision} no\n")  # the driver reads this instead of asking git
-    for name in ("share", "bin/python"):  # where it looks for datasets and for PyTorch
-        (build / name).symlink_to(paths.BUILD / name)
     return build

@@ -24,6 +24,7 @@ from skewbench.jobs.cases import case_state, sweep_cases
 from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import Sweep
 from skewbench.jobs.run import launch, sweeps
+from skewbench.jobs.run.job_files import JobFiles
 from skewbench.jobs.run.progress import say
 from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
 
@@ -263,6 +264,7 @@ class JobArray:
 
     allocation: Allocation
     lines: list[str]
+    body: Path  # the copy of slurm_job.sh
 
     def script(self, name: str, cluster: Cluster, path: Path) -> str:
         """Returns the text of the job script, which will be written to `path`."""
@@ -278,8 +280,8 @@ class JobArray:
         return (
             cluster.header(self.allocation, options, without_modules="modules_failed=yes")
             + f"cases={shlex.quote(relative(path.with_suffix('.txt')))}\n"
-            + f"per_job={per_job} ranks={ranks} gpus={ranks * cluster.gpus_per_rank}\n\n"
-            + (ROOT / "jobs/run/slurm_job.sh").read_text()
+            + f"per_job={per_job} ranks={ranks} gpus={ranks * cluster.gpus_per_rank}\n"
+            + f"source {shlex.quote(relative(self.body))}\n"
         )
 
     def size_text(self) -> str:
@@ -301,19 +303,21 @@ def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
     return min(limit for limit in (by_cores, by_memory, cluster.cases_per_node, cluster.at_once) if limit)
 
 
-def _launch_line(case: Case, cluster: Cluster, ranks: int, folder: Path, shares_job: bool) -> str:
+def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool) -> str:
     if case.launcher:
         cluster = dataclasses.replace(cluster, launcher=case.launcher)
     launcher = shlex.join(cluster.launch_prefix(case.train, ranks, shares_job))
     if shares_job:
         launcher += " $confine"
-    *program, out, result = case.program(folder)  # slurm_job.sh expects the result file last
+    *program, out, result = command  # slurm_job.sh expects the result file last
     if cluster.threads_per_rank > 1:
         program += ["--threads", str(cluster.threads_per_rank)]
     return f"{launcher} {shlex.join([*program, '--preflight', out, result])}"
 
 
-def _job_arrays(cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None) -> list[JobArray]:
+def _job_arrays(
+    cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None, files: JobFiles
+) -> list[JobArray]:
     """Puts the cases that need the same resources into one array."""
     groups: dict[Allocation, list[tuple[Case, int]]] = {}
     for case in cases:
@@ -330,8 +334,11 @@ def _job_arrays(cases: list[Case], cluster: Cluster, folder: Path, most_ranks: i
             part = group[start : start + longest]
             jobs = math.ceil(len(part) / full.cases)
             per_job = math.ceil(len(part) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
-            lines = [_launch_line(case, cluster, ranks, folder, per_job > 1) for case, ranks in part]
-            arrays.append(JobArray(dataclasses.replace(full, cases=per_job), lines))
+            lines = [
+                _launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1)
+                for case, ranks in part
+            ]
+            arrays.append(JobArray(dataclasses.replace(full, cases=per_job), lines, files.body))
     return arrays
 
 
@@ -374,13 +381,15 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
     if cluster.fixed_amount():
         _note(f"{cluster.fixed_amount()} limits each job to one case; see jobs/slurm.md")
 
+    files = JobFiles(due, folder / "slurm")
     earlier = [int(path.stem) for path in folder.glob("slurm/*.sh") if path.stem.isdigit()]
-    numbered = enumerate(_job_arrays(due, cluster, folder, sweep.ranks), max(earlier, default=0) + 1)
+    numbered = enumerate(_job_arrays(due, cluster, folder, sweep.ranks, files), max(earlier, default=0) + 1)
     arrays = {folder / f"slurm/{number}.sh": array for number, array in numbered}
     if dry_run:
         _print_files(sweep.name, cluster, arrays)
         return
 
+    files.write()
     # Each array waits for the one before, so that at-once covers earlier submissions too.
     job = max((queued.partition("_")[0] for queued, _ in now.queue.values()), key=int, default="")
     for script, array in arrays.items():

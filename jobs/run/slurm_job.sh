@@ -1,4 +1,4 @@
-# The body of every job script. jobs/run/slurm.py puts the #SBATCH lines and these variables before it:
+# The body of every job script. The script N.sh (jobs/run/slurm.py) sets these variables, and sources a copy of this file:
 #   cases        a file with one command line per case
 #   per_job      the number of cases that a job runs side by side
 #   ranks, gpus  per case and node

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import os
 import re
 import sys
@@ -19,12 +20,14 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
-from skewbench import packages, paths
+from skewbench import Error, packages, paths
 
 TASK = "task()"  # the name of the source that stands for the samples and the model
 COMMON_SEED = 1  # a task may depend on the seed, so runs of different seeds compare their tasks under this one
 COMMON_TASK = f"task(seed{COMMON_SEED})"  # the name of that source; its path is TASK
 ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes the checksum of TASK there
+SUBMITTED_FILE = "SKEWBENCH_SUBMITTED_SOURCES"  # this variable names a JSON file with the snapshot() of a submission
+_SNAPSHOT_FOLDERS = 500  # per search folder, which may be a whole home folder
 _VARIABLE = "environ."  # begins the name of a source that is an environment variable
 _PACKAGE = "package."  # and that of an installed package
 _SET_BY_LAUNCHERS = re.compile(
@@ -109,6 +112,46 @@ def changed(sources: Iterable[Source], folders: dict[str, list[str]] | None = No
     return list(dict.fromkeys(found))
 
 
+def snapshot(folders: Iterable[str]) -> dict[str, str]:
+    """Returns {path: version} for the files that a run with these search_folders() might read.
+
+    Nobody knows in advance which of them it needs. The run compares those that it does read.
+    """
+    versions = {}
+    for folder in folders:
+        files = _nearest_files(folder)
+        modules = [path for path in files if path.endswith((".py", ".so"))]
+        data = [path for path in files if not path.endswith((".py", ".so"))]
+        for path in modules + data[:MOST_DATA_FILES]:
+            versions[os.path.realpath(path)] = _version(path)
+    return versions
+
+
+def _nearest_files(top: str) -> list[str]:
+    """Lists the user's files below a folder, breadth first. Leaves out hidden ones, the build and the results."""
+    files, folders = [], [top]
+    left_out = (str(paths.BUILD), str(paths.WORK / "results"))
+    for folder in folders:
+        with contextlib.suppress(OSError), os.scandir(folder) as entries:
+            for entry in entries:
+                if entry.name.startswith(".") or entry.path in left_out or not is_users(entry.path):
+                    continue
+                if entry.is_file():
+                    files.append(entry.path)
+                elif len(folders) < _SNAPSHOT_FOLDERS:
+                    folders.append(entry.path)
+    return files
+
+
+def _version(path: str) -> str:
+    """Returns a file's checksum, or its size and time if it is too large to read just in case."""
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        if status.st_size > _SMALL_FILE:
+            return f"{status.st_size} {int(status.st_mtime)}"
+    return checksum(path)
+
+
 def checksum(path: str) -> str:
     """Returns the CRC-32 of a file, or of the names in a folder. It is empty for anything that cannot be read."""
     try:
@@ -173,6 +216,8 @@ class Recorder:
         self._others: dict[str, str] = {}  # the checksums of variables and packages
         self._tasks: dict[str, str] = {}  # those of TASK and COMMON_TASK
         self._variables_at_start: dict[str, str] = {}
+        self._submitted: dict[str, str] = {}  # the snapshot() from the submission of this job
+        self._edited: list[str] = []  # the files that differed from it when they were read
         self._began = time.time()
 
     def start(self, role: str, file: str) -> None:
@@ -180,6 +225,8 @@ class Recorder:
         self._role = role
         self.folders = search_folders({role: file})[role]
         self.ignore(file)
+        if SUBMITTED_FILE in os.environ:
+            self._submitted = json.loads(Path(os.environ[SUBMITTED_FILE]).read_text())
         sys.addaudithook(self._hear)
         self._variables_at_start = dict(os.environ)
         _watch_variables(self._note_variable)
@@ -209,7 +256,10 @@ class Recorder:
         self._seen.add(os.path.abspath(path))
 
     def words(self, earlier: Iterable[Source] = ()) -> list[str]:
-        """Returns the sources so far. A resumed run adds the `earlier` ones as they are now."""
+        """Returns the sources so far. A resumed run adds the `earlier` ones as they are now.
+
+        Raises Error if one has changed since the job was submitted.
+        """
         self._others |= {_PACKAGE + name: _of_package(record) for name, record in packages.imported().items()}
         for source in earlier:
             if source.role != self._role or source.path == TASK:
@@ -221,6 +271,8 @@ class Recorder:
                 self._others[source.name] = _of_package(record)
             else:
                 self._note(_locate(source.name, self.folders) or source.path)
+        if self._edited:
+            raise Error(f"{self._edited[0]} has changed since this job was submitted; submit the case again")
         checksums, others = dict(self._checksums), dict(self._others)  # another thread may add to them
         sources = [Source(digits, self._role, self._name(path), path) for path, digits in checksums.items()]
         sources += [Source(digits, self._role, name, name) for name, digits in others.items()]
@@ -282,6 +334,9 @@ class Recorder:
         digits = checksum(path)
         if digits:
             self._checksums[path] = digits
+        submitted = self._submitted.get(os.path.realpath(path))
+        if submitted and submitted != _version(path):
+            self._edited.append(path)
 
     def _name(self, path: str) -> str:
         names = [os.path.relpath(path, folder) for folder in self.folders]

@@ -9,14 +9,15 @@ import sys
 import pytest
 
 import skewbench
-from skewbench import serve, user_sources
+from skewbench import paths, serve, user_sources
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import capture, write_file
 from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.cases.expansion import expand
-from skewbench.jobs.run import sweeps
+from skewbench.jobs.run import launch, sweeps
+from skewbench.jobs.run.job_files import JobFiles
 
 TASK = """
 import os, signal, skewbench, torch
@@ -93,6 +94,23 @@ def project(tmp_path, monkeypatch):
     write_file(tmp_path / "parts/net.py", "WIDTH = 3")
     write_file(tmp_path / "late.py", "")
     return tmp_path
+
+
+def test_a_job_rejects_only_a_changed_module_that_it_reads(project):
+    sweep = 'name = "runs"\nreason = "a test"\n[[grid]]\ntask = "mine.py"\nworkers = 2\nbatch = 4'
+    (case,) = expand(sweep_file.load(write_file(project / "sweep.toml", sweep))).cases
+    write_file(project / "unused.py", "")
+    files = JobFiles([case], project / "slurm")
+    files.write()
+    run = functools.partial(capture, files.apply(case).program(project), cwd=paths.WORK, env=launch.environment())
+
+    write_file(project / "unused.py", "edited = True")
+    write_file(project / "parts/net.py", "WIDTH = 5")
+    code, output = run()
+    assert code == 1 and "parts/net.py has changed since this job was submitted" in output
+    write_file(project / "parts/net.py", "WIDTH = 3")
+    code, output = run()
+    assert code == 0, output
 
 
 def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, capsys):

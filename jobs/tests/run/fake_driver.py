@@ -16,6 +16,7 @@ from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_f
 # names cases like the real driver, and reads the build hash from "built". Starts are listed in "starts".
 TRAIN = r"""#!/bin/bash
 here=$(dirname "$0")
+[ -e "$here/built" ] || here=$SKEWBENCH_BUILD/bin  # a copy of this driver
 read_options() {
   lr=0.05 workers=16 skew=iid seed=1 out= variant=
   while [ $# -gt 0 ]; do

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.tests.fixture import TIMEOUT, write_file
 from skewbench.jobs.run import slurm
 from skewbench.jobs.tests.run.fake_driver import Workplace
@@ -81,6 +81,35 @@ def test_a_module_that_cannot_be_loaded_fails_the_case(work):
     assert "the modules of the cluster file cannot be loaded" in work.sweep("status")
 
 
+def test_a_job_runs_the_driver_that_was_submitted(work):
+    work.write('[[grid]]\nskew = "fail"\n')
+    submit(work, "")
+    submit(work, "")
+    assert len(list(work.results.glob("slurm/*/bin/train"))) == 1
+    (work.bin / "train").write_text("#!/bin/sh\n")
+    by_hand(work)
+    assert work.starts() == ["fail"]
+
+
+@pytest.mark.parametrize(
+    ("option", "name", "text"),
+    [
+        ('network = "{}"', "links.csv", "from,to,latency,bandwidth\nsite,site,{}ms,1Gbit/s\n"),
+        ('topology = "spanning_tree:file:{}"', "edges.txt", "0 1\n1 2\n{} 3\n"),
+    ],
+)
+def test_a_job_rejects_an_input_that_changed_in_the_queue(work, option, name, text):
+    work.environment["SKEWBENCH_BUILD"] = str(paths.BUILD)
+    file = write_file(work.root / name, text.format(1))
+    work.write(f'[[grid]]\ndataset = "quadratics"\nworkers = 4\nepochs = "2steps"\n{option.format(file)}\n')
+    submit(work, f'launcher = "{work.bin}/mpirun"')
+    file.write_text(text.format(2))
+    assert by_hand(work) == 1
+    assert f"{name} does not match" in next(work.results.glob("*.log")).read_text()
+    file.write_text(text.format(1))
+    assert by_hand(work) == 0
+
+
 def test_the_cluster_file_sets_the_warning(work):
     work.write('[[grid]]\nskew = ["iid"]\n')
     assert " --signal=B:USR1@900\n" in submit(work, "warning-seconds = 900", "--dry-run")
@@ -105,7 +134,7 @@ def test_an_example_takes_the_users_build(work, example):
     work.write('[[grid]]\nskew = "iid"\n')
     assert "note:" not in work.sweep("submit", "--cluster", example, "--dry-run")
     work.sweep("submit", "--cluster", example)
-    assert " build/bin/train " in (work.results / "slurm/1.txt").read_text()
+    assert re.search(r"/build-\w{8}/bin/train ", (work.results / "slurm/1.txt").read_text())
 
 
 @pytest.mark.parametrize("command", ["sweep submit jobs/sweeps/first.toml", "bench comm"])
@@ -220,7 +249,8 @@ def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
         assert f"#SBATCH --gres=gpu:{ranks}\n" in script.read_text()
         for line in script.with_suffix(".txt").read_text().splitlines():
             name = re.search(r"([^/]*)-\w{8}\.h5", line)[1]
-            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(variant|workers)", line)[0]
+            with_original_build = re.sub(r"\S*/slurm/(\S+)-\w{8}/", r"\1/", line)
+            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(variant|workers)", with_original_build)[0]
     tcp = "--bind-to core env UCX_TLS=tcp,self build-v3/bin/train"
     assert jobs == {
         "n16-ranks1-tcp": f"1x1 mpirun -np 1 {tcp}",
