@@ -49,22 +49,47 @@ class SlurmJob(NamedTuple):
     state: str  # as squeue prints it
 
 
-def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
-    """Returns {stem: SlurmJob} for the queued and running cases of a results folder, or None if squeue fails."""
-    scripts = Path(folder).resolve() / "slurm"
-    if not scripts.is_dir():
-        return {}
-    # The user's SQUEUE_ variables could hide jobs.
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")}
-    command = ["squeue", "--me", "--array", "--noheader", "--format=%F_%K|%T|%o"]
+def named_clusters(script: str) -> str:
+    """Returns the value of --clusters in the #SBATCH lines of a job script, or "" for the local cluster."""
+    options = " ".join(re.findall(r"^#SBATCH (.*)", script, re.MULTILINE))
+    names = re.findall(r"(?<!\S)(?:--clusters?[= ]|-M)[ '\"]*([^\s'\"]+)", options)
+    return names[-1] if names else ""
+
+
+def ask_slurm(program: str, clusters: str, *arguments: str) -> str | None:
+    """Returns the output of squeue or scontrol for named_clusters(), or None if it fails."""
+    hide_jobs = ("SQUEUE_", "SLURM_CLUSTERS")
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(hide_jobs)}
+    command = [program, f"--clusters={clusters}", *arguments] if clusters else [program, *arguments]
     try:
-        listing = subprocess.check_output(command, stderr=subprocess.DEVNULL, text=True, timeout=60, env=environment)
+        return os.fsdecode(subprocess.check_output(command, stderr=subprocess.DEVNULL, timeout=60, env=environment))
     except (OSError, subprocess.SubprocessError):
         return None
+
+
+def squeue(clusters: str) -> list[str] | None:
+    """Returns a line JOB|STATE|SCRIPT for each of the user's jobs, also in hidden partitions, or None on failure."""
+    listing = ask_slurm("squeue", clusters, "--me", "--all", "--array", "--noheader", "--format=%F_%K|%T|%o")
+    if listing is None:
+        return None
+    return [line for line in listing.splitlines() if line.count("|") >= 2]  # not headings such as "CLUSTER: name"
+
+
+def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
+    """Returns {stem: SlurmJob} for the queued and running cases of a results folder, or None if squeue fails."""
+    scripts = Path(folder, "slurm").resolve()
+    if not scripts.is_dir():
+        return {}
+    listing = []
+    for clusters in {named_clusters(_text(script)) for script in scripts.glob("*.sh")} or {""}:
+        lines = squeue(clusters)
+        if lines is None:
+            return None
+        listing += lines
     queue = {}
-    for line in listing.splitlines():
+    for line in listing:
         job, state, script = line.split("|", 2)
-        if Path(script).parent != scripts:
+        if Path(os.path.realpath(script)).parent != scripts:
             continue
         failed = _text(scripts / f"{job}.failed").split()  # a job goes on after a failed case
         task = job.rpartition("_")[2]

@@ -134,7 +134,7 @@ def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str
 @click.option("--cluster", required=True, metavar="FILE", help="The cluster's settings; see jobs/clusters/.")
 @shared.only
 @shared.overrides
-@click.option("--dry-run", is_flag=True, help="Print the job scripts and their cases, and submit nothing.")
+@click.option("--dry-run", is_flag=True, help="Print a summary and one job script, and submit nothing.")
 def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bool) -> None:
     """Submit the cases that have no result yet to Slurm.
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import fcntl
 import math
 import os
 import re
@@ -14,6 +15,8 @@ import shlex
 import shutil
 import subprocess
 import sys
+import textwrap
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -25,17 +28,25 @@ from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import Sweep
 from skewbench.jobs.run import launch, sweeps
 from skewbench.jobs.run.job_files import JobFiles
-from skewbench.jobs.run.progress import say
+from skewbench.jobs.run.progress import WIDTH, say
 from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
 
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
-LONGEST_ARRAY = 1000  # Slurm's highest task index, unless the administrator has raised MaxArraySize
+DEFAULT_ARRAY_SIZE = 1001  # Slurm's MaxArraySize; the highest task index is one less
+# sbatch prints this at the site's MaxJobCount, and would then try for two minutes.
+QUEUE_IS_FULL = re.compile("job queue full|temporarily unable to accept job")
+# Refusals that an array of fewer jobs may avoid.
+TOO_MANY_JOBS = re.compile(rf"{QUEUE_IS_FULL.pattern}|(Max|Grp)Submit|job submit limit|Invalid job array spec")
 # Variables of an enclosing allocation or of the shell that would override the job's own, or make sbatch block.
 NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
 FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
 LONGEST_WARNING = 65535  # seconds; the most that sbatch's --signal takes
 SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+
+
+class TooManyJobs(Error):
+    """Slurm has refused a job array because of a limit of the site."""
 
 
 @dataclass(frozen=True)
@@ -75,6 +86,11 @@ class Cluster:
         if self.march and IN_CLONE:
             return BUILD.with_name(f"{BUILD.name}-{self.march}")
         return BUILD
+
+    @property
+    def clusters(self) -> str:
+        """The clusters to which the `sbatch` list sends the jobs, or "" for the local one."""
+        return case_state.named_clusters("".join(f"#SBATCH {option}\n" for option in self.sbatch))
 
     def sbatch_option(self, pattern: str | re.Pattern) -> str:
         """Returns the first match in the `sbatch` list, or an empty string."""
@@ -227,9 +243,12 @@ def _note(message: str) -> None:
 
 
 def require_slurm() -> None:
-    """Raises Error unless this machine can submit jobs."""
+    """Raises Error unless this machine can submit jobs. Notes the variables that will affect them."""
     if not shutil.which("sbatch"):
         raise Error("this machine has no Slurm (no sbatch); --dry-run prints the job")
+    for name in sorted(os.environ):
+        if name.startswith("SBATCH_") and not NOT_INHERITED.match(name):
+            _note(f"{name} is set, and applies unless the job script sets that option")
 
 
 def output_option(folder: Path, pattern: str) -> str:
@@ -245,17 +264,44 @@ def sbatch(script: Path, after: str = "") -> str:
     if after:
         command.append(f"--dependency=afterany:{after}")
     environment = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)}
-    for name in sorted(environment):
-        if name.startswith("SBATCH_"):
-            _note(f"{name} is set, and applies unless the job script sets that option")
     try:
-        done = subprocess.run([*command, str(script)], env=environment, capture_output=True, text=True)
+        process = subprocess.Popen(
+            [*command, str(script)], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
     except OSError as error:
         raise Error(f"sbatch cannot be started ({error.strerror}): is this a login node of the cluster?") from None
-    if done.returncode:
-        reason = done.stderr.strip().rpartition("\n")[2]
+    lines = _read_sbatch(process)
+    if process.returncode:
+        reason = "; ".join(lines)
+        if TOO_MANY_JOBS.search(reason):
+            raise TooManyJobs(f"Slurm accepts no more jobs: {reason}")
         raise Error(f"sbatch refused {relative(script)}: {reason}")
-    return done.stdout.split(";")[0].strip()
+    jobs = [line.partition(";")[0] for line in lines if re.fullmatch(r"\d+(;\S+)?", line)]  # a site may print more
+    return jobs[-1] if jobs else ""
+
+
+def _read_sbatch(process: subprocess.Popen) -> list[str]:
+    """Returns the messages of sbatch once it has ended. Ends it if it begins to wait for room in the queue."""
+    lines = []
+    with process:
+        assert process.stdout
+        for line in process.stdout:
+            lines.append(line.strip().removeprefix("sbatch: error: ").partition(", sleeping and retrying")[0])
+            if QUEUE_IS_FULL.search(line):
+                process.terminate()
+                break
+    return lines
+
+
+def _longest_array(cluster: Cluster) -> int:
+    """Returns how many jobs an array may have at this site. Without an answer, it is Slurm's default."""
+    config = case_state.ask_slurm("scontrol", cluster.clusters, "show", "config") or ""
+    stated = re.search(r"^MaxArraySize\s*= (\d+)", config, re.MULTILINE)
+    size = int(stated[1]) if stated else DEFAULT_ARRAY_SIZE
+    if size < 2:
+        raise Error(f"this site allows no job arrays (MaxArraySize={size}); start `skewbench sweep run` inside a job")
+    tasks = re.search(r"max_array_tasks=([1-9]\d*)", config)
+    return min(size - 1, int(tasks[1])) if tasks else size - 1
 
 
 @dataclass
@@ -266,10 +312,21 @@ class JobArray:
     lines: list[str]
     body: Path  # the copy of slurm_job.sh
 
+    @property
+    def jobs(self) -> int:
+        """The number of tasks in the array."""
+        return math.ceil(len(self.lines) / self.allocation.cases)
+
+    def split(self, jobs: int) -> list[JobArray]:
+        """Returns the same cases in arrays of at most so many jobs."""
+        length = jobs * self.allocation.cases
+        starts = range(0, len(self.lines), length)
+        return [dataclasses.replace(self, lines=self.lines[start : start + length]) for start in starts]
+
     def script(self, name: str, cluster: Cluster, path: Path) -> str:
         """Returns the text of the job script, which will be written to `path`."""
         per_job, ranks = self.allocation.cases, self.allocation.ranks_per_node
-        tasks = f"1-{math.ceil(len(self.lines) / per_job)}"
+        tasks = f"1-{self.jobs}"
         if cluster.at_once:
             tasks += f"%{cluster.at_once // per_job}"
         options = [
@@ -286,10 +343,14 @@ class JobArray:
 
     def size_text(self) -> str:
         """Returns a text such as "24 cases, 8 side by side"."""
-        text = "1 case" if len(self.lines) == 1 else f"{len(self.lines)} cases"
+        text = _count(len(self.lines), "case")
         if self.allocation.cases > 1:
             text += f", {self.allocation.cases} side by side"
         return text
+
+
+def _count(number: int, noun: str) -> str:
+    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
@@ -318,7 +379,7 @@ def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], s
 def _job_arrays(
     cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None, files: JobFiles
 ) -> list[JobArray]:
-    """Puts the cases that need the same resources into one array."""
+    """Puts the cases that need the same resources into one array, or several if the site limits their size."""
     groups: dict[Allocation, list[tuple[Case, int]]] = {}
     for case in cases:
         available = most_ranks or (case.nodes or cluster.nodes) * cluster.ranks_per_node
@@ -328,17 +389,14 @@ def _job_arrays(
         groups.setdefault(full, []).append((case, ranks))
 
     arrays = []
+    longest = _longest_array(cluster)
     for full, group in groups.items():
-        longest = LONGEST_ARRAY * full.cases
-        for start in range(0, len(group), longest):
-            part = group[start : start + longest]
-            jobs = math.ceil(len(part) / full.cases)
-            per_job = math.ceil(len(part) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
-            lines = [
-                _launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1)
-                for case, ranks in part
-            ]
-            arrays.append(JobArray(dataclasses.replace(full, cases=per_job), lines, files.body))
+        jobs = math.ceil(len(group) / full.cases)
+        per_job = math.ceil(len(group) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
+        lines = []
+        for case, ranks in group:
+            lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1))
+        arrays += JobArray(dataclasses.replace(full, cases=per_job), lines, files.body).split(longest)
     return arrays
 
 
@@ -355,22 +413,56 @@ def _use_cluster_build(case: Case, cluster: Cluster) -> None:
 def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, folder: Path | None = None) -> None:
     """Submits the cases that are not complete, running or queued. Builds nothing. Raises Error.
 
-    Results go to `folder`, by default results/runs/NAME. A dry run prints the jobs, and writes nothing.
+    Results go to `folder`, by default results/runs/NAME. A dry run prints a summary and one job, and writes nothing.
     """
     cluster = read_cluster(cluster_path)
     check_warning(cluster, cluster_path)
-    if not dry_run:
-        require_slurm()
+    of_shell = os.environ.get("SLURM_CLUSTERS") or os.environ.get("SBATCH_CLUSTERS")
+    if of_shell and not cluster.clusters:  # the job script tells later commands where its jobs are
+        cluster.sbatch.append(f"--clusters={of_shell}")
     folder = Path(folder or sweep_cases.RUNS / sweep.name).resolve()
-    now = case_state.Folder(folder)
+    if dry_run:
+        _submit_due(sweep, cluster, folder, dry_run)
+        return
+    require_slurm()
+    if cluster.clusters and case_state.squeue(cluster.clusters) is None:
+        raise Error(f"`squeue --clusters={cluster.clusters}` fails, so jobs there could not be found again")
+    try:
+        with _submission_lock(folder):
+            _submit_due(sweep, cluster, folder, dry_run)
+    except OSError as error:
+        raise Error(f"the jobs cannot be written to {relative(folder)}: {error.strerror}") from None
+
+
+@contextlib.contextmanager
+def _submission_lock(folder: Path) -> Iterator[None]:
+    """Makes a concurrent submission wait, so that it sees this one's jobs in the queue."""
+    folder.mkdir(parents=True, exist_ok=True)
+    with open(folder / ".submit.lock", "a") as lock:
+        with contextlib.suppress(OSError):  # a file system without locks
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _due_cases(sweep: Sweep, now: case_state.Folder) -> list[Case]:
+    """Returns the cases to submit, and reports on the others."""
     outcomes = sweeps.read_outcomes(sweep, now)
-    sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
-    sweeps.explain_kept_results(outcomes)
     due = [case for case, outcome in zip(sweep.cases, outcomes) if outcome.state in case_state.DUE]
-    for sentence in sweep_cases.missing_models(folder, sweep.cases):
+    skipped = [outcome for outcome in outcomes if outcome.state not in case_state.DUE]
+    sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
+    if skipped:
+        action = "skipping" if due else "nothing to submit;"
+        say(f"{sweep.name}: {action} {sweeps.count_states(skipped)}")
+    sweeps.explain_kept_results(outcomes)
+    for sentence in sweep_cases.missing_models(now.folder, sweep.cases):
         _note(sentence)
+    return due
+
+
+def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> None:
+    now = case_state.Folder(folder)
+    due = _due_cases(sweep, now)
     if not due:
-        say(f"{sweep.name}: nothing to submit; {sweeps.count_states(outcomes)}")
         return
     for case in due:
         _use_cluster_build(case, cluster)
@@ -382,31 +474,69 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
         _note(f"{cluster.fixed_amount()} limits each job to one case; see jobs/slurm.md")
 
     files = JobFiles(due, folder / "slurm")
-    earlier = [int(path.stem) for path in folder.glob("slurm/*.sh") if path.stem.isdigit()]
-    numbered = enumerate(_job_arrays(due, cluster, folder, sweep.ranks, files), max(earlier, default=0) + 1)
-    arrays = {folder / f"slurm/{number}.sh": array for number, array in numbered}
+    arrays = _job_arrays(due, cluster, folder, sweep.ranks, files)
     if dry_run:
-        _print_files(sweep.name, cluster, arrays)
-        return
+        _print_job(sweep.name, cluster, arrays[0], _next_script(folder))
+        _print_summary(sweep.name, arrays)
+    else:
+        files.write()
+        _submit_arrays(sweep.name, cluster, arrays, now)
 
-    files.write()
+
+def _next_script(folder: Path) -> Path:
+    earlier = [int(path.stem) for path in folder.glob("slurm/*.sh") if path.stem.isdigit()]
+    return folder / f"slurm/{max(earlier, default=0) + 1}.sh"
+
+
+def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], now: case_state.Folder) -> None:
+    """Submits as many jobs as the site accepts. An array that exceeds a limit is tried again in halves."""
     # Each array waits for the one before, so that at-once covers earlier submissions too.
-    job = max((queued.partition("_")[0] for queued, _ in now.queue.values()), key=int, default="")
-    for script, array in arrays.items():
-        script.parent.mkdir(parents=True, exist_ok=True)
-        script.with_suffix(".txt").write_text("".join(f"{line}\n" for line in array.lines))
-        script.write_text(array.script(sweep.name, cluster, script))
-        job = sbatch(script, after=job if cluster.at_once else "")
-        print(f"{sweep.name}: job {job}, {relative(script)}\n  {array.size_text()}")
+    job = max((queued.id.partition("_")[0] for queued in now.queue.values()), key=int, default="")
+    waiting = list(arrays)
+    while waiting:
+        array = waiting.pop(0)
+        try:
+            job = _submit_array(name, cluster, array, _next_script(now.folder), after=job if cluster.at_once else "")
+        except TooManyJobs as refusal:
+            if array.jobs > 1:
+                waiting[:0] = array.split(math.ceil(array.jobs / 2))
+                continue
+            left = _count(sum(len(each.lines) for each in [array, *waiting]), "case")
+            message = f"{refusal}. Not submitted: {left}. Repeat this command when some jobs have ended."
+            if not job:  # none of this sweep is in the queue
+                raise Error(message) from None
+            say(f"{name}: {message}")
+            return
 
 
-def _print_files(name: str, cluster: Cluster, arrays: dict[Path, JobArray]) -> None:
-    """Prints all that a submission would write, and last an overview of it."""
-    for script, array in arrays.items():
-        print(f"# ==> {relative(script)} <==")
-        print(array.script(name, cluster, script))
-        print(f"# ==> {relative(script.with_suffix('.txt'))} <==")
-        print(*array.lines, "", sep="\n")
-    print("# Nothing was written or submitted. Above is each job script, with its cases:")
-    for script, array in arrays.items():
-        print(f"#   {relative(script)}: {array.size_text()}")
+def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: str) -> str:
+    cases = script.with_suffix(".txt")
+    cases.write_text("".join(f"{line}\n" for line in array.lines))
+    script.write_text(array.script(name, cluster, script))
+    try:
+        job = sbatch(script, after)
+    except TooManyJobs:  # after other errors, such as a timeout, the job may exist and need its files
+        script.unlink()
+        cases.unlink()
+        raise
+    print(f"{name}: job {job}, {relative(script)}\n  {array.size_text()}")
+    return job
+
+
+def _print_job(name: str, cluster: Cluster, array: JobArray, script: Path) -> None:
+    print(array.script(name, cluster, script))
+    print(f"# The first case in {relative(script.with_suffix('.txt'))}:")
+    indent = "#   "
+    for line in textwrap.wrap(array.lines[0], WIDTH - len(indent), break_on_hyphens=False, break_long_words=False):
+        print(indent + line)
+
+
+def _print_summary(name: str, arrays: list[JobArray]) -> None:
+    print(f"\n# {name}: {_count(len(arrays), 'job array')}. The first script is shown above.")
+    for size in dict.fromkeys(array.allocation for array in arrays):
+        alike = [array for array in arrays if array.allocation == size]
+        cases = _count(sum(len(array.lines) for array in alike), "case")
+        jobs = _count(sum(array.jobs for array in alike), "job")
+        ranks = _count(size.ranks_per_node * size.cases, "rank")
+        print(f"#   {cases} in {jobs} of {_count(size.nodes, 'node')} x {ranks}")
+    print("# Nothing was written or submitted.")

@@ -13,16 +13,48 @@ from skewbench.jobs.run import slurm
 from skewbench.jobs.tests.run.fake_driver import Workplace
 
 RECORDS_ITS_CALL = '#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >"$0.seen"\n'
+# A site that takes $JOB_LIMIT jobs. They are in a hidden partition, and visible only on the cluster that has them.
+SITE_SBATCH = r"""#!/bin/bash
+[[ $* =~ (--clusters=|-M )([a-z]+) ]]; queue=$SKEWBENCH_WORK/queue${BASH_REMATCH[2]}
+[[ $* =~ --array=1-([0-9]+) ]]; jobs=${BASH_REMATCH[1]}
+touch "$queue"
+if (($(wc -l <"$queue") + jobs > ${JOB_LIMIT:-99})); then
+  printf 'sbatch: error: %s\n' "$REFUSAL" "Batch job submission failed" >&2
+  [[ $REFUSAL == *retrying ]] && exec sleep 1000
+  exit 1
+fi
+sleep ${DELAY:-0}
+for task in $(seq $jobs); do echo "$$_$task|PENDING|${!#}" >>"$queue"; done
+printf 'Welcome to the site\n%s;name\n' $$
+"""
+SITE_SQUEUE = """#!/bin/bash
+[[ $* =~ --clusters=([a-z]+) ]] && echo "CLUSTER: ${BASH_REMATCH[1]}"
+[[ $* == *--all* ]] && cat "$SKEWBENCH_WORK/queue${BASH_REMATCH[1]}"
+exit 0
+"""
 
 
 @pytest.fixture
 def work(tmp_path):
     """A workplace whose sbatch accepts every job, and whose squeue knows none."""
     work = Workplace(tmp_path)
-    for name in ("sbatch", "squeue"):
+    for name in ("sbatch", "squeue", "scontrol"):
         write_file(work.bin / name, RECORDS_ITS_CALL, executable=True)
     work.environment["PATH"] = f"{work.bin}:{os.environ['PATH']}"
     return work
+
+
+@pytest.fixture
+def site(work):
+    """A workplace with a queue, and a sweep of nine cases."""
+    write_file(work.bin / "sbatch", SITE_SBATCH, executable=True)
+    write_file(work.bin / "squeue", SITE_SQUEUE, executable=True)
+    work.write(f"[[grid]]\nseed = {list(range(9))}\n")
+    return work
+
+
+def array_lengths(work):
+    return [len(path.read_text().splitlines()) for path in sorted(work.results.glob("slurm/*.txt"))]
 
 
 def submit(work, cluster, *options, code=0):
@@ -110,6 +142,42 @@ def test_a_job_rejects_an_input_that_changed_in_the_queue(work, option, name, te
     assert by_hand(work) == 0
 
 
+@pytest.mark.parametrize("config", ["MaxArraySize    = 5", "SchedulerParameters = bf_interval=1,max_array_tasks=4"])
+def test_arrays_are_no_longer_than_the_site_allows(site, config):
+    write_file(site.bin / "scontrol", f"#!/bin/sh\necho '{config}'\n", executable=True)
+    assert re.match(r"trial: job \d+, ", submit(site, ""))
+    assert array_lengths(site) == [4, 4, 1]
+
+
+@pytest.mark.parametrize("refusal", ["QOSMaxSubmitJobPerUserLimit", "Slurm job queue full, sleeping and retrying"])
+def test_a_submission_stops_at_the_job_limit_and_the_next_adds_the_rest(site, refusal):
+    site.environment |= {"REFUSAL": refusal, "JOB_LIMIT": "0"}
+    assert refusal.partition(",")[0] in submit(site, "", code=1)
+    site.environment["JOB_LIMIT"] = "6"
+    assert "Not submitted: 3 cases" in " ".join(submit(site, "").split())
+    site.environment["JOB_LIMIT"] = "99"
+    assert "skipping 6 QUEUED" in submit(site, "")
+    assert array_lengths(site) == [5, 1, 3]
+
+
+@pytest.mark.parametrize(("cluster", "variable"), [('sbatch = ["-M other"]', ""), ("", "other")])
+def test_jobs_on_another_cluster_are_not_submitted_twice(site, cluster, variable):
+    site.environment["SBATCH_CLUSTERS"] = variable
+    submit(site, cluster)
+    assert (site.root / "queueother").exists()
+    del site.environment["SBATCH_CLUSTERS"]
+    assert "nothing to submit; 9 QUEUED" in submit(site, "")
+
+
+def test_concurrent_submissions_queue_each_case_once(site):
+    site.environment["DELAY"] = "1"
+    cluster = write_file(site.root / "cluster.toml", 'time = "04:00:00"')
+    for process in [site.start("submit", "--cluster", str(cluster)) for _ in range(2)]:
+        output, _ = process.communicate(timeout=TIMEOUT)
+        assert process.returncode == 0, output
+    assert len((site.root / "queue").read_text().splitlines()) == 9
+
+
 def test_the_cluster_file_sets_the_warning(work):
     work.write('[[grid]]\nskew = ["iid"]\n')
     assert " --signal=B:USR1@900\n" in submit(work, "warning-seconds = 900", "--dry-run")
@@ -125,8 +193,10 @@ def test_a_dry_run_writes_nothing_and_prints_what_is_submitted(work):
     script = (work.results / "slurm/1.sh").read_text()
     lines = (work.results / "slurm/1.txt").read_text()
     assert lines.count("mpirun -np 4 ") == 2
-    assert script in printed and lines in printed
-    assert printed.endswith("slurm/1.sh: 2 cases\n")
+    assert printed.startswith(script)
+    assert lines.splitlines()[0] in printed.replace("\n#   ", " ")
+    assert "2 cases in 2 jobs of 1 node x 4 ranks" in printed
+    assert len(printed.splitlines()) < 25
 
 
 @pytest.mark.parametrize("example", ["jobs/clusters/cpu.toml", "jobs/clusters/gpu.toml"])
