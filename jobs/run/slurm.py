@@ -35,8 +35,8 @@ KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
 DEFAULT_ARRAY_SIZE = 1001  # Slurm's MaxArraySize; the highest task index is one less
 # sbatch prints this at the site's MaxJobCount, and would then try for two minutes.
 QUEUE_IS_FULL = re.compile("job queue full|temporarily unable to accept job")
-# Refusals that an array of fewer jobs may avoid.
-TOO_MANY_JOBS = re.compile(rf"{QUEUE_IS_FULL.pattern}|(Max|Grp)Submit|job submit limit|Invalid job array spec")
+# Refusals that an array of fewer jobs may avoid. "job submit limit" counts only if no line before it is more exact.
+TOO_MANY_JOBS = re.compile(rf"{QUEUE_IS_FULL.pattern}|(Max|Grp)Submit|^[^;]*job submit limit|Invalid job array spec")
 # Variables of an enclosing allocation or of the shell that would override the job's own, or make sbatch block.
 NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
