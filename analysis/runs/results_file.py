@@ -294,8 +294,8 @@ def read_run(path: Path | str) -> Run:
     return found
 
 
-def read_folder(folder: Path | str, stem: str | None = None) -> tuple[list[Run], list[str]]:
-    """Returns the runs of a folder (all, or those named `stem`) sorted by name, and a message per skipped file.
+def read_folder(folder: Path | str) -> tuple[list[Run], list[str]]:
+    """Returns the runs of a folder sorted by name, and a message per skipped file.
 
     A missing folder counts as empty. `folder` may also be a single file.
     """
@@ -303,8 +303,7 @@ def read_folder(folder: Path | str, stem: str | None = None) -> tuple[list[Run],
     if folder.is_file():
         files = [folder]
     else:
-        candidates = sorted(folder.glob(f"{stem or '*'}.*"))
-        files = [path for path in candidates if _is_result(path.name, stem)]
+        files = [path for path in sorted(folder.glob("*.*")) if _is_result(path.name)]
     runs, skipped = [], []
     for path in files:
         try:
@@ -314,11 +313,8 @@ def read_folder(folder: Path | str, stem: str | None = None) -> tuple[list[Run],
     return runs, skipped
 
 
-def _is_result(name: str, stem: str | None) -> bool:
-    name_when_complete = UNFINISHED_NAME.sub(".h5", name)
-    if stem is None:
-        return name_when_complete.endswith(".h5")
-    return name_when_complete == f"{stem}.h5"
+def _is_result(name: str) -> bool:
+    return UNFINISHED_NAME.sub(".h5", name).endswith(".h5")
 
 
 def _read_in_child_process(path: Path) -> Run | str:

@@ -147,5 +147,4 @@ def test_a_folder_skips_and_reports_bad_files(write, tmp_path):
     runs, skipped = read_folder(tmp_path)
     assert [run.path for run in runs] == [good]
     assert [message.split()[0] for message in skipped] == ["bad.h5"]
-    assert read_folder(tmp_path, "bad") == ([], skipped)
     assert read_folder(tmp_path / "absent") == ([], [])

@@ -4,10 +4,12 @@ import os
 import re
 import signal
 import subprocess
+import time
 
 import pytest
 
 from skewbench import Error, paths
+from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import TIMEOUT, write_file
 from skewbench.jobs.run import slurm
 from skewbench.jobs.tests.run.fake_driver import Workplace
@@ -103,6 +105,17 @@ def test_status_run_and_submit_agree_on_damaged_diverged_and_outdated_results(wo
     for output in (work.sweep("status"), work.sweep("run", code=1), submit(work, "")):
         assert "1 DIVERGED, 1 OUTDATED, 1 UNREADABLE" in output
         assert f"{result.name} cannot be read" in output
+
+
+def test_a_running_case_is_submitted_only_once_its_job_has_left_the_queue(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    running = write_example(work.results, {"skew": "iid"}, accuracy=[[0.1]], state="running", started=now)
+    assert "nothing to submit; 1 RUNNING" in submit(work, ""), "it was started by hand"
+    log = running.with_name(running.name.replace("running.txt", "log"))
+    log.write_text(f"# {now} start pid 1 on n1, job 7_1: train\n")
+    assert "1 INTERRUPTED" in work.sweep("status")
+    assert "1 case\n" in submit(work, "")
 
 
 def test_a_module_that_cannot_be_loaded_fails_the_case(work):
