@@ -1,6 +1,6 @@
 """Determines the state of each case from file names, log marks and the Slurm queue, without opening result files.
 
-COMPLETE     CASE.h5 exists and holds the verdict
+COMPLETE     CASE.h5 exists; sweep_cases.find_case() reads its verdict
 RUNNING      its process is alive, or Slurm reports it as running
 QUEUED       it is waiting in the Slurm queue
 FAILED       the log gives the reason
@@ -49,22 +49,47 @@ class SlurmJob(NamedTuple):
     state: str  # as squeue prints it
 
 
-def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
-    """Returns {stem: SlurmJob} for the queued and running cases of a results folder, or None if squeue fails."""
-    scripts = Path(folder).resolve() / "slurm"
-    if not scripts.is_dir():
-        return {}
-    # The user's SQUEUE_ variables could hide jobs.
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")}
-    command = ["squeue", "--me", "--array", "--noheader", "--format=%F_%K|%T|%o"]
+def named_clusters(script: str) -> str:
+    """Returns the value of --clusters in the #SBATCH lines of a job script, or "" for the local cluster."""
+    options = " ".join(re.findall(r"^#SBATCH (.*)", script, re.MULTILINE))
+    names = re.findall(r"(?<!\S)(?:--clusters?[= ]|-M)[ '\"]*([^\s'\"]+)", options)
+    return names[-1] if names else ""
+
+
+def ask_slurm(program: str, clusters: str, *arguments: str) -> str | None:
+    """Returns the output of squeue or scontrol for named_clusters(), or None if it fails."""
+    hide_jobs = ("SQUEUE_", "SLURM_CLUSTERS")
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(hide_jobs)}
+    command = [program, f"--clusters={clusters}", *arguments] if clusters else [program, *arguments]
     try:
-        listing = subprocess.check_output(command, stderr=subprocess.DEVNULL, text=True, timeout=60, env=environment)
+        return os.fsdecode(subprocess.check_output(command, stderr=subprocess.DEVNULL, timeout=60, env=environment))
     except (OSError, subprocess.SubprocessError):
         return None
+
+
+def squeue(clusters: str) -> list[str] | None:
+    """Returns a line JOB|STATE|SCRIPT for each of the user's jobs, also in hidden partitions, or None on failure."""
+    listing = ask_slurm("squeue", clusters, "--me", "--all", "--array", "--noheader", "--format=%F_%K|%T|%o")
+    if listing is None:
+        return None
+    return [line for line in listing.splitlines() if line.count("|") >= 2]  # not headings such as "CLUSTER: name"
+
+
+def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
+    """Returns {stem: SlurmJob} for the queued and running cases of a results folder, or None if squeue fails."""
+    scripts = Path(folder, "slurm").resolve()
+    if not scripts.is_dir():
+        return {}
+    listing = []
+    for clusters in {named_clusters(_text(script)) for script in scripts.glob("*.sh")} or {""}:
+        lines = squeue(clusters)
+        if lines is None:
+            return None
+        listing += lines
     queue = {}
-    for line in listing.splitlines():
+    for line in listing:
         job, state, script = line.split("|", 2)
-        if Path(script).parent != scripts:
+        if Path(os.path.realpath(script)).parent != scripts:
             continue
         failed = _text(scripts / f"{job}.failed").split()  # a job goes on after a failed case
         task = job.rpartition("_")[2]
@@ -118,6 +143,15 @@ class Folder:
             return Status("RUNNING", f"job {job.id}")
         return Status("QUEUED", f"job {job.id}")
 
+    def result_files(self, stem: str) -> list[Path]:
+        """Returns the files of a case's finished and unfinished runs."""
+        return self._result_files.get(stem, [])
+
+    def is_known_to_slurm(self, stem: str) -> bool:
+        """Returns whether the queue shows if a case runs: it is in the queue, or a submitted job started it last."""
+        start = self._last_start(stem)
+        return stem in self.queue or bool(self.knows_jobs and start and start["job"])
+
     def failures(self) -> list[str]:
         """Returns the reason for each case that has FAILED, whatever sweep it belongs to."""
         stems = sorted(min(known)[1] for known in self._stems_by_id.values())
@@ -142,6 +176,15 @@ class Folder:
         if stem not in self._stems_with_checkpoint:
             return 0.0
         return self._fraction_done(stem)
+
+    @functools.cached_property
+    def _result_files(self) -> dict[str, list[Path]]:
+        by_stem = collections.defaultdict(list)
+        for name in sorted(self.names):
+            file = file_names.FILE.fullmatch(name)
+            if file and name.endswith((".h5", ".txt")):
+                by_stem[file["stem"]].append(self.folder / name)
+        return by_stem
 
     @functools.cached_property
     def _stems_with_checkpoint(self) -> set[str]:
@@ -169,10 +212,8 @@ class Folder:
         see_log = f"log: {paths.relative(self.folder / stem)}.log"
         if mark["failed"]:
             return Status("FAILED", f"{mark['failed']}; {see_log}")
-        if mark["exit"] == "0":
-            return Status("FAILED", f"exit code 0, but no result file; {see_log}")
         if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
-            reason = driver.failure_reason(output) or f"exit code {mark['exit']}"
+            reason = driver.failure_reason(output, int(mark["exit"]))
             return Status("FAILED", f"{driver.with_sweep_options(reason)}; {see_log}")
         has_left_queue = mark["job"] and self.knows_jobs
         if mark["pid"] and not has_left_queue:
@@ -206,7 +247,8 @@ class Folder:
 
         The latest start misses the work before a restart, and the driver's clock misses the launch. The longer counts.
         """
-        started = self._started(stem) or end
+        start = self._last_start(stem)
+        started = liveness.unix_time(start["at"]) if start else end
         row = self._last_match(stem, driver.EVALUATION_ROW)
         return max(end - started, driver.seconds_so_far(row) if row else 0)
 
@@ -221,12 +263,12 @@ class Folder:
                 return found
         return None
 
-    def _started(self, stem: str) -> float | None:
-        """Returns the Unix time of a case's latest start, or None if it is not logged."""
+    def _last_start(self, stem: str) -> re.Match[str] | None:
+        """Returns the mark of a case's latest start, or None if it is not logged."""
         for line in reversed(self._log(stem)):
             mark = LOG_MARK.match(line)
             if mark and mark["pid"]:
-                return liveness.unix_time(mark["at"])
+                return mark
         return None
 
 

@@ -4,25 +4,59 @@ import os
 import re
 import signal
 import subprocess
+import time
 
 import pytest
 
-from skewbench import Error
+from skewbench import Error, paths
+from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import TIMEOUT, write_file
 from skewbench.jobs.run import slurm
 from skewbench.jobs.tests.run.fake_driver import Workplace
 
 RECORDS_ITS_CALL = '#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >"$0.seen"\n'
+# A site that takes $JOB_LIMIT jobs. They are in a hidden partition, and visible only on the cluster that has them.
+SITE_SBATCH = r"""#!/bin/bash
+[[ $* =~ (--clusters=|-M )([a-z]+) ]]; queue=$SKEWBENCH_WORK/queue${BASH_REMATCH[2]}
+[[ $* =~ --array=1-([0-9]+) ]]; jobs=${BASH_REMATCH[1]}
+touch "$queue"
+if (($(wc -l <"$queue") + jobs > ${JOB_LIMIT:-99})); then
+  printf 'sbatch: error: %s\n' "$REFUSAL" "Batch job submission failed" >&2
+  [[ $REFUSAL == *retrying ]] && exec sleep 1000
+  exit 1
+fi
+sleep ${DELAY:-0}
+for task in $(seq $jobs); do echo "$$_$task|PENDING|${!#}" >>"$queue"; done
+printf 'Welcome to the site\n%s;name\n' $$
+"""
+SITE_SQUEUE = """#!/bin/bash
+[[ $* =~ --clusters=([a-z]+) ]] && echo "CLUSTER: ${BASH_REMATCH[1]}"
+[[ $* == *--all* ]] && cat "$SKEWBENCH_WORK/queue${BASH_REMATCH[1]}"
+exit 0
+"""
 
 
 @pytest.fixture
 def work(tmp_path):
     """A workplace whose sbatch accepts every job, and whose squeue knows none."""
     work = Workplace(tmp_path)
-    for name in ("sbatch", "squeue"):
+    for name in ("sbatch", "squeue", "scontrol"):
         write_file(work.bin / name, RECORDS_ITS_CALL, executable=True)
     work.environment["PATH"] = f"{work.bin}:{os.environ['PATH']}"
     return work
+
+
+@pytest.fixture
+def site(work):
+    """A workplace with a queue, and a sweep of nine cases."""
+    write_file(work.bin / "sbatch", SITE_SBATCH, executable=True)
+    write_file(work.bin / "squeue", SITE_SQUEUE, executable=True)
+    work.write(f"[[grid]]\nseed = {list(range(9))}\n")
+    return work
+
+
+def array_lengths(work):
+    return [len(path.read_text().splitlines()) for path in sorted(work.results.glob("slurm/*.txt"))]
 
 
 def submit(work, cluster, *options, code=0):
@@ -62,6 +96,101 @@ def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     assert re.fullmatch(r"mpirun -np 16 --bind-to core --map-by slot:PE=2 .* --threads 2 .*\n", line)
 
 
+def test_status_run_and_submit_agree_on_damaged_diverged_and_outdated_results(work):
+    work.write('[[grid]]\nskew = ["iid", "label", "diverge"]\n')
+    work.sweep("run")
+    (result,) = work.results.glob("iid*.h5")
+    os.truncate(result, result.stat().st_size // 2)
+    (work.bin / "built").write_text("second")
+    for output in (work.sweep("status"), work.sweep("run", code=1), submit(work, "")):
+        assert "1 DIVERGED, 1 OUTDATED, 1 UNREADABLE" in output
+        assert f"{result.name} cannot be read" in output
+
+
+def test_a_running_case_is_submitted_only_once_its_job_has_left_the_queue(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    running = write_example(work.results, {"skew": "iid"}, accuracy=[[0.1]], state="running", started=now)
+    assert "nothing to submit; 1 RUNNING" in submit(work, ""), "it was started by hand"
+    log = running.with_name(running.name.replace("running.txt", "log"))
+    log.write_text(f"# {now} start pid 1 on n1, job 7_1: train\n")
+    assert "1 INTERRUPTED" in work.sweep("status")
+    assert "1 case\n" in submit(work, "")
+
+
+def test_a_module_that_cannot_be_loaded_fails_the_case(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    submit(work, 'modules = ["no_such_module"]')
+    assert by_hand(work) == 1
+    assert work.starts() == []
+    assert "the modules of the cluster file cannot be loaded" in work.sweep("status")
+
+
+def test_a_job_runs_the_driver_that_was_submitted(work):
+    work.write('[[grid]]\nskew = "fail"\n')
+    submit(work, "")
+    submit(work, "")
+    assert len(list(work.results.glob("slurm/*/bin/train"))) == 1
+    (work.bin / "train").write_text("#!/bin/sh\n")
+    by_hand(work)
+    assert work.starts() == ["fail"]
+
+
+@pytest.mark.parametrize(
+    ("option", "name", "text"),
+    [
+        ('network = "{}"', "links.csv", "from,to,latency,bandwidth\nsite,site,{}ms,1Gbit/s\n"),
+        ('topology = "spanning_tree:file:{}"', "edges.txt", "0 1\n1 2\n{} 3\n"),
+    ],
+)
+def test_a_job_rejects_an_input_that_changed_in_the_queue(work, option, name, text):
+    work.environment["SKEWBENCH_BUILD"] = str(paths.BUILD)
+    file = write_file(work.root / name, text.format(1))
+    work.write(f'[[grid]]\ndataset = "quadratics"\nworkers = 4\nepochs = "2steps"\n{option.format(file)}\n')
+    submit(work, f'launcher = "{work.bin}/mpirun"')
+    file.write_text(text.format(2))
+    assert by_hand(work) == 1
+    assert f"{name} does not match" in next(work.results.glob("*.log")).read_text()
+    file.write_text(text.format(1))
+    assert by_hand(work) == 0
+
+
+@pytest.mark.parametrize("config", ["MaxArraySize    = 5", "SchedulerParameters = bf_interval=1,max_array_tasks=4"])
+def test_arrays_are_no_longer_than_the_site_allows(site, config):
+    write_file(site.bin / "scontrol", f"#!/bin/sh\necho '{config}'\n", executable=True)
+    assert re.match(r"trial: job \d+, ", submit(site, ""))
+    assert array_lengths(site) == [4, 4, 1]
+
+
+@pytest.mark.parametrize("refusal", ["QOSMaxSubmitJobPerUserLimit", "Slurm job queue full, sleeping and retrying"])
+def test_a_submission_stops_at_the_job_limit_and_the_next_adds_the_rest(site, refusal):
+    site.environment |= {"REFUSAL": refusal, "JOB_LIMIT": "0"}
+    assert refusal.partition(",")[0] in submit(site, "", code=1)
+    site.environment["JOB_LIMIT"] = "6"
+    assert "Not submitted: 3 cases" in " ".join(submit(site, "").split())
+    site.environment["JOB_LIMIT"] = "99"
+    assert "skipping 6 QUEUED" in submit(site, "")
+    assert array_lengths(site) == [5, 1, 3]
+
+
+@pytest.mark.parametrize(("cluster", "variable"), [('sbatch = ["-M other"]', ""), ("", "other")])
+def test_jobs_on_another_cluster_are_not_submitted_twice(site, cluster, variable):
+    site.environment["SBATCH_CLUSTERS"] = variable
+    submit(site, cluster)
+    assert (site.root / "queueother").exists()
+    del site.environment["SBATCH_CLUSTERS"]
+    assert "nothing to submit; 9 QUEUED" in submit(site, "")
+
+
+def test_concurrent_submissions_queue_each_case_once(site):
+    site.environment["DELAY"] = "1"
+    cluster = write_file(site.root / "cluster.toml", 'time = "04:00:00"')
+    for process in [site.start("submit", "--cluster", str(cluster)) for _ in range(2)]:
+        output, _ = process.communicate(timeout=TIMEOUT)
+        assert process.returncode == 0, output
+    assert len((site.root / "queue").read_text().splitlines()) == 9
+
+
 def test_the_cluster_file_sets_the_warning(work):
     work.write('[[grid]]\nskew = ["iid"]\n')
     assert " --signal=B:USR1@900\n" in submit(work, "warning-seconds = 900", "--dry-run")
@@ -77,8 +206,10 @@ def test_a_dry_run_writes_nothing_and_prints_what_is_submitted(work):
     script = (work.results / "slurm/1.sh").read_text()
     lines = (work.results / "slurm/1.txt").read_text()
     assert lines.count("mpirun -np 4 ") == 2
-    assert script in printed and lines in printed
-    assert printed.endswith("slurm/1.sh: 2 cases\n")
+    assert printed.startswith(script)
+    assert lines.splitlines()[0] in printed.replace("\n#   ", " ")
+    assert "2 cases in 2 jobs of 1 node x 4 ranks" in printed
+    assert len(printed.splitlines()) < 25
 
 
 @pytest.mark.parametrize("example", ["jobs/clusters/cpu.toml", "jobs/clusters/gpu.toml"])
@@ -86,7 +217,7 @@ def test_an_example_takes_the_users_build(work, example):
     work.write('[[grid]]\nskew = "iid"\n')
     assert "note:" not in work.sweep("submit", "--cluster", example, "--dry-run")
     work.sweep("submit", "--cluster", example)
-    assert " build/bin/train " in (work.results / "slurm/1.txt").read_text()
+    assert re.search(r"/build-\w{8}/bin/train ", (work.results / "slurm/1.txt").read_text())
 
 
 @pytest.mark.parametrize("command", ["sweep submit jobs/sweeps/first.toml", "bench comm"])
@@ -201,7 +332,8 @@ def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
         assert f"#SBATCH --gres=gpu:{ranks}\n" in script.read_text()
         for line in script.with_suffix(".txt").read_text().splitlines():
             name = re.search(r"([^/]*)-\w{8}\.h5", line)[1]
-            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(variant|workers)", line)[0]
+            with_original_build = re.sub(r"\S*/slurm/(\S+)-\w{8}/", r"\1/", line)
+            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(variant|workers)", with_original_build)[0]
     tcp = "--bind-to core env UCX_TLS=tcp,self build-v3/bin/train"
     assert jobs == {
         "n16-ranks1-tcp": f"1x1 mpirun -np 1 {tcp}",
