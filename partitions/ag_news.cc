@@ -74,9 +74,13 @@ Split load_news(const std::string& path) {
 
 }  // namespace
 
-Dataset load_ag_news(const std::string& directory) {
+std::filesystem::path find_ag_news(const std::string& directory) {
   const std::string advice = "get ag_news_csv through the link at github.com/zhangxiangxiao/Crepe";
-  const auto folder = find_dataset({"ag_news", "train.csv", {"ag_news_csv"}, advice}, directory);
+  return find_dataset({"ag_news", "train.csv", {"ag_news_csv"}, advice}, directory);
+}
+
+Dataset load_ag_news(const std::string& directory) {
+  const auto folder = find_ag_news(directory);
   Dataset dataset;
   dataset.shape = {SampleType::u8, {1, kHashBuckets, 1}};
   dataset.classes = kClasses;

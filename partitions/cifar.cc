@@ -57,8 +57,16 @@ Dataset empty_cifar(const std::filesystem::path& folder, int classes, int64_t re
 
 }  // namespace
 
+std::filesystem::path find_cifar10(const std::string& directory) {
+  return find_cifar(directory, "cifar10", "data_batch_1.bin");
+}
+
+std::filesystem::path find_cifar100(const std::string& directory) {
+  return find_cifar(directory, "cifar100", "train.bin");
+}
+
 Dataset load_cifar10(const std::string& directory, int64_t records) {
-  const auto folder = find_cifar(directory, "cifar10", "data_batch_1.bin");
+  const auto folder = find_cifar10(directory);
   Dataset dataset = empty_cifar(folder, 10, records);
   for (int i = 1; i <= kTrainFiles; ++i)
     append_file(folder / fmt::format("data_batch_{}.bin", i), records, 1, 10, dataset.train);
@@ -67,7 +75,7 @@ Dataset load_cifar10(const std::string& directory, int64_t records) {
 }
 
 Dataset load_cifar100(const std::string& directory, int64_t records) {
-  const auto folder = find_cifar(directory, "cifar100", "train.bin");
+  const auto folder = find_cifar100(directory);
   Dataset dataset = empty_cifar(folder, 100, records);
   append_file(folder / "train.bin", kTrainFiles * records, 2, 100, dataset.train);
   append_file(folder / "test.bin", records, 2, 100, dataset.test);

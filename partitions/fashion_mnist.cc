@@ -47,12 +47,12 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
   return split;
 }
 
+}  // namespace
+
 std::filesystem::path find_fashion_mnist(const std::string& directory) {
   const std::string advice = "run 'skewbench data fetch fashion_mnist', or install Debian's dataset-fashion-mnist";
   return find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
 }
-
-}  // namespace
 
 int64_t fashion_mnist_samples(const std::string& directory) {
   constexpr int64_t kPublished = 60'000;

@@ -95,8 +95,8 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
   split.count = static_cast<int64_t>(images.dims[0]);
   const haddr_t offset = H5Dget_offset(images.set);  // undefined for chunked or external storage
   if (with_images && offset != HADDR_UNDEF) {
-    split.file = std::make_shared<MappedSamples>(path, images.name, static_cast<int64_t>(offset), split.count,
-                                                 product(images.dims) / split.count);
+    split.file = std::make_shared<MappedSamples>(hdf5::file_name(images.set), images.name, static_cast<int64_t>(offset),
+                                                 split.count, product(images.dims) / split.count);
   } else if (with_images) {
     split.samples.resize(static_cast<std::size_t>(product(images.dims)));
     read(images, H5T_NATIVE_UINT8, split.samples.data());

@@ -32,9 +32,10 @@ class InputFile {
   /// Throws if unread bytes remain.
   void expect_end();
 
- private:
+  /// Reads `count` bytes, or fewer at the end of the file. Returns their number.
   int64_t read_some(std::byte* out, int64_t count);
 
+ private:
   std::string path_;
   std::unique_ptr<gzFile_s, int (*)(gzFile)> file_;
   int64_t offset_ = 0;  // uncompressed bytes read

@@ -3,11 +3,18 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 
 #include "partitions/dataset.h"
 
 namespace skewbench::partitions {
+
+/// Each returns the folder that holds the files, or throws.
+std::filesystem::path find_fashion_mnist(const std::string& directory);
+std::filesystem::path find_cifar10(const std::string& directory);
+std::filesystem::path find_cifar100(const std::string& directory);
+std::filesystem::path find_ag_news(const std::string& directory);
 
 /// Loads {train,t10k}-{images-idx3,labels-idx1}-ubyte[.gz] in MNIST's IDX format:
 /// big-endian magic 0x803 (images) or 0x801 (labels), one count per dimension, then unsigned bytes.

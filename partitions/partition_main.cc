@@ -13,6 +13,7 @@
 #include "kernels/base/version.h"
 #include "partitions/data_warnings.h"
 #include "partitions/dataset.h"
+#include "partitions/dataset_name.h"
 #include "partitions/feature_skew.h"
 #include "partitions/histogram_view.h"
 #include "partitions/partition.h"
@@ -83,8 +84,9 @@ void run(const Options& options) {
   for (const std::string& path : {options.out, options.figure}) {  // fail before doing any work
     REQUIRE(path.empty() || !std::filesystem::exists(path), "{} already exists and will not be overwritten", path);
   }
-  const auto [data_name, located] =
-      name_by_content(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
+  const auto [full_name, located] =
+      name_dataset(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
+  const std::string data_name = without_dataset_checksum(full_name);  // a partition also fits a corrected copy
   const auto [skew_name, skew] =
       name_by_content(one_spelling(as_listed(options.skew, list_partitioners())), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, 1, options.seed).any(),
@@ -101,7 +103,7 @@ void run(const Options& options) {
   const std::string order = in_lower_case(options.shard_order);
   file.partition = assign_shards(std::move(file.partition), shard_order(order, workers, options.seed));
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);
-  std::string title = fmt::format("{}, {} over {} workers, seed {}", data_name, skew_name, workers, options.seed);
+  std::string title = fmt::format("{}, {} over {} workers, seed {}", full_name, skew_name, workers, options.seed);
   if (order == "random") title += ", random shard order";
   if (options.counts)
     print_counts(file.histogram);

@@ -1,22 +1,14 @@
 #include "partitions/value_name.h"
 
-#include <zlib.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <charconv>
 #include <cmath>
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
-#include <memory>
-#include <optional>
 #include <string_view>
-#include <vector>
 
 #include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
 #include "kernels/base/names.h"
+#include "partitions/file_checksum.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -33,25 +25,6 @@ fs::path find_file(const std::string& path, const std::string& folder) {
     return place;
   }
   fail("{} is missing{}; specify its folder with --data", path, folder.empty() ? "" : " in " + folder);
-}
-
-/// Returns the checksum stored in the file, as by `skewbench data prepare`, if there is one.
-std::optional<std::string> stored_checksum(const fs::path& path) {
-  hdf5::silence();
-  return H5Fis_hdf5(path.c_str()) > 0 ? hdf5::read_text(hdf5::open_input(path), kContentDigits) : std::nullopt;
-}
-
-/// Returns the checksum, formatted like the output of `crc32 FILE` (equal to Python's zlib.crc32).
-std::string content_checksum(const fs::path& path) {
-  if (const auto digits = stored_checksum(path)) return *digits;
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
-  REQUIRE(file, "{} cannot be opened: {}", path.string(), std::strerror(errno));
-  std::vector<unsigned char> buffer(1 << 18);
-  uLong crc = 0;
-  while (const std::size_t count = std::fread(buffer.data(), 1, buffer.size(), file.get()))
-    crc = crc32_z(crc, buffer.data(), count);
-  REQUIRE(!std::ferror(file.get()), "{} cannot be read: {}", path.string(), std::strerror(errno));
-  return fmt::format("{:08x}", crc);
 }
 
 /// Returns the length of a name without its optional "@1a2b3c4d" suffix.
@@ -97,7 +70,7 @@ NamedValue name_by_content(const std::string& value, const std::string& folder, 
   const std::size_t length = name_length(typed);
   if (is_only_named && length < typed.size()) return {value, ""};
   const fs::path path = find_file(typed.substr(0, length), folder);
-  const std::string digits = content_checksum(path);
+  const std::string digits = file_checksum(path);
   REQUIRE(length == typed.size() || typed.substr(length + 1) == digits, "{} does not match '{}': its CRC-32 is {}",
           path.string(), value, digits);
   return {fmt::format("file:{}@{}", path.filename().string(), digits), "file:" + path.string()};

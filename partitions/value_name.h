@@ -13,14 +13,13 @@ std::string one_spelling(std::string_view text);
 /// HDF5 attribute in which a file stores the CRC-32 of its labels and images, as eight hexadecimal digits.
 inline constexpr const char* kContentDigits = "content_crc32";
 
-/// A value of an option such as --dataset, --skew or --topology. The two fields differ only for `file:PATH`.
+/// A value of an option such as --dataset, --skew or --topology. The two fields differ only for files.
 struct NamedValue {
   std::string name;     ///< "file:birds.h5@1a2b3c4d": the file without its folder, and the CRC-32 of its content
   std::string located;  ///< "file:images/birds.h5"
 };
 
-/// Resolves `file:PATH` and computes its checksum.
-/// This reads the file (0.7 s per GB and core) unless `skewbench data prepare` stored the checksum in it. A relative
+/// Resolves `file:PATH` and computes its checksum (file_checksum.h). A relative
 /// PATH is looked up in `folder`, then in the working directory. PATH may end in @ and the expected checksum.
 /// Throws if that differs, or if the file is missing or not a regular file.
 /// With `is_only_named`, a name with a checksum is accepted without accessing the file, and `located` is empty.

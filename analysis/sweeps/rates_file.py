@@ -68,14 +68,18 @@ def append(path: Path, rate: Rate, comment: str) -> None:
         file.write(f"{line}{rate.value:g}  # {comment}\n")
 
 
-def option_text(value: object) -> str:
-    """Returns an option's value as text. A file in it becomes NAME@CHECKSUM, so that only its content counts."""
+def option_text(value: object, data: str = "") -> str:
+    """Returns an option's value as text. A file in it becomes NAME@CHECKSUM, so that only its content counts.
+
+    Like the driver, it looks for the file in the folder `data` first.
+    """
     text = str(value)
     found = FILE_IN_OPTION.match(text)
     if not found:
         return text
     file = found[1] or found[2] or found[3]
-    checksum = user_sources.checksum(str(paths.find(file)))
+    in_data = os.path.join(data, file)
+    checksum = user_sources.checksum(in_data if data and os.path.isfile(in_data) else str(paths.find(file)))
     before = found[0].removesuffix(file)
     return f"{before}{os.path.basename(file)}@{checksum}{text[found.end() :]}"
 

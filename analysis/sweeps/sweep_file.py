@@ -31,6 +31,7 @@ KEYS: dict[str, type | tuple[type, ...]] = {
 }
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 EXAMPLES = "bench/python/examples/"
+DATA_CHECKSUM = "dataset:checksum"  # among the defaults of a rate, unless its dataset is the published one
 # These say where a case runs and what it writes. A change of any other option needs a new learning rate.
 KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
@@ -167,9 +168,10 @@ class SweepFile:
         ignored = KEEP_THE_RATE | {"lr"}
         if "seed" in self.tune:
             ignored.add("seed")
-        if "task" in options:  # only the suite's datasets are the same in every folder
+        if "task" in options:  # DATA_CHECKSUM covers only the suite's datasets
             ignored.remove("data")
-        return {name: rates_file.option_text(value) for name, value in options.items() if name not in ignored}
+        data = str(options.get("data", ""))
+        return {name: rates_file.option_text(value, data) for name, value in options.items() if name not in ignored}
 
     def _trials(self) -> dict[str, str]:
         options = {name: value for name, value in self.tune.items() if name not in KEEP_THE_RATE}
@@ -188,7 +190,9 @@ class SweepFile:
         if present and not rate.defaults:
             phrases["defaults"] = "the rates file does not name the driver's defaults"
         for name, phrase in rates_file.differences(rate.defaults, present).items():
-            if name in rate.defaults and name in present:  # or else it is stated, or the driver has gained it since
+            if name == DATA_CHECKSUM and present:
+                phrases.setdefault("dataset", "the dataset's files have changed")
+            elif name in rate.defaults and name in present:  # or else it is stated, or the driver has gained it since
                 phrases[name] = f"the driver's default of {phrase}"
         changes = [phrase for name, phrase in phrases.items() if name not in self.borrowed]
         if changes or not rate.sources:

@@ -16,6 +16,7 @@
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
+#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {
@@ -53,8 +54,8 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   std::string first = settings->case_string;
   exchange::broadcast(communicator, first, /*root=*/0);
   exchange::agree(communicator, [&] {
-    REQUIRE(settings->case_string == first, "rank {} has different files from rank 0: its case is {}, not {}",
-            communicator.rank(), settings->case_string, first);
+    REQUIRE(settings->case_string == first, "rank {} on {} has different files from rank 0: its case is {}, not {}",
+            communicator.rank(), host_name(), settings->case_string, first);
   });
   return *settings;
 }

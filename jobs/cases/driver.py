@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from skewbench import Error, paths
 
-TIMEOUT = 300  # seconds; the driver resolves thousands of cases in one
+TIMEOUT = 300  # seconds
 # Lines of the log (bench/train/results/progress.cc). The driver prints a row after it has written it to the result.
 EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<minutes>\d+):(?P<seconds>\d+)")
 # A row, or the step that a long silence has reached.
@@ -121,7 +121,7 @@ def _ask(flag: str, request: str = "") -> str:
             capture_output=True,
             encoding="utf-8",
             errors="surrogateescape",
-            timeout=TIMEOUT,
+            timeout=None if "file:" in request else TIMEOUT,  # the first checksum of a large file may take hours
         )
     except OSError as error:
         raise Error(f"{train} cannot be started: {error.strerror}") from None

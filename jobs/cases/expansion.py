@@ -13,7 +13,7 @@ from skewbench import Error, paths, user_sources
 from skewbench.analysis.names import unknown
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.file_names import LAUNCH
-from skewbench.analysis.sweeps.sweep_file import KEEP_THE_RATE, SweepFile
+from skewbench.analysis.sweeps.sweep_file import DATA_CHECKSUM, KEEP_THE_RATE, SweepFile
 from skewbench.jobs.cases import driver, inputs, present_task
 from skewbench.jobs.cases.case import Case
 
@@ -61,6 +61,9 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
             nested = (parameters[chosen] | stated).get("over", "")  # the algorithm that skewscout runs
             for owner in (chosen, nested):
                 defaults |= {f"{owner}:{name}": text for name, text in parameters[owner].items() if name not in stated}
+        dataset, _, checksum = case.config.get("dataset", "").rpartition("@")
+        if dataset and not dataset.startswith("file:"):  # the stated options cover a file's checksum
+            defaults[DATA_CHECKSUM] = checksum
         file.present_defaults[key] = defaults
 
 

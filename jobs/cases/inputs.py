@@ -48,8 +48,9 @@ def _split_file(options: dict) -> Path:
     name = options["skew"].lower().removeprefix("split:")
     if not {"dataset", "seed", "workers"} <= set(options):
         raise Error(f"the skew split:{name} needs a sweep file that states 'dataset', 'seed' and 'workers'")
+    dataset = str(options["dataset"]).lower().partition("@")[0]
     try:
-        dataset, workers, seed = str(options["dataset"]).lower(), int(options["workers"]), int(options["seed"])
+        workers, seed = int(options["workers"]), int(options["seed"])
         path = paths.WORK / f"results/splits/{dataset}/n{workers}" / input_names.split_file(name, seed)
         if not path.exists():
             published_splits.write(path, name, dataset, workers, seed, options.get("data"))

@@ -1,5 +1,7 @@
 #include "kernels/base/hdf5_handles.h"
 
+#include <array>
+#include <climits>
 #include <cstring>
 
 namespace skewbench::hdf5 {
@@ -35,6 +37,12 @@ Handle open_input(const std::string& path) {
   REQUIRE(reason != std::strerror(ENOLCK), "{} is on a file system without locks: set HDF5_USE_FILE_LOCKING=FALSE",
           path);
   fail("{} is not a readable HDF5 file: {}", path, reason);
+}
+
+std::string file_name(hid_t object) {
+  std::array<char, PATH_MAX> name{};
+  REQUIRE(H5Fget_name(object, name.data(), name.size()) > 0, "cannot get the name of a file: {}", error_text());
+  return name.data();
 }
 
 Handle text_type() {

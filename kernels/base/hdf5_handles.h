@@ -43,6 +43,9 @@ std::string error_text();
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
 
+/// Returns the path of the file that holds an object. An external link leads to another file than the opened one.
+std::string file_name(hid_t object);
+
 /// Variable-length UTF-8 string type. Readers such as h5py would return a fixed-length string as bytes.
 Handle text_type();
 

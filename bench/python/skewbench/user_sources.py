@@ -32,16 +32,18 @@ _SET_BY_LAUNCHERS = re.compile(
 )
 _ONLY_HANDLE_NAMES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
 MOST_DATA_FILES = 1000  # per rank; a folder of images may have millions
-LARGE_FILE = 1 << 28  # bytes above which size and modification time stand for the content
+LARGE_FILE = 10**9  # bytes from which a checksum is cached on disk
 _SMALL_FILE = 1 << 20  # bytes up to which a checksum is not cached, because two edits may get the same time
 _NOT_THE_USERS = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info|torchinductor_\w+|\.triton)/")
+_CACHES = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "")
+_CHECKSUM_CACHE = f"{_CACHES}skewbench/checksums/"
 _FOLDERS_OF_OTHERS = (
+    _CHECKSUM_CACHE,
     *("/proc/", "/sys/", "/etc/", "/usr/lib/", "/usr/lib64/"),
     *(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib")),
     *(f"{paths.ROOT / name}/" for name in ("jobs", "analysis", "partitions")),
     f"{os.path.dirname(os.path.abspath(__file__))}/",
 )
-_CACHES = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "")
 
 
 class Source(NamedTuple):
@@ -118,18 +120,37 @@ def checksum(path: str) -> str:
         if not os.path.isfile(path):
             return ""
         status = os.stat(path)
-        if status.st_size > LARGE_FILE:
-            return _digits(f"{status.st_size} {status.st_mtime_ns}".encode())
+        version = f"{status.st_ino}-{status.st_size}-{status.st_mtime_ns}-{status.st_ctime_ns}"
+        if status.st_size >= LARGE_FILE:
+            return _checksum_through_disk_cache(path, version)
         if status.st_size > _SMALL_FILE:
-            return _cached_checksum(path, (status.st_ino, status.st_size, status.st_ctime_ns))
+            return _cached_checksum(path, version)
         return _digits(Path(path).read_bytes())
     except OSError:
         return ""
 
 
 @functools.cache
-def _cached_checksum(path: str, _version: tuple) -> str:
-    return _digits(Path(path).read_bytes())
+def _cached_checksum(path: str, _version: str) -> str:
+    crc = 0
+    with open(path, "rb") as file:
+        while block := file.read(1 << 20):
+            crc = zlib.crc32(block, crc)
+    return f"{crc:08x}"
+
+
+def _checksum_through_disk_cache(path: str, version: str) -> str:
+    """A cache that is damaged or cannot be written only costs time."""
+    entry = Path(_CHECKSUM_CACHE, version)
+    with contextlib.suppress(OSError):
+        digits = entry.read_text(errors="replace")
+        if re.fullmatch("[0-9a-f]{8}", digits):
+            return digits
+    digits = _cached_checksum(path, version)
+    with contextlib.suppress(OSError):
+        entry.parent.mkdir(parents=True, exist_ok=True)
+        entry.write_text(digits)
+    return digits
 
 
 def _digits(content: bytes) -> str:

@@ -11,6 +11,7 @@
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
+#include "partitions/dataset_name.h"
 
 namespace skewbench::train {
 namespace {
@@ -32,7 +33,7 @@ void check_names(const Options& options) {
   for (const char* name : {"dataset", "skew", "init"})
     if (!options.text(name).starts_with("file:")) require_no_slash(name, options.text(name));
   if (!parse_python_file(options.text("model"))) check_named("model", options.text("model"), list_all_models());
-  check_named("dataset", options.text("dataset"), list_all_datasets());
+  check_named("dataset", partitions::without_dataset_checksum(options.text("dataset")), list_all_datasets());
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   partitions::check_partition_spec(options.text("skew"));
   one_of(options, "shard-order", {"sequential", "random"});

@@ -13,6 +13,7 @@
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/version.h"
+#include "partitions/dataset_name.h"
 
 namespace skewbench::train {
 namespace {
@@ -212,7 +213,10 @@ std::string configs_text(std::istream& command_lines) {
 CommandLine parse_command_line(const std::vector<std::string>& words, int ranks) {
   std::map<std::string, std::string> given = read_arguments(words);
   CommandLine line;
-  if (given.contains("case")) line.options = from_case_string(given["case"]);
+  if (given.contains("case")) {
+    line.options = from_case_string(given["case"]);
+    line.options.set("dataset", partitions::pin_published_dataset(line.options.text("dataset")));
+  }
   if (given.contains("task")) {
     const std::optional<PythonFile> task = parse_python_file(given["task"]);
     REQUIRE(task, "--task must be FILE.py[:KEY=VALUE,...], not '{}'", given["task"]);

@@ -14,6 +14,7 @@
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "partitions/dataset_name.h"
 #include "partitions/outline.h"
 #include "partitions/partition_file.h"
 #include "partitions/value_name.h"
@@ -80,7 +81,7 @@ bool is_collaboration(const Options& options) { return options.text("dataset").s
 
 /// Throws for quadratics, and for a task's own data.
 partitions::Outline outline_of_data(const Wishes& wishes) {
-  const std::string& dataset = wishes.options.text("dataset");
+  const std::string dataset = partitions::without_dataset_checksum(wishes.options.text("dataset"));
   const NameWithArgument parts = split_argument(dataset);
   REQUIRE(wishes.options.text("model") != "quadratics", "quadratics have no samples");
   if (parts.name == "pca" || wishes.options.text("model") == "pca")
@@ -118,7 +119,7 @@ Fit fit_pixels(const Wishes& wishes) { return as_in_saved_model(wishes, "pixels"
 Fit fit_model(const Wishes& wishes) {
   const Options& options = wishes.options;
   if (const Fit saved = as_in_saved_model(wishes, "model")) return saved;
-  if (options.text("dataset") == "ag_news" || is_collaboration(options))
+  if (options.text("dataset").starts_with("ag_news") || is_collaboration(options))
     return {{"mlp", "because these samples are no images"}};
   const std::vector<int64_t> dims = outline_of_data(wishes).dims;
   if (dims.empty()) return {};

@@ -7,6 +7,7 @@
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
 #include "comm/topology/families.h"
+#include "partitions/dataset_name.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::train {
@@ -43,7 +44,10 @@ std::optional<PythonFile> locate_python_file(const char* option, Options& option
 
 void name_files_by_content(NormalForm& form, const std::string& data, bool is_only_named) {
   form.task = locate_python_file("model", form.options, data, is_only_named);
-  for (const char* name : {"dataset", "skew", "init", "network", "absence"}) {
+  const partitions::NamedValue dataset = partitions::name_dataset(form.options.text("dataset"), data, is_only_named);
+  form.options.set("dataset", dataset.name);
+  form.located["dataset"] = dataset.located;
+  for (const char* name : {"skew", "init", "network", "absence"}) {
     const partitions::NamedValue value = partitions::name_by_content(form.options.text(name), data, is_only_named);
     form.options.set(name, value.name);
     form.located[name] = value.located;

@@ -14,6 +14,7 @@
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
+#include "partitions/dataset_name.h"
 #include "partitions/similarity.h"
 
 namespace skewbench::train {
@@ -204,9 +205,10 @@ CaseData load_case(const Settings& settings, int local_rank, std::optional<parti
     data.dataset = pca_dataset(parameters_of(settings), settings.hyper.seed);
     apply_holdout(settings, data.dataset);
   }
-  data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels,
-                                              data.dataset.classes, settings.workers, settings.hyper.seed,
-                                              settings.options.text("dataset"), &data.dataset);
+  const std::string dataset_name = partitions::without_dataset_checksum(settings.options.text("dataset"));
+  data.partition =
+      partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels, data.dataset.classes,
+                                 settings.workers, settings.hyper.seed, dataset_name, &data.dataset);
   const std::vector<int64_t> order =
       partitions::shard_order(settings.options.text("shard-order"), settings.workers, settings.hyper.seed);
   data.partition = partitions::assign_shards(std::move(data.partition), order);

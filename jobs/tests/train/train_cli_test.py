@@ -291,7 +291,7 @@ class Preflight(TrainTest):
             write_images(self.folder / str(rank), train_images=images, t10k_labels=gzip.compress(idx([10000], labels)))
         self.assert_refused_as(
             f'exec "$@" --data {self.folder}/$RANK',
-            r"rank 1 on \S+ has read other data than rank 0 on \S+$",
+            r"rank 1 on \S+ has different files from rank 0: its case is train:fashion_mnist@",
             *small(dataset="fashion_mnist"),
             ranks=2,
         )

@@ -206,7 +206,9 @@ class Names(FilesTest):
     def test_ranks_with_different_files_are_rejected(self):
         own = "file:/proc/self/stat"  # differs between processes
         self.assert_refused(
-            "rank 1 has different files from rank 0: its case is .*file:stat@", *small(**OWN, dataset=own), ranks=2
+            "rank 1 on .* has different files from rank 0: its case is .*file:stat@",
+            *small(**OWN, dataset=own),
+            ranks=2,
         )
 
     def test_a_split_identifies_its_images_by_content_and_not_by_path(self):

@@ -269,8 +269,7 @@ class Restart(RunTest):
         content = changed.read_bytes()
         changed.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
         message = re.search(r"^train: (.*)", self.ended(self.start(options, 2, self.out), 1), re.MULTILINE)[1]
-        self.assertIn("the data have changed since", message)
-        self.assertIn("--if-changed resume to use it anyway", message)
+        self.assertRegex(message, "belongs to case train:fashion_mnist@.*, not train:fashion_mnist@")
         changed.write_bytes(content)
         self.restart(options)
 
