@@ -19,7 +19,7 @@ constexpr int64_t kSchemaVersion = 1;
 class Writer {
  public:
   explicit Writer(const std::string& path)
-      : path_(path), file_(H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, H5P_DEFAULT), H5Fclose),
+      : path_(path), file_(H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, hdf5::access_without_lock()), H5Fclose),
         properties_(H5Pcreate(H5P_DATASET_CREATE), H5Pclose) {
     // Without timestamps, the same partition gives the same bytes and therefore the same name in a case string.
     check(file_ >= 0 && properties_ >= 0 && H5Pset_obj_track_times(properties_, false) >= 0);

@@ -9,6 +9,7 @@ import h5py
 
 from skewbench import Error
 from skewbench.analysis.report.layout import time_text
+from skewbench.hdf5_file import open_hdf5
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
@@ -28,7 +29,7 @@ def read(path: str | Path) -> CommResult:
     """Reads a result file. Raises Error."""
     columns = {}
     try:
-        with h5py.File(path, "r") as file:
+        with open_hdf5(path, "r") as file:
             facts = {name: str(value) for name, value in file.attrs.items()}
             for name, data in file["rows"].items():
                 values = data.asstr() if h5py.check_string_dtype(data.dtype) else data

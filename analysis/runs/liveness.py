@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import datetime
+import fcntl
 import os
 import re
+import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
@@ -27,14 +30,55 @@ def writer_may_live(running: Path, space: str, pid: int, started: str) -> bool:
     The rule is that of kernels/base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
     """
     if space and space == pid_space() and pid > 0:
-        return _process_may_live(pid, started)
+        return _process_may_live(running, pid, started)
+    return _has_heartbeat(running)
+
+
+def file_age(path: Path) -> float:
+    """Returns the seconds since a file was modified. Raises OSError.
+
+    A new file beside it gives the time of the file server. In a read-only folder, this host's clock has to do.
+    """
     try:
-        return time.time() - Path(running).stat().st_mtime <= SILENCE
+        with tempfile.TemporaryFile(prefix=".clock-", dir=path.parent) as probe:
+            now = os.fstat(probe.fileno()).st_mtime
+    except OSError:
+        now = time.time()
+    return now - path.stat().st_mtime
+
+
+@contextlib.contextmanager
+def exclusive_lock(path: Path) -> Iterator[None]:
+    """Locks a file for a short task. Without file locks, the folder PATH.held is a lock that expires after SILENCE."""
+    with open(path, "a") as file, contextlib.ExitStack() as release:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX)
+        except OSError:
+            folder = Path(f"{path}.held")
+            _create_when_free(folder)
+            release.callback(folder.rmdir)
+        yield
+
+
+def _create_when_free(folder: Path) -> None:
+    while True:
+        with contextlib.suppress(FileExistsError):
+            folder.mkdir()
+            return
+        with contextlib.suppress(FileNotFoundError):
+            if file_age(folder) > SILENCE:
+                folder.rmdir()
+        time.sleep(0.05)
+
+
+def _has_heartbeat(running: Path) -> bool:
+    try:
+        return file_age(Path(running)) <= SILENCE
     except OSError:
         return False
 
 
-def _process_may_live(pid: int, started: str) -> bool:
+def _process_may_live(running: Path, pid: int, started: str) -> bool:
     try:
         with contextlib.suppress(PermissionError):  # another user's process, which /proc may hide
             os.kill(pid, 0)
@@ -50,7 +94,8 @@ def _process_may_live(pid: int, started: str) -> bool:
     if state in "ZX":  # a zombie
         return False
     began = booted + float(fields[18]) / os.sysconf("SC_CLK_TCK")
-    return began <= claimed + 2  # a younger process has reused the pid; both clocks count whole seconds
+    # A younger process has reused the pid, unless the clock was set forward. Both times count whole seconds.
+    return began <= claimed + 2 or _has_heartbeat(running)
 
 
 def unix_time(text: str) -> float:

@@ -18,6 +18,7 @@ import numpy as np
 from skewbench import Error, paths, user_sources
 from skewbench.analysis.runs.liveness import writer_may_live
 from skewbench.analysis.sweeps.file_names import full_name, run_id
+from skewbench.hdf5_file import open_hdf5
 
 SCHEMA = 3
 READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths
@@ -358,7 +359,7 @@ def _run_or_reason(read, path: Path) -> Run | str:
 def _read_hdf5(path: Path) -> Run:
     if not h5py.is_hdf5(path):
         raise ValueError("it is not an HDF5 file")
-    with h5py.File(path, "r") as file:
+    with open_hdf5(path, "r") as file:
         attributes = {key: _text(value) for key, value in file.attrs.items()}
         _check_format(attributes)
         if attributes["status"] != "complete":

@@ -7,7 +7,6 @@ revision, so it is never OUTDATED. A void run counts as missing.
 from __future__ import annotations
 
 import csv
-import fcntl
 import functools
 import hashlib
 import io
@@ -20,7 +19,7 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.analysis.runs import results_file
+from skewbench.analysis.runs import liveness, results_file
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps.file_names import LAUNCH
@@ -203,8 +202,7 @@ def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
     row = row_of(run, core_seconds)
     path = FOLDER / f"{sweep}.csv"
     FOLDER.mkdir(parents=True, exist_ok=True)
-    with open(FOLDER / "writers.lock", "a") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with liveness.exclusive_lock(FOLDER / "writers.lock"):
         before = ",".join(COLUMNS)
         if path.exists():
             if any((other.name, other.started) == (run.name, run.started) for other in read(path)):

@@ -70,8 +70,11 @@ def test_a_running_file_of_a_dead_process_is_interrupted(write):
     child.wait()
     assert read_run(path).state == "interrupted"
     assert read_run(write(state="interrupted")).state == "interrupted"
-    # A process that is younger than the run has merely reused its pid.
-    assert read_run(write(state="running", started="2001-01-01T00:00:00Z")).state == "interrupted"
+    # A process that is younger than the run has merely reused its pid, unless there is a heartbeat.
+    path = write(state="running", started="2001-01-01T00:00:00Z")
+    assert read_run(path).state == "running"
+    os.utime(path, (0, 0))
+    assert read_run(path).state == "interrupted"
 
 
 def test_a_truncated_text_file_keeps_its_whole_rows(write):

@@ -119,8 +119,8 @@ void Results::add(Columns row) {
 void Results::finish() const {
   hdf5::silence();
   const std::string path = name_ + ".h5";
-  const Handle file =
-      take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "{} cannot be written", path);
+  const Handle file = take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, hdf5::access_without_lock()), H5Fclose,
+                           "{} cannot be written", path);
   for (const auto& [name, value] : facts_) hdf5::write_text(file, name, text_of(value));
   const Handle group =
       take(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "the group rows");

@@ -10,12 +10,13 @@ import time
 from pathlib import Path
 
 from skewbench import paths, user_sources
-from skewbench.analysis.runs import user_code
+from skewbench.analysis.runs import liveness, user_code
 from skewbench.analysis.runs.results_file import Run
 from skewbench.jobs.cases import driver
 from skewbench.jobs.cases.case import Case
 
 _OF_THE_LAUNCH = ("ranks", "out", "trace", "save-model")
+_MTIME_RESOLUTION = 1.0  # seconds, as on Lustre
 
 
 class PresentTasks:
@@ -28,13 +29,15 @@ class PresentTasks:
         """Begins a command whose runs start in this folder, with these further variables."""
         self._folder = folder
         self._environment = environment
-        self._began = time.time()
+        self._began = time.monotonic()
         self._checksums: dict[tuple, str] = {}
 
     def differs(self, case: Case, run: Run) -> bool:
         """Returns whether the case's task is no longer that of its finished run, or cannot be built to show it."""
         recorded = user_code.task_checksums(run)
-        if not recorded or run.state != "complete" or run.path.stat().st_mtime > self._began:
+        if not recorded or run.state != "complete":
+            return False
+        if liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._began:  # this command made it
             return False
         return self.checksum(case) not in recorded
 

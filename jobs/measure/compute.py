@@ -12,9 +12,8 @@ import tempfile
 import time
 from pathlib import Path
 
-import h5py
-
 from skewbench import Error
+from skewbench.hdf5_file import open_hdf5
 from skewbench.jobs import repository
 from skewbench.jobs.dev import gtest_programs
 from skewbench.jobs.measure.target import RESULTS, Step, Target
@@ -89,7 +88,7 @@ def _time_start_up(line: list[str]) -> int:
             wall = time.monotonic() - begin
             if code != 0:
                 return code
-            with h5py.File(result, "r") as file:
+            with open_hdf5(result, "r") as file:
                 evaluation = file["seconds_evaluation"][:]
         seconds.append(wall - float((evaluation[-1] - evaluation[0]).min()))
     median = statistics.median(seconds)

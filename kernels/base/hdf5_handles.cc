@@ -24,12 +24,25 @@ std::string error_text() {
   return text.empty() ? "unknown HDF5 error" : "HDF5: " + text;
 }
 
+Handle access_without_lock() {
+  Handle access = take(H5Pcreate(H5P_FILE_ACCESS), H5Pclose, "cannot create file access properties");
+#if H5_VERSION_GE(1, 12, 1) || (H5_VERSION_GE(1, 10, 7) && !H5_VERSION_GE(1, 11, 0))
+  check(H5Pset_file_locking(access, /*use_file_locking=*/false, /*ignore_when_disabled=*/true),
+        "cannot turn off locks");
+#endif
+  return access;
+}
+
 Handle open_input(const std::string& path) {
   silence();
   Handle file(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose);
   if (file.is_open()) return file;
-  const std::string reason = error_text();
+  std::string reason = error_text();
   REQUIRE(reason != std::strerror(EWOULDBLOCK), "{} is open for writing in another program: close it there", path);
+  const Handle access = access_without_lock();
+  file = Handle(H5Fopen(path.c_str(), H5F_ACC_RDONLY, access), H5Fclose);
+  if (file.is_open()) return file;
+  reason = error_text();
   REQUIRE(
       reason.find("already open for write") == reason.npos,
       "{} is open for writing in another program: close it there, or run 'h5clear -s' on it if that program was killed",

@@ -40,6 +40,10 @@ void silence();
 /// e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
+/// Returns file access properties that take no lock, since some shared file systems have none.
+/// HDF5_USE_FILE_LOCKING overrides them, and is the only way before HDF5 1.10.7 and in 1.12.0.
+Handle access_without_lock();
+
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
 

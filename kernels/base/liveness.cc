@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -19,7 +20,19 @@ namespace {
 
 constexpr double kClockToleranceSeconds = 2;  // start times are truncated to seconds
 
-bool is_process_alive(int64_t pid, double latest_start) {
+/// Returns the time of a new file beside `path`, or this host's time if none can be created.
+time_t file_server_time(const std::string& path) {
+  std::string probe = std::filesystem::path(path).replace_filename(".clock-XXXXXX");
+  const int descriptor = mkstemp(probe.data());
+  if (descriptor < 0) return time(nullptr);
+  struct stat file{};
+  const bool is_known = fstat(descriptor, &file) == 0;
+  close(descriptor);
+  unlink(probe.c_str());
+  return is_known ? file.st_mtime : time(nullptr);
+}
+
+bool is_process_alive(int64_t pid, double latest_start, const std::string& path) {
   std::string text;  // read before the kill() probe, in case the process exits in between
   std::ifstream stat_file(fmt::format("/proc/{}/stat", pid));
   std::getline(stat_file, text, '\0');
@@ -40,7 +53,8 @@ bool is_process_alive(int64_t pid, double latest_start) {
   if (clock_gettime(CLOCK_REALTIME, &now) != 0 || clock_gettime(CLOCK_BOOTTIME, &since_boot) != 0) return true;
   const double start = static_cast<double>(now.tv_sec - since_boot.tv_sec) +
                        static_cast<double>(ticks) / static_cast<double>(sysconf(_SC_CLK_TCK));
-  return start <= latest_start;
+  // A younger process has reused the pid, unless the clock was set forward.
+  return start <= latest_start || seconds_of_silence(path) <= kSilenceSeconds;
 }
 
 }  // namespace
@@ -55,13 +69,13 @@ std::string pid_space() {
 bool FileWriter::is_visible() const { return pid > 0 && !pid_space.empty() && pid_space == skewbench::pid_space(); }
 
 bool is_alive(const FileWriter& writer, const std::string& path) {
-  if (writer.is_visible()) return is_process_alive(writer.pid, writer.started + kClockToleranceSeconds);
+  if (writer.is_visible()) return is_process_alive(writer.pid, writer.started + kClockToleranceSeconds, path);
   return seconds_of_silence(path) <= kSilenceSeconds;
 }
 
 double seconds_of_silence(const std::string& path) {
   struct stat file{};
-  return stat(path.c_str(), &file) == 0 ? difftime(time(nullptr), file.st_mtime) : 0;
+  return stat(path.c_str(), &file) == 0 ? difftime(file_server_time(path), file.st_mtime) : 0;
 }
 
 std::jthread start_heartbeat(const std::string& path, std::chrono::milliseconds interval) {

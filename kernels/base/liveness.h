@@ -10,7 +10,7 @@
 
 namespace skewbench {
 
-/// Heartbeat timeout for a writer whose pid is not visible. It exceeds clock offsets and NFS cache delays.
+/// Heartbeat timeout for a writer whose pid is not visible. It exceeds NFS cache delays.
 constexpr double kSilenceSeconds = 60;
 
 /// The scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc.
@@ -21,7 +21,7 @@ std::string pid_space();
 struct FileWriter {
   std::string pid_space;
   int64_t pid = 0;
-  double started = std::numeric_limits<double>::infinity();  ///< Unix time; a later start means the pid was reused
+  double started = std::numeric_limits<double>::infinity();  ///< Unix time; after a later start, the heartbeat decides
 
   bool is_visible() const;  ///< true if its pid is valid for this process
 };
@@ -30,7 +30,7 @@ struct FileWriter {
 /// for any other.
 bool is_alive(const FileWriter& writer, const std::string& path);
 
-/// Seconds since the file was modified; 0 if that is unknown.
+/// Seconds since the file was modified, by the file server's clock; 0 if that is unknown.
 double seconds_of_silence(const std::string& path);
 
 /// Renews a file's modification time until the returned thread is destroyed.

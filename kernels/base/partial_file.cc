@@ -24,6 +24,8 @@ std::string partial_name(const FileWriter& writer) {
   return fmt::format("{}{}-{}.partial", kPartialPrefix, writer.pid_space, writer.pid);
 }
 
+bool is_unsupported(int error) { return error == EINVAL || error == ENOSYS || error == ENOTSUP || error == EPERM; }
+
 }  // namespace
 
 std::string host_name() {
@@ -34,13 +36,16 @@ std::string host_name() {
 void rename_without_overwriting(const std::string& from, const std::string& to) {
   if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) return;
   // Network file systems often lack renameat2, but link() never overwrites either.
-  if ((errno == EINVAL || errno == ENOSYS) && link(from.c_str(), to.c_str()) == 0 && unlink(from.c_str()) == 0) return;
+  if (is_unsupported(errno) && link(from.c_str(), to.c_str()) == 0 && unlink(from.c_str()) == 0) return;
+  // SMB and FUSE may lack hard links too. Then the check and the rename are two steps.
+  if (is_unsupported(errno) && access(to.c_str(), F_OK) != 0 && rename(from.c_str(), to.c_str()) == 0) return;
   fail("{} cannot be renamed to {}: {}", from, to, std::strerror(errno));
 }
 
 void sync_to_disk(const std::string& path) {
   const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  const bool is_synced = descriptor >= 0 && fsync(descriptor) == 0;
+  // Some network file systems cannot sync a folder.
+  const bool is_synced = descriptor >= 0 && (fsync(descriptor) == 0 || is_unsupported(errno));
   const int error = errno;
   if (descriptor >= 0) close(descriptor);
   REQUIRE(is_synced, "{} cannot be flushed to disk: {}", path, std::strerror(error));

@@ -15,11 +15,11 @@ import tempfile
 import zlib
 from pathlib import Path
 
-import h5py
 import numpy as np
 from numpy.random import RandomState
 
 from skewbench import Error, paths
+from skewbench.hdf5_file import open_hdf5
 from skewbench.partitions.tools import fetch
 
 CLASSES = 10
@@ -165,7 +165,7 @@ def write(path: Path, name: str, dataset: str, workers: int, seed: int, data: Pa
     histogram = [np.bincount(labels[shard], minlength=CLASSES) for shard in shards]
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent) as folder:
-        with h5py.File(Path(folder, path.name), "w") as file:
+        with open_hdf5(Path(folder, path.name), "w") as file:
             file.update(indices=indices, offsets=offsets, histogram=histogram)
             file.attrs.update(
                 schema="skewbench-partition",

@@ -20,6 +20,8 @@ from skewbench import Error
 try:
     import h5py
     import torch
+
+    from skewbench.hdf5_file import open_hdf5
 except ImportError as error:
     raise Error(f"saved models need the package {error.name}; install it, or run `make python` in a clone") from None
 
@@ -54,7 +56,7 @@ def load(
     """
     path = _path_of(result)
     try:
-        with h5py.File(path, "r") as file:
+        with open_hdf5(path, "r") as file:
             group = _group_of(file, worker)
             if hasattr(result, "iloc"):
                 _require_last_evaluation(result, file)
@@ -184,7 +186,7 @@ class Writer:
         model = modules[""].state_dict()
         loss = modules["loss"].state_dict() if "loss" in modules else None
         try:
-            with h5py.File(self._path, "r+") as file:
+            with open_hdf5(self._path, "r+") as file:
                 group = self._write_group(file, name, model)
                 if loss:
                     self._write_group(group, LOSS, loss)

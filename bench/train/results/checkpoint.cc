@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <numeric>
@@ -117,6 +118,8 @@ Past Checkpoints::read(const StateTable& state) {
     if (communicator_.rank() != 0) return;
     for (const Found& found : find()) paths.push_back(found.path);
     if (!paths.empty()) hash_of_data();
+    std::error_code ignored;  // what a killed attempt was writing may have filled the disk
+    fs::remove(fs::path(out_).replace_extension(kPartial), ignored);
   });
   broadcast_values(
       [&](CheckpointStream& stream) {
@@ -230,7 +233,25 @@ std::string Checkpoints::write(const StateTable& state, Past past) {
   std::error_code ignored;
   if (is_root) fs::remove(partial, ignored);
   exchange::broadcast(communicator_, error, /*root=*/0);
+  if (!error.empty() && make_room_after(error)) return write(state, std::move(past));
   return error;
+}
+
+/// Collective. Returns whether `error` was a lack of space, and some has been freed.
+bool Checkpoints::make_room_after(const std::string& error) {
+  const bool is_full = error == std::strerror(ENOSPC) || error == std::strerror(EDQUOT);
+  int has_room = communicator_.rank() == 0 && is_full && remove_older();
+  MPI_CALL(MPI_Bcast(&has_room, 1, MPI_INT, 0, communicator_.handle()));
+  return has_room != 0;
+}
+
+bool Checkpoints::remove_older() {
+  if (!warnings_.empty()) return false;
+  const std::vector<Found> found = find();
+  std::error_code ignored;
+  bool has_removed = false;
+  for (std::size_t i = 1; i < found.size(); ++i) has_removed |= fs::remove(found[i].path, ignored);
+  return has_removed;
 }
 
 void Checkpoints::remove_all() {

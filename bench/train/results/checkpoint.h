@@ -49,8 +49,13 @@ class Checkpoints {
   Past read(const StateTable& state);
 
   /// Collective. Writes a checkpoint and keeps the last two. On failure, returns the reason and keeps the earlier ones.
+  /// On a full disk or quota, it calls remove_older() and tries again.
   /// Throws on all ranks if growing state cannot be serialised.
   std::string write(const StateTable& state, Past past);
+
+  /// Call on rank 0. Frees the space of all checkpoints but the latest, unless read() has found a damaged one.
+  /// Returns whether it has removed any.
+  bool remove_older();
 
   /// Call on rank 0 when the result is complete or the run starts from scratch.
   void remove_all();
@@ -69,6 +74,7 @@ class Checkpoints {
   bool is_damaged(const std::string& path, std::string damage);
   std::string what_changed(const std::string& program, const std::string& data_and_sources) const;
   void add_later_rows(std::vector<EvaluationRow>& rows) const;
+  bool make_room_after(const std::string& error);
   const std::string& hash_of_data();
 
   const std::string out_;

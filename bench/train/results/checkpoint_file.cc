@@ -36,6 +36,12 @@ class PatientFile {
   /// A name for MPI, which fails on long paths and on colons. Open MPI can put no lock files beside it.
   std::string plain_name() const { return fmt::format("/proc/self/fd/{}", descriptor_); }
 
+  bool supports_locks() const {
+    struct flock query{};
+    query.l_type = F_WRLCK;
+    return fcntl(descriptor_, F_GETLK, &query) == 0;
+  }
+
   void read(int64_t offset, std::span<std::byte> bytes) { repeat(pread, offset, bytes); }
   void write(int64_t offset, std::span<std::byte> bytes) { repeat(pwrite, offset, bytes); }
   void sync() {
@@ -77,6 +83,7 @@ class SharedFile {
     int64_t found = 0;
     file_.reader({0, sizeof found}).transfer(found);
     if (!file_.error().empty() || found != stamp) return;
+    if (!file_.supports_locks()) return;  // MPI-IO needs them on NFS, and ROMIO aborts the job if one fails
     const exchange::InMpi call("MPI_File_open");
     is_open_ = MPI_File_open(MPI_COMM_SELF, file_.plain_name().c_str(), MPI_MODE_WRONLY, MPI_INFO_NULL, &handle_) ==
                MPI_SUCCESS;

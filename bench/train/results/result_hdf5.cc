@@ -66,7 +66,7 @@ void write_attribute(hid_t file, const std::filesystem::path& path, const std::s
 /// The latest format has metadata checksums.
 Handle latest_format() {
   hdf5::silence();
-  Handle access(H5Pcreate(H5P_FILE_ACCESS), H5Pclose);
+  Handle access = hdf5::access_without_lock();
   hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_LATEST, H5F_LIBVER_LATEST), "selecting the format");
   return access;
 }

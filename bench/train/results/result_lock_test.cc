@@ -100,6 +100,8 @@ TEST_F(ResultLockTest, DetectsAReusedPid) {
   write_lock(running, "skewbench", host_name(), getpid(), "2999-01-01T00:00:00Z");
   EXPECT_NE(start_error(in("run.h5")).find("is being written"), std::string::npos);
   write_lock(running, "skewbench", host_name(), getpid(), "2001-01-01T00:00:00Z");
+  EXPECT_NE(start_error(in("run.h5")), "") << "the clock may have been set forward";
+  fs::last_write_time(running, fs::file_time_type::clock::now() - std::chrono::hours(1));
   EXPECT_EQ(start_error(in("run.h5")), "") << "this process is younger than the file";
 }
 

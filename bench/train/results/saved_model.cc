@@ -80,7 +80,8 @@ template <class T>
 void write_saved_tensors(const std::string& path, const std::string& name, const std::vector<SavedTensor>& tensors,
                          const std::vector<T>& vector) {
   using hdf5::Handle;
-  Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, H5P_DEFAULT), H5Fclose, "cannot write {}", name);
+  Handle file =
+      hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, hdf5::access_without_lock()), H5Fclose, "cannot write {}", name);
   const Handle with_parents(H5Pcreate(H5P_LINK_CREATE), H5Pclose), ordered(H5Pcreate(H5P_GROUP_CREATE), H5Pclose);
   H5Pset_create_intermediate_group(with_parents, 1);
   H5Pset_link_creation_order(ordered, H5P_CRT_ORDER_TRACKED | H5P_CRT_ORDER_INDEXED);

@@ -140,6 +140,7 @@ class TypedCaseRunner : public CaseRunner {
     const std::string warning = closing_warning();
     if (!warning.empty()) progress_.say("WARNING: " + warning);
     if (result_.file()) progress_.participation(result_.file()->description(), last_row());
+    restarts_.make_room_for_result();
     if (settings_.save_model != "none")
       agreed([&] { save_models(settings_, run_.data, run_.ctx, measurements_.evaluator(), result_.file()); });
     finish("PASSED", "", warning);

@@ -13,6 +13,7 @@
 
 #include "bench/harness/environment.h"
 #include "bench/train/results/build_hash.h"
+#include "bench/train/results/result_lock.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
@@ -68,8 +69,19 @@ int64_t bytes_in_checkpoint(const StateTable& state) {
   return bytes;
 }
 
+/// Returns the bytes of the checkpoints that earlier attempts of this run have left, finished or not.
+int64_t bytes_of_own_checkpoints(const ResultPaths& paths) {
+  int64_t bytes = 0;
+  for (const auto& entry : std::filesystem::directory_iterator(paths.folder)) {
+    const std::string name = entry.path().filename();
+    if (name.starts_with(paths.name + ".step-") || name == paths.name + ".checkpoint.partial")
+      bytes += entry.is_regular_file() ? static_cast<int64_t>(entry.file_size()) : 0;
+  }
+  return bytes;
+}
+
 /// Throws unless the result and three checkpoints of all ranks' `state` bytes fit: two stay while the next is written.
-/// Returns the free bytes on rank 0.
+/// A resumed run can do with two, its own included. Returns the free bytes on rank 0.
 int64_t require_space(const std::string& out, int64_t state, const Communicator& communicator) {
   constexpr int64_t kResult = 16'000'000;  // upper bound for a result without a trajectory
   int64_t all = 0, free = 0;
@@ -78,9 +90,11 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
     if (communicator.rank() != 0) return;
     const std::filesystem::path folder = std::filesystem::absolute(out).parent_path();
     free = static_cast<int64_t>(std::filesystem::space(folder).available);
-    const int64_t needed = kResult + 3 * all;
-    REQUIRE(free >= needed, "{} has {} free; the result and three checkpoints take {}", folder.string(),
-            quantity_text(static_cast<double>(free), kSizes), quantity_text(static_cast<double>(needed), kSizes));
+    const int64_t own = bytes_of_own_checkpoints(ResultPaths(out));
+    const int64_t needed = kResult + (own > 0 ? 2 : 3) * all - own;
+    REQUIRE(free >= needed, "{} has {} free; the result and {} take {}", folder.string(),
+            quantity_text(static_cast<double>(free), kSizes), own > 0 ? "further checkpoints" : "three checkpoints",
+            quantity_text(static_cast<double>(needed), kSizes));
   });
   return free;
 }

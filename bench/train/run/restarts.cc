@@ -65,6 +65,14 @@ void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& p
                     step, MPI_Wtime() - start));
 }
 
+void Restarts::make_room_for_result() {
+  agreed([&] {
+    exchange::agree(communicator_, [&] {
+      if (communicator_.rank() == 0) checkpoints_.remove_older();
+    });
+  });
+}
+
 void Restarts::remove_checkpoints() {
   agreed([&] {
     exchange::agree(communicator_, [&] {

@@ -30,6 +30,8 @@ class Restarts {
   /// Collective. Writes a checkpoint. A failure is an error if the run ends here, and otherwise a warning.
   void save(int64_t step, bool is_end, const Timers& timers, Progress& progress);
   void remove_checkpoints();  ///< collective
+  /// Collective. Keeps only the latest checkpoint.
+  void make_room_for_result();
 
  private:
   const StateTable& state_;
