@@ -40,8 +40,15 @@ void silence();
 /// e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
+/// Returns file access properties that take no lock, since some shared file systems have none.
+/// HDF5_USE_FILE_LOCKING overrides them, and is the only way before HDF5 1.10.7 and in 1.12.0.
+Handle access_without_lock();
+
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
+
+/// Returns the path of the file that holds an object. An external link leads to another file than the opened one.
+std::string file_name(hid_t object);
 
 /// Variable-length UTF-8 string type. Readers such as h5py would return a fixed-length string as bytes.
 Handle text_type();
