@@ -62,8 +62,9 @@ def test_a_graph_that_cannot_be_drawn_is_named_and_gets_no_panel(runs):
 def test_the_picture_shows_the_stored_accuracies(runs):
     grid = Grid(stored.outcomes(scaling.SWEEP).values())
     *graphs, chart = scaling.picture(grid).axes
-    assert [np.isnan(panel.lines[0].get_xdata()).sum() for panel in graphs] == [32, 89, 31]
-    wanted = f"/ring/n32/{scaling.SKEW}/"
-    mean = np.mean([case.accuracy() for case in grid.cases if wanted in case.case])
-    assert chart.lines[-1].get_xydata()[-1] == pytest.approx([32, mean])
-    assert chart.texts[-1].get_text() == f"{mean:.0f} %"
+    assert [np.isnan(panel.lines[0].get_xdata()).sum() for panel in graphs] == [32, 32, 31]
+    ring = [case for case in grid.cases if f"/ring/n32/{scaling.SKEW}/" in case.case]
+    lines = {line.get_label(): line for line in chart.lines}
+    for order, name in (("random", "random"), ("sequential", "sorted")):
+        mean = np.mean([case.accuracy() for case in ring if case.options["shard-order"] == order])
+        assert lines[f"{mean:.0f} %  gossip, {name} order"].get_xydata()[-1] == pytest.approx([32, mean])

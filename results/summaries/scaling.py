@@ -104,7 +104,8 @@ def _draw_chart(panel: plt.Axes, grid: Grid) -> None:
         means = accuracies.mean(axis=1)
         panel.plot(workers, means, style, color=colour, linewidth=2, markersize=5, label=f"{means[-1]:.0f} %  {name}")
         panel.fill_between(workers, accuracies.min(axis=1), accuracies.max(axis=1), color=colour, alpha=0.15, lw=0)
-    panel.legend(loc="lower left", title=f"With {workers[-1]} workers:", alignment="left", fontsize=10)
+    opaque = {"frameon": True, "framealpha": 1, "edgecolor": "none"}
+    panel.legend(loc="lower left", title=f"With {workers[-1]} workers:", alignment="left", fontsize=10, **opaque)
     panel.set(xscale="log", xlabel="workers", ylim=(0, 92))
     figure_style.fixed_ticks(panel.xaxis, workers)
     panel.yaxis.set_major_formatter("{x:.0f} %")
