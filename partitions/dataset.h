@@ -75,6 +75,10 @@ struct Dataset {
   std::vector<std::vector<float>> setup_requests{}, setup_replies{};
 
   SampleShape train_shape() const { return larger.empty() ? shape : SampleShape{shape.type, larger}; }
+
+  /// The sum of the shard sizes, or 0 before partitioning. A partition file may omit or repeat samples.
+  int64_t partitioned_samples = 0;
+  int64_t samples_per_epoch() const { return partitioned_samples > 0 ? partitioned_samples : train.count; }
 };
 
 /// Loads "fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH",

@@ -95,14 +95,15 @@ Partition without_held_out(const Partition& whole, const std::vector<int64_t>& k
 
 Partition partition_of_file(const Request& r) {
   PartitionFile file = read_partition_file(r.text);
-  std::size_t samples = 0;
-  for (const auto& shard : file.partition) samples += shard.size();
   REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
   REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text,
           file.dataset, file.partition.size(), r.workers);
   const bool has_holdout = r.samples && !r.samples->train.places.empty();
   const std::size_t all = r.labels.size() + (has_holdout ? r.samples->test.labels.size() : 0);
-  REQUIRE(samples == all, "{} is a partition of {} samples of {}, which has {}", r.text, samples, file.dataset, all);
+  for (const auto& shard : file.partition) {
+    const auto highest = static_cast<std::size_t>(std::ranges::max(shard));
+    REQUIRE(highest < all, "{} has the sample index {}, but {} has {} samples", r.text, highest, file.dataset, all);
+  }
   if (has_holdout) return without_held_out(file.partition, r.samples->train.places);
   return std::move(file.partition);
 }
@@ -156,7 +157,8 @@ const std::vector<Partitioner>& partitioners() {
          REQUIRE(r.samples, "skew 'similar' needs the samples, but only labels were given");
          return similar_partition(*r.samples, r.workers, r.seed);
        }},
-      {"file", "PATH", 0, 0, "a partition file written by 'skewbench data split'", partition_of_file},
+      {"file", "PATH", 0, 0, "a partition file written by 'skewbench data split' or 'skewbench convert partition'",
+       partition_of_file},
   };
   return table;
 }
@@ -223,6 +225,23 @@ Partition assign_shards(Partition shards, std::span<const int64_t> order) {
   Partition assigned;
   for (const int64_t shard : order) assigned.push_back(std::move(shards[static_cast<std::size_t>(shard)]));
   return assigned;
+}
+
+int64_t total_shard_size(const Partition& partition) {
+  int64_t total = 0;
+  for (const auto& shard : partition) total += std::ssize(shard);
+  return total;
+}
+
+std::string coverage_warning(const Partition& partition, int64_t samples) {
+  std::vector<bool> is_used(static_cast<std::size_t>(samples));
+  for (const auto& shard : partition)
+    for (const int64_t i : shard) is_used[static_cast<std::size_t>(i)] = true;
+  const int64_t used = std::count(is_used.begin(), is_used.end(), true);
+  const int64_t total = total_shard_size(partition);
+  if (used == samples && total == samples) return "";
+  return fmt::format("the partition uses {} of {} training samples{}, so an epoch has {}", used, samples,
+                     total > used ? ", some of them repeatedly" : "", total);
 }
 
 void check_partition_spec(const std::string& spec) {

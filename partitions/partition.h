@@ -21,7 +21,7 @@ struct Dataset;
 
 /// Partitions samples 0 .. labels.size()-1 over `workers`. `spec` is a --skew value from the table in partition.cc.
 ///
-/// A partition file must match the name `dataset` and the numbers of samples and workers. If `samples` went
+/// A partition file must match the name `dataset` and `workers`, but may omit or repeat samples. If `samples` went
 /// through hold_out(), the file describes the whole training set, and its shards lose the held-out samples.
 /// `samples` is for partitioners that need more than labels. "Equal" shards differ in size by at most one, with the
 /// larger ones first. The same arguments give the same partition everywhere. Throws for an unknown or malformed spec,
@@ -35,6 +35,12 @@ std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t 
 
 /// Returns the partition in which worker w holds shards[order[w]]. `order` must be a permutation of the shards.
 Partition assign_shards(Partition shards, std::span<const int64_t> order);
+
+/// Returns the sum of the shard sizes.
+int64_t total_shard_size(const Partition& partition);
+
+/// Returns a warning if the shards omit or repeat some of the `samples`, as those of a file may. Otherwise "".
+std::string coverage_warning(const Partition& partition, int64_t samples);
 
 /// Throws like make_partition() for an unknown or malformed spec, without needing the data.
 void check_partition_spec(const std::string& spec);

@@ -134,6 +134,11 @@ void write_partition_file(const std::string& path, const PartitionFile& file) {
 
 PartitionFile read_partition_file(const std::string& path) {
   REQUIRE(fs::exists(path), "{} is missing", path);
+  hdf5::silence();
+  REQUIRE(H5Fis_hdf5(path.c_str()) != 0,
+          "{0} is not an HDF5 file; for lists of sample indices, run `skewbench convert partition {0} --dataset NAME` "
+          "(formats: jobs/convert/README.md)",
+          path);
   Reader reader(path);
   reader.check(reader.text("schema") == kSchema, "schema");
   const auto version = reader.number<int64_t>("schema_version", H5T_NATIVE_INT64);
@@ -152,11 +157,7 @@ PartitionFile read_partition_file(const std::string& path) {
   reader.check(offsets.front() == 0 && offsets.back() == std::ssize(indices), "offsets");
   reader.check(static_cast<int64_t>(table[0]) == workers && table[1] >= 1, "histogram");
 
-  std::vector<bool> is_used(indices.size());
-  for (const int64_t i : indices) {
-    reader.check(i >= 0 && i < std::ssize(indices) && !is_used[static_cast<std::size_t>(i)], "indices");
-    is_used[static_cast<std::size_t>(i)] = true;
-  }
+  for (const int64_t i : indices) reader.check(i >= 0, "indices");
   for (int64_t w = 0; w < workers; ++w) {
     const int64_t begin = offsets[static_cast<std::size_t>(w)], end = offsets[static_cast<std::size_t>(w) + 1];
     reader.check(begin < end && end <= std::ssize(indices), "offsets");

@@ -26,7 +26,7 @@ struct PartitionFile {
 void write_partition_file(const std::string& path, const PartitionFile& file);
 
 /// Reads a partition. Throws if the file is missing, unreadable, not a partition or has another schema version.
-/// Also checks that every sample is on exactly one worker and that the histogram rows sum to the shard sizes.
+/// Also checks that the histogram rows sum to the shard sizes. The shards may omit or repeat samples.
 PartitionFile read_partition_file(const std::string& path);
 
 }  // namespace skewbench::partitions

@@ -82,7 +82,7 @@ TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
   EXPECT_EQ(refusal([&] { split(101, 8, own); }),
             path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
   EXPECT_EQ(refusal([&] { split(100, 7, own); }),
-            path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
+            path + " has the sample index 100, but synthetic:4x4x1,5,101,10 has 100 samples");
 }
 
 TEST(PartitionFile, NeverOverwrites) {
@@ -100,8 +100,9 @@ TEST(PartitionFile, NeverOverwrites) {
 TEST(PartitionFile, RejectsForeignAndDamagedFiles) {
   TemporaryFolder folder;
   EXPECT_NE(refusal([&] { read_partition_file(folder.path("none.h5")); }).find("is missing"), std::string::npos);
-  EXPECT_NE(refusal([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"),
-            std::string::npos);
+  EXPECT_NE(
+      refusal([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("skewbench convert partition"),
+      std::string::npos);
 
   const hid_t foreign = H5Fcreate(folder.path("foreign.h5").c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT);
   ASSERT_GE(H5Fclose(foreign), 0);
@@ -137,9 +138,7 @@ TEST(PartitionFile, RejectsInconsistentContents) {
     hsize_t position;
     int64_t value;
   };
-  for (const Damage& change : std::vector<Damage>{{"indices", 0, good.partition[0][1]},  // one sample twice
-                                                  {"indices", 5, 101},
-                                                  {"indices", 5, -1},
+  for (const Damage& change : std::vector<Damage>{{"indices", 5, -1},
                                                   {"offsets", 0, 1},
                                                   {"offsets", 3, 1 << 20},
                                                   {"offsets", 3, -7},

@@ -31,7 +31,7 @@ struct Options {
   bool has_default_workers = true;
   uint64_t seed = 1;
   int64_t holdout = 0;
-  bool list = false, counts = false;
+  bool list = false, counts = false, labels = false;
 };
 
 void describe(CLI::App& app, Options& options) {
@@ -50,6 +50,7 @@ void describe(CLI::App& app, Options& options) {
   app.add_option("--figure", options.figure, "Class histogram to write (SVG); must not exist");
   app.add_option("--holdout", options.holdout, "Samples held out first, as in `train`")->excludes("--out");
   app.add_flag("--counts", options.counts, "Print only the class counts, a line per worker");
+  app.add_flag("--labels", options.labels, "Print only the dataset's name and labels")->excludes("--out", "--figure");
   app.add_flag("--list", options.list, "List the datasets and partitioners, then exit");
 }
 
@@ -93,6 +94,7 @@ void run(const Options& options) {
           "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
   REQUIRE(options.holdout >= 0, "--holdout must be at least 0, not {}", options.holdout);
   Dataset dataset = load_dataset(located, options.data, options.seed);
+  if (options.labels) return fmt::print("{}\n{}\n", data_name, fmt::join(dataset.train.labels, " "));
   for (const std::string& warning : data_warnings(dataset))
     fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
   if (options.holdout > 0) hold_out(dataset, options.holdout, options.seed);
@@ -100,6 +102,8 @@ void run(const Options& options) {
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
   file.partition =
       make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name, &dataset);
+  if (const std::string warning = coverage_warning(file.partition, dataset.train.count); !warning.empty())
+    fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
   const std::string order = in_lower_case(options.shard_order);
   file.partition = assign_shards(std::move(file.partition), shard_order(order, workers, options.seed));
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);

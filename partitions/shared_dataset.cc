@@ -78,8 +78,8 @@ struct DescriptionReader {
 template <class Description>
 void transfer_dataset(Description& description, Dataset& dataset) {
   const auto transfer = [&](auto&... fields) { (description.transfer(fields), ...); };
-  auto& [name, shape, classes, source, train, test, mean, deviation, larger, requests, replies] = dataset;
-  transfer(name, shape.type, shape.dims, classes, source, mean, deviation, larger, requests, replies);
+  auto& [name, shape, classes, source, train, test, mean, deviation, larger, requests, replies, partitioned] = dataset;
+  transfer(name, shape.type, shape.dims, classes, source, mean, deviation, larger, requests, replies, partitioned);
   for (Split* split : {&train, &test}) {
     auto& [samples, file, shared, places, labels, groups, workers, count] = *split;
     transfer(samples, file, shared, places, labels, groups, workers, count);

@@ -70,6 +70,26 @@ const char* hint_for_line(std::string_view text, bool is_weighted) {
   return "";
 }
 
+/// Returns the end of an error about a file that another program may have written.
+std::string conversion_hint(const std::string& path, bool is_weighted) {
+  return is_weighted ? "" : fmt::format("; try `skewbench convert topology {}`", path);
+}
+
+std::string text_of_edge_list(const std::string& path) {
+  REQUIRE(!path.ends_with(".gz"), "edge list '{}' is compressed{}", path, conversion_hint(path, /*is_weighted=*/false));
+  return read_text_file(path, "the edge list");
+}
+
+/// An undirected file lists all edges once, or all in both directions. A mixture may mean a directed graph.
+void require_undirected(const std::map<Edge, int>& line_of, const std::string& path) {
+  std::size_t with_reverse = 0;
+  for (const auto& [edge, line] : line_of) with_reverse += line_of.count({edge.to, edge.from});
+  REQUIRE(with_reverse == 0 || with_reverse == line_of.size(),
+          "edge list '{0}' has {1} of its {2} edges in both directions; run `skewbench convert topology {0} "
+          "--undirected`, or use --directed there",
+          path, with_reverse / 2, line_of.size() - with_reverse / 2);
+}
+
 /// Completes the weights of the edges by what each worker keeps of its own vector.
 /// Throws unless the result is doubly stochastic.
 MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& weight_of, const std::string& path) {
@@ -100,7 +120,7 @@ MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& w
 }  // namespace
 
 std::optional<int> workers_in_edge_list(const std::string& path) {
-  std::istringstream file(read_text_file(path, "the edge list"));
+  std::istringstream file(text_of_edge_list(path));
   std::optional<int> workers;
   for (std::string line; std::getline(file, line);) {
     for (const bool is_weighted : {false, true}) {
@@ -112,9 +132,9 @@ std::optional<int> workers_in_edge_list(const std::string& path) {
 }
 
 EdgeList read_edge_list(const std::string& path, int workers) {
-  std::istringstream file(read_text_file(path, "the edge list"));
+  std::istringstream file(text_of_edge_list(path));
   bool is_directed = false, is_weighted = false;
-  std::map<Edge, int> line_of;  // an undirected edge is kept as (smaller, larger)
+  std::map<Edge, int> line_of;  // an undirected edge with a weight is kept as (smaller, larger)
   std::map<Edge, double> weight_of;
   int highest = -1, number = 0;
   for (std::string line; std::getline(file, line);) {
@@ -126,30 +146,37 @@ EdgeList read_edge_list(const std::string& path, int workers) {
       continue;
     }
     const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);
-    REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}", path, number,
-            is_weighted ? " and a weight" : "", escaped_line(text), hint_for_line(text, is_weighted));
+    REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}{}", path, number,
+            is_weighted ? " and a weight" : "", escaped_line(text), hint_for_line(text, is_weighted),
+            conversion_hint(path, is_weighted));
     auto [edge, weight] = *parsed;
     for (const int id : {edge.from, edge.to}) {
-      REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id,
-              workers - 1);
+      REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}{}", path, number, id,
+              workers - 1, conversion_hint(path, is_weighted));
     }
     REQUIRE(edge.from != edge.to, "edge list '{}', line {}: worker {} cannot be its own neighbour{}", path, number,
-            edge.from, is_weighted ? "; it keeps what its edges leave of 1" : "");
+            edge.from, is_weighted ? "; it keeps what its edges leave of 1" : conversion_hint(path, is_weighted));
     REQUIRE(!is_weighted || (weight > 0 && weight <= 1),
             "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path, number, weight);
     highest = std::max({highest, edge.from, edge.to});
-    if (!is_directed && edge.from > edge.to) std::swap(edge.from, edge.to);
+    if (is_weighted && !is_directed && edge.from > edge.to) std::swap(edge.from, edge.to);
     const auto [first, is_added] = line_of.emplace(edge, number);
-    REQUIRE(is_added, "edge list '{}', line {}: '{}' duplicates line {}", path, number, text, first->second);
+    REQUIRE(is_added, "edge list '{}', line {}: '{}' duplicates line {}{}", path, number, text, first->second,
+            conversion_hint(path, is_weighted));
     if (is_weighted) weight_of[edge] = weight;
     if (is_weighted && !is_directed) weight_of[{edge.to, edge.from}] = weight;
   }
 
+  if (!is_directed) require_undirected(line_of, path);
   std::vector<Edge> edges;
-  for (const auto& [edge, line] : line_of) edges.push_back(edge);
-  EdgeList list{is_directed ? Graph(workers, std::move(edges)) : undirected(workers, edges)};
-  REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {})",
-          path, workers, highest);
+  for (const auto& [edge, line] : line_of) {
+    edges.push_back(edge);
+    const Edge reverse{edge.to, edge.from};
+    if (!is_directed && !line_of.contains(reverse)) edges.push_back(reverse);
+  }
+  EdgeList list{Graph(workers, std::move(edges))};
+  REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {}){}",
+          path, workers, highest, highest + 1 == workers ? conversion_hint(path, is_weighted) : "");
   if (is_weighted) list.weights.push_back(with_own_shares(list.graph, weight_of, path));
   return list;
 }

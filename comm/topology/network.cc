@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <filesystem>
 #include <numbers>
 
 namespace skewbench::topology {
@@ -116,6 +117,9 @@ Network make_network(const std::string& name, int workers) {
     if (name == network.name) return Network(network.make());
     known.emplace_back(network.name);
   }
+  std::error_code ignored;
+  REQUIRE(!std::filesystem::is_regular_file(name, ignored),
+          "the network {0} is not a .csv file; try `skewbench convert network {0}`", name);
   known.emplace_back("FILE.csv");
   fail_unknown("network", name, known);
 }

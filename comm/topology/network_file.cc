@@ -5,10 +5,12 @@
 //   lima,*,,1Gbit/s,2.5          optional: lima's uplink, and how much slower it computes
 //   *,lima,,2Gbit/s              optional: its downlink. The default of both is its fastest link to another site.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <numeric>
@@ -74,6 +76,15 @@ class LinkRows {
 
   int site_count() const { return static_cast<int>(sites_.size()); }
 
+  /// Returns the names of the sites that get no worker.
+  std::vector<std::string> unused_sites(int workers) const {
+    if (site_count() <= workers) return {};
+    std::vector<std::string> names;
+    for (const int site : order_of_sites(sites_)) names.push_back(sites_[static_cast<std::size_t>(site)].name);
+    names.erase(names.begin(), names.begin() + workers);
+    return names;
+  }
+
   /// Returns the sites that the workers occupy.
   Sites for_workers(int workers) const {
     REQUIRE(!sites_.empty(), "lists no link");
@@ -87,9 +98,9 @@ class LinkRows {
       for (const int to : order) {
         const Link* link = find_link(from, to);
         const bool is_needed = from != to || is_shared;
-        REQUIRE(
-            link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
-            from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all) : "");
+        REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
+                from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all)
+                           : "; `skewbench convert network --shortest-paths` derives missing latencies");
         network.links.push_back(link ? *link : Link{});
       }
       site.uplink = own_bandwidth(from, /*is_uplink=*/true);
@@ -145,7 +156,10 @@ LinkRows read_link_rows(const std::string& path) {
     try {
       const bool is_header =
           fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);
-      REQUIRE(has_header || is_header, "the first row must be from,to,latency,bandwidth");
+      REQUIRE(has_header || is_header,
+              "the first row must be from,to,latency,bandwidth; for a latency matrix or another table, run "
+              "`skewbench convert network {}`",
+              path);
       if (has_header) rows.add(fields);
       has_header = true;
     } catch (const Error& error) {
@@ -174,6 +188,19 @@ std::vector<int> order_of_sites(const std::vector<Site>& sites) {
 }
 
 int count_sites(const std::string& path) { return read_link_rows(path).site_count(); }
+
+std::string unused_sites_warning(const std::string& network, int workers) {
+  constexpr std::size_t kMaxNames = 3;
+  const NameWithArgument typed = split_argument(with_file_prefix(network));
+  if (typed.name != "file") return "";
+  const LinkRows rows = read_link_rows(typed.argument);
+  std::vector<std::string> unused = rows.unused_sites(workers);
+  if (unused.empty()) return "";
+  const std::string more = unused.size() > kMaxNames ? fmt::format(" and {} more", unused.size() - kMaxNames) : "";
+  unused.resize(std::min(unused.size(), kMaxNames));
+  return fmt::format("only {} of the {} sites of {} have a worker (unused: {}{})", workers, rows.site_count(),
+                     std::filesystem::path(typed.argument).filename().string(), fmt::join(unused, ", "), more);
+}
 
 Sites read_sites(const std::string& path, int workers) {
   const LinkRows rows = read_link_rows(path);

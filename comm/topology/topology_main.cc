@@ -100,6 +100,11 @@ void run(const std::string& name, int workers, const std::string& weights, bool 
   }
 }
 
+void warn_about_unused_sites(const PlanOptions& options) {
+  const std::string warning = unused_sites_warning(options.network, options.workers);
+  if (!warning.empty()) fmt::print(stderr, "WARNING: {}\n", warning);
+}
+
 /// Reads a line of integers. Throws an Error that names `what` if it is empty or holds anything else.
 template <typename Integer>
 std::vector<Integer> read_integers(std::istream& input, const char* what) {
@@ -187,6 +192,7 @@ int main(int argc, char** argv) {
       REQUIRE(options.workers >= 1 && options.workers <= 2048, "--links needs --workers from 1 to 2048, not {}",
               options.workers);
       fmt::print("{}", links_text(make_network(options.network, options.workers), options.workers));
+      warn_about_unused_sites(options);
       return 0;
     }
     if (with_replay) {
@@ -195,6 +201,7 @@ int main(int argc, char** argv) {
     }
     if (with_all) {
       print_plans(name, options);
+      warn_about_unused_sites(options);
       return 0;
     }
     REQUIRE(options.network.empty(), "--network {} needs --compare, --links or --replay", options.network);

@@ -392,8 +392,14 @@ TEST_F(EdgeListFile, BadLinesAreNamed) {
   EXPECT_REJECTED(read("0 1\n1 2\n", 2), "line 2: worker 2 is not in 0..1");
   EXPECT_REJECTED(read("-1 1\n", 2), "line 1: worker -1 is not in 0..1");
   EXPECT_REJECTED(read("# x\n1 1\n", 2), "line 2: worker 1 cannot be its own neighbour");
-  EXPECT_REJECTED(read("0 1\n1 0\n", 2), "line 2: '1 0' duplicates line 1");
+  EXPECT_REJECTED(read("0 1\n0 1\n", 2), "line 2: '0 1' duplicates line 1; try `skewbench convert topology ");
+  EXPECT_REJECTED(read("weighted\n0 1 0.5\n1 0 0.25\n", 2), "line 3: '1 0 0.25' duplicates line 2");
   EXPECT_REJECTED(read("directed\n0 1\n1 0\n0 1\n", 2), "line 4: '0 1' duplicates line 2");
+}
+
+TEST_F(EdgeListFile, AllEdgesOrNoneAreListedInBothDirections) {
+  EXPECT_EQ(read("0 1\n1 0\n2 1\n1 2\n", 3).edges(), graph_of("chain", 3).edges());
+  EXPECT_REJECTED(read("0 1\n1 0\n2 1\n", 3), "has 1 of its 2 edges in both directions");
 }
 
 TEST_F(EdgeListFile, WeightsBelongToTheReceiver) {

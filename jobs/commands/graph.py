@@ -64,6 +64,7 @@ def describe(text: str, workers: int, network: str | None, model: str, compute: 
             table = programs.output("topology", f"file:{path}", workers, *question)
             step = re.findall(r"(?m)^file +\S+ \S*?B *\S+ \S*?B *(\S+ \S+)", table)[0]  # follows two sizes
             lines.append(f"On {network}, a step with messages of {model} and {compute} of computation takes {step}.")
+            lines += programs.network_warnings(network, workers)
     return lines
 
 

@@ -23,6 +23,7 @@ from skewbench.analysis.sweeps.race_rules import COMMUNICATION, DIVISIONS, Entry
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import sweep_cases
 from skewbench.jobs.commands import shared
+from skewbench.jobs.graphs import programs
 from skewbench.jobs.run import launch, race, replay
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.race import Field
@@ -175,6 +176,8 @@ def _plan(request: Request, rules: Rules) -> Plan:
         workloads = list(rules.workloads.values())
     workloads = [replace(each.with_options(changes), samples=request.samples or each.samples) for each in workloads]
     workloads = _fitting(workloads, networks, notes)
+    if request.network:
+        notes += _network_warnings(workloads, networks)
     entries = _runnable(rivals, guests, workloads, rules, notes)
 
     if not any(_differs(each, _reference(entries, rules), rules) for each in workloads):
@@ -251,6 +254,14 @@ def _fitting(workloads: list[Workload], networks: list[str], notes: list[str]) -
     if not fitting:
         raise errors[0]
     return fitting
+
+
+def _network_warnings(workloads: list[Workload], networks: list[str]) -> list[str]:
+    warnings = []
+    for workload, network in itertools.product(workloads, networks):
+        name, _ = replay.name_and_factor(network)
+        warnings += programs.network_warnings(name, workload.workers)
+    return list(dict.fromkeys(warnings))
 
 
 def _runnable(

@@ -51,10 +51,15 @@ def seconds_to_averaged_model(
         return _replay(requests, min(placements, workers), arguments)
 
 
+def name_and_factor(network: str) -> tuple[str, float]:
+    """Splits a network such as regions:100x."""
+    scaled = SCALED.fullmatch(network)
+    return (scaled["network"], float(scaled["factor"])) if scaled else (network, 1.0)
+
+
 def links_text(network: str, workers: int) -> str:
     """Returns the network as a CSV in which each worker has a site of its own. Raises Error if it is invalid."""
-    scaled = SCALED.fullmatch(network)
-    name, factor = (scaled["network"], float(scaled["factor"])) if scaled else (network, 1.0)
+    name, factor = name_and_factor(network)
     if factor == 0:
         raise Error(f"the factor of the network {network} must be positive")
     links = programs.output("topology", "--network", name, "--workers", workers, "--links")

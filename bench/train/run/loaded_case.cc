@@ -13,10 +13,13 @@
 namespace skewbench::train {
 namespace {
 
-std::string joined_warnings(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform) {
-  std::vector<std::string> warnings = partitions::data_warnings(dataset);
-  if (!settings.warning.empty()) warnings.push_back(settings.warning);
-  if (!platform.warning.empty()) warnings.push_back(platform.warning);
+std::string joined_warnings(const Settings& settings, const CaseData& data, const Platform& platform) {
+  std::vector<std::string> warnings = partitions::data_warnings(data.dataset);
+  if (!settings.is_quadratics)
+    warnings.push_back(partitions::coverage_warning(data.partition, data.dataset.train.count));
+  warnings.push_back(settings.warning);
+  warnings.push_back(platform.warning);
+  std::erase(warnings, "");
   return fmt::format("{}", fmt::join(warnings, "; "));
 }
 
@@ -78,7 +81,7 @@ std::string check_size_of_step(const LoadedCase<T>& run) {
           "{} workers with batches of {} need {} samples per step, but the training set has {}; lower --batch or "
           "--workers",
           settings.workers, settings.hyper.batch, settings.hyper.batch * settings.workers,
-          run.data.dataset.train.count);
+          run.data.dataset.samples_per_epoch());
   fail("--epochs {} is less than one step; an epoch has {:g}", settings.epochs.count, samples.steps_in(1));
 }
 
@@ -95,7 +98,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
       build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
       trainer(settings, data.dataset, data.partition, communicator, task_of<T>(data)) {
   platform = find_platform(*this);
-  warning = joined_warnings(settings, data.dataset, platform);
+  warning = joined_warnings(settings, data, platform);
   if (data.python) require_same_task(settings, communicator, data.python->initial_checksum(), "initial parameters");
   if (settings.preflight) {
     const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));

@@ -96,13 +96,18 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   Progress progress(stderr, /*is_active=*/true);
   const ProgressTicker ticker(progress);
   for (const std::string& choice : settings.choices) progress.say(choice);
+  const auto warn = [&](const std::string& warning) {
+    if (!warning.empty()) progress.say("WARNING: " + warning);
+  };
   std::vector<topology::Network> networks;
   for (const std::string& name : names) {
     const std::string located =
         partitions::name_by_content(topology::with_file_prefix(name), settings.data, /*is_only_named=*/false).located;
     networks.push_back(topology::make_network(located, settings.workers));
+    warn(topology::unused_sites_warning(located, settings.workers));
   }
   const CaseData data = load_case(settings);
+  warn(partitions::coverage_warning(data.partition, data.dataset.train.count));
   Trainer<float> trainer(settings, data.dataset, data.partition, communicator, task_to_time(settings, data));
   REQUIRE(!trainer.is_shorter_than_a_step(), "--epochs {} is less than one step", settings.epochs.count);
   const std::vector<double> payload_bytes = take_steps(settings, trainer, progress);

@@ -335,8 +335,9 @@ std::string check_combinations(const Settings& settings) {
   check_mean_route(settings, algorithm);
   check_network(options);
   const std::string of_all_reduce = check_all_reduce(options, algorithm);
+  const std::string of_sites = topology::unused_sites_warning(settings.located.at("network"), settings.workers);
 
-  std::vector<std::string> warnings = {of_graph, of_codec, of_all_reduce};
+  std::vector<std::string> warnings = {of_graph, of_codec, of_all_reduce, of_sites};
   std::erase(warnings, "");
   return fmt::format("{}", fmt::join(warnings, "; "));
 }

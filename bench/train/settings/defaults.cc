@@ -315,11 +315,20 @@ int64_t workers_in_first_step(const Settings& settings) {
   return present;
 }
 
+/// A partition file may omit or repeat samples. It is taken to lose its proportion of those that are held out.
+int64_t samples_per_epoch(const Wishes& wishes) {
+  partitions::Partition shards;
+  const auto read_shards = [&] { shards = partitions::read_partition_file(wishes.path("skew")).partition; };
+  const int64_t samples = samples_for_training(wishes);
+  if (samples < 1 || !wishes.is_file("skew") || !is_accepted(read_shards)) return samples;
+  return partitions::total_shard_size(shards) * samples / outline_of_data(wishes).samples;
+}
+
 /// A step may draw the training set at most once, and the run's length must round to at least one step.
 Fit fit_batch(const Wishes& wishes) {
   if (wishes.has_task()) return {};
   const Options& options = wishes.options;
-  const auto in_data = static_cast<double>(samples_for_training(wishes));
+  const auto in_data = static_cast<double>(samples_per_epoch(wishes));
   const Duration epochs = parse_duration(options.text("epochs"), "--epochs");
   const double in_run = epochs.is_steps ? in_data : epochs.count * in_data;
   const double most_workers = std::min(in_data, 2 * in_run) / options.number("batch");

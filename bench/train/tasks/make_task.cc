@@ -214,10 +214,14 @@ CaseData load_case(const Settings& settings, int local_rank, std::optional<parti
   const std::vector<int64_t> order =
       partitions::shard_order(settings.options.text("shard-order"), settings.workers, settings.hyper.seed);
   data.partition = partitions::assign_shards(std::move(data.partition), order);
+  data.dataset.partitioned_samples = partitions::total_shard_size(data.partition);
   if (split_argument(settings.located.at("skew")).name == "similar")
     data.dataset.test.workers = partitions::best_workers(data.dataset, data.partition, settings.hyper.seed);
-  if (split_argument(settings.located.at("dataset")).name == "collaboration")
+  if (split_argument(settings.located.at("dataset")).name == "collaboration") {
+    const std::string coverage = partitions::coverage_warning(data.partition, data.dataset.train.count);
+    REQUIRE(coverage.empty(), "collaboration needs every sample on exactly one worker, but {}", coverage);
     collaborate(data.dataset, data.partition, settings.hyper.seed);
+  }
   return data;
 }
 
@@ -233,9 +237,10 @@ std::string content_digits(const partitions::Dataset& dataset) {
 
 Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset) {
   const auto& dims = dataset.shape.dims;
-  const double run_samples = settings.epochs.is_steps
-                                 ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
-                                 : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
+  const double run_samples =
+      settings.epochs.is_steps
+          ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
+          : settings.epochs.count * static_cast<double>(dataset.samples_per_epoch()) / settings.workers;
   const ModelOptions options{.input = {dims[0], dims[1], dims[2]},
                              .classes = dataset.classes,
                              .norm = settings.norm,
