@@ -27,6 +27,7 @@ COMMANDS = {
     "rerun": "Train a stored run again, and compare the two.",
     "topology": "Describe and compare communication graphs.",
     "graph": "Choose a graph for a network or for a split.",
+    "convert": "Convert a graph, latency matrix or partition from elsewhere.",
     "bench": "Measure communication, kernels and training speed.",
 }
 

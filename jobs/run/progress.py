@@ -38,13 +38,18 @@ def say(text: str, stream: TextIO | None = None) -> None:
 
 def advise(purpose: str, arguments: list[str]) -> None:
     """Prints what a command of skewbench is for, and below it the command, so that it can be pasted."""
+    print(f"{purpose}:", command_text(arguments), sep="\n", flush=True)
+
+
+def command_text(arguments: list[str]) -> str:
+    """Returns an indented command of skewbench, broken into lines as a shell allows."""
     lines = ["  skewbench"]
     for part in _options_with_values(arguments):
         if len(f"{lines[-1]} {part} \\") > WIDTH:
             lines[-1] += " \\"
             lines.append("   ")
         lines[-1] += f" {part}"
-    print(f"{purpose}:", *lines, sep="\n", flush=True)
+    return "\n".join(lines)
 
 
 def _options_with_values(arguments: list[str]) -> list[str]:

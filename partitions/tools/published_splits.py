@@ -157,12 +157,20 @@ def read_labels(dataset: str, data: Path | str | None = None) -> np.ndarray:
 
 
 def write(path: Path, name: str, dataset: str, workers: int, seed: int, data: Path | str | None = None) -> None:
-    """Writes a split atomically, as partition_file.h defines. Its checksum covers the shards, not the HDF5 bytes."""
+    """Writes the published split of that name. Raises Error."""
     labels = read_labels(dataset, data)
-    shards = split(name, labels, workers, seed)
+    write_shards(path, split(name, labels, workers, seed), labels, dataset, name, seed)
+
+
+def write_shards(path: Path, shards: Shards, labels: np.ndarray | None, dataset: str, spec: str, seed: int) -> None:
+    """Writes a split atomically, as partition_file.h defines. Its checksum covers the shards, not the HDF5 bytes."""
     indices = np.concatenate(shards).astype("<i8")
     offsets = np.cumsum([0, *map(len, shards)]).astype("<i8")
-    histogram = [np.bincount(labels[shard], minlength=CLASSES) for shard in shards]
+    if labels is None:
+        histogram = [np.array([len(shard)]) for shard in shards]
+    else:
+        classes = int(labels.max()) + 1
+        histogram = [np.bincount(labels[shard], minlength=classes) for shard in shards]
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent) as folder:
         with open_hdf5(Path(folder, path.name), "w") as file:
@@ -171,9 +179,9 @@ def write(path: Path, name: str, dataset: str, workers: int, seed: int, data: Pa
                 schema="skewbench-partition",
                 schema_version=1,
                 dataset=dataset,
-                spec=name,
+                spec=spec,
                 seed=seed,
-                workers=workers,
+                workers=len(shards),
                 content_crc32=f"{zlib.crc32(indices.tobytes() + offsets.tobytes()):08x}",
             )
         os.replace(Path(folder, path.name), path)

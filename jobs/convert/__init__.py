@@ -1,0 +1,1 @@
+"""Converts the graph, latency and partition files of other programs. README.md lists the formats."""

@@ -1,0 +1,176 @@
+"""What the converters share: reading text, tables and arrays, and reporting on them."""
+
+from __future__ import annotations
+
+import ast
+import bz2
+import codecs
+import collections
+import csv
+import gzip
+import io
+import json
+import re
+import zlib
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from skewbench import Error
+
+MAX_EXAMPLES = 3
+ARRAY_SUFFIXES = (".npy", ".npz", ".pkl", ".pickle")
+ENDPOINT_COLUMNS = (["source", "target"], ["source", "destination"], ["from", "to"], ["src", "dst"])
+ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge attributes of NetworkX
+
+
+class Ambiguous(Error):
+    """A file that needs a decision. Each of `choices` is a list of options that makes it."""
+
+    def __init__(self, message: str, *choices: list[str]):
+        super().__init__(message)
+        self.choices = choices
+
+
+def examples(values: Iterable) -> str:
+    """Returns the first few values, and the number of the others."""
+    texts = [str(value) for value in values]
+    more = f" and {len(texts) - MAX_EXAMPLES} more" if len(texts) > MAX_EXAMPLES else ""
+    return ", ".join(texts[:MAX_EXAMPLES]) + more
+
+
+def repeated(values: Iterable) -> list:
+    """Returns the values that occur more than once."""
+    return [value for value, count in collections.Counter(values).items() if count > 1]
+
+
+def is_number(text: str) -> bool:
+    """Returns whether float() accepts the text."""
+    try:
+        float(text)
+    except ValueError:
+        return False
+    return True
+
+
+def in_worker_order(names: Iterable[str]) -> list[str]:
+    """Sorts names that differ only in their numbers, such as node2 and node10. Others keep their order."""
+    names = list(names)
+    if len({re.sub(r"\d+", "0", name) for name in names}) > 1:
+        return names
+    return sorted(names, key=lambda name: [int(number) for number in re.findall(r"\d+", name)])
+
+
+def report_renumbering(names: list[str], kind: str, notes: list[str]) -> None:
+    """Adds a note, unless the name of each worker is its number."""
+    changes = [f"{name} -> {worker}" for worker, name in enumerate(names) if name != str(worker)]
+    if changes:
+        notes.append(f"Renumbered {kind}: {examples(changes)}.")
+
+
+def uncompressed(path: Path) -> Path:
+    """Returns the path without .gz or .bz2."""
+    return path.with_suffix("") if path.suffix in (".gz", ".bz2") else path
+
+
+def read_bytes(path: Path) -> bytes:
+    """Returns a file's content, decompressed."""
+    content = path.read_bytes()
+    try:
+        if content.startswith(b"\x1f\x8b"):
+            return gzip.decompress(content)
+        return bz2.decompress(content) if path.suffix == ".bz2" else content
+    except (OSError, EOFError, ValueError, zlib.error) as error:
+        raise Error(f"it cannot be decompressed: {error}") from None
+
+
+def read_text(path: Path) -> str:
+    """Reads UTF-8, UTF-16 or Latin-1."""
+    content = read_bytes(path)
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return content.decode("utf-16", errors="replace")
+    if b"\0" in content:
+        raise Error("it is not a text file")
+    try:
+        return content.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        return content.decode("latin-1")
+
+
+def table_rows(text: str) -> list[list[str]]:
+    """Splits lines at tabs, semicolons, commas or blanks. Skips comments, and a last column that is empty."""
+    lines = [re.sub(r"^\s*[#%].*|\s#\s.*", "", line) for line in text.splitlines()]
+    lines = [line for line in lines if line.strip("\t;, ")]
+    if not lines:
+        raise Error("it has no data")
+    last_line = re.sub(ENCLOSED, "x", lines[-1]).strip()
+    delimiters = [delimiter for delimiter in "\t;," if delimiter in last_line]
+    rows = []
+    for line in lines:
+        if delimiters:
+            cells = next(csv.reader([line], delimiter=delimiters[0], skipinitialspace=True))
+        else:
+            cells = re.findall(rf"{ENCLOSED}|\S+", line)
+        rows.append([cell.strip().strip('"') for cell in cells])
+    if all(len(row) > 1 and not row[-1] for row in rows):
+        return [row[:-1] for row in rows]
+    return rows
+
+
+def with_endpoints_first(rows: list[list[str]]) -> list[list[str]]:
+    """Moves columns such as source and target to the front, if the first row names them."""
+    header = [cell.lower() for cell in rows[0]]
+    for names in ENDPOINT_COLUMNS:
+        if set(names) <= set(header):
+            order = [header.index(name) for name in names]
+            order += [column for column in range(len(header)) if column not in order]
+            padding = [""] * len(header)
+            return [[(row + padding)[column] for column in order] + row[len(header) :] for row in rows]
+    return rows
+
+
+def read_object(path: Path, allow_pickle: bool = False) -> Any:
+    """Reads JSON, a Python literal, a NumPy file or a pickle. Arrays, tuples and sets become lists."""
+    if uncompressed(path).suffix in ARRAY_SUFFIXES:
+        return _as_builtin(_read_arrays(path, allow_pickle))
+    text = read_text(path).strip()
+    try:
+        return json.loads(text, object_pairs_hook=_with_unique_keys)
+    except json.JSONDecodeError as error:
+        reason = str(error)
+    try:
+        return _as_builtin(ast.literal_eval(text))
+    except (ValueError, SyntaxError, TypeError):
+        raise Error(f"it is neither JSON nor a Python literal ({reason})") from None
+
+
+def _read_arrays(path: Path, allow_pickle: bool) -> Any:
+    content = read_bytes(path)
+    try:
+        loaded = np.load(io.BytesIO(content), allow_pickle=allow_pickle)
+        return dict(loaded) if isinstance(loaded, np.lib.npyio.NpzFile) else loaded
+    except Exception as error:  # a pickle may raise anything
+        if "allow_pickle" in str(error):
+            raise Ambiguous("it is pickled, so loading it can run any code", ["--allow-pickle"]) from None
+        raise Error(f"it cannot be loaded: {error}") from None
+
+
+def _with_unique_keys(pairs: list[tuple[str, Any]]) -> dict:
+    duplicates = repeated(key for key, _ in pairs)
+    if duplicates:
+        raise Error(f"it repeats the keys {examples(duplicates)}")
+    return dict(pairs)
+
+
+def _as_builtin(value: Any) -> Any:
+    if hasattr(value, "tolist"):
+        value = value.tolist()
+    if isinstance(value, dict):
+        return _with_unique_keys([(str(key), _as_builtin(item)) for key, item in value.items()])
+    if isinstance(value, set):
+        value = sorted(value)
+    if isinstance(value, (list, tuple, range)):
+        return [_as_builtin(item) for item in value]
+    return value
