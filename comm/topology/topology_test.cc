@@ -109,7 +109,7 @@ TEST(Graph, DiameterOfManyWorkers) {
 
 TEST(Topology, EveryNameHasOneSentence) {
   const auto list = list_topologies();
-  EXPECT_EQ(list.size(), 15u);
+  EXPECT_EQ(list.size(), 16u);
   for (const Named& each : list) EXPECT_FALSE(each.sentence.empty()) << each.name;
 }
 
