@@ -30,6 +30,8 @@ constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the res
 // Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher
 // or a failure detector.
 constexpr int64_t kLeastTcpBytes = 1000;
+// The timeout after SIGTERM. Slurm and Kubernetes send SIGKILL after 30 s.
+constexpr double kStoppingTimeoutSeconds = 15;
 
 std::mutex answer_mutex;
 std::vector<PendingMessage> last_answer;
@@ -41,14 +43,21 @@ sigset_t only(int number) {
   return set;
 }
 
-/// Waits up to `seconds` for SIGTERM and returns whether it arrived.
-bool wait_for_sigterm(double seconds) {
-  const sigset_t sigterm = only(SIGTERM);
+sigset_t termination_signals() {
+  sigset_t set = only(SIGTERM);
+  sigaddset(&set, SIGINT);
+  return set;
+}
+
+/// Waits up to `seconds` for SIGTERM or SIGINT. Returns its number, or 0. A program that ignores SIGTERM gets neither.
+int wait_for_signal(double seconds) {
+  const sigset_t signals = termination_signals();
   const auto whole = static_cast<time_t>(seconds);
   const timespec wait{whole, static_cast<long>((seconds - static_cast<double>(whole)) * 1e9)};
+  const int number = sigtimedwait(&signals, nullptr, &wait);
   struct sigaction action{};
-  return sigtimedwait(&sigterm, nullptr, &wait) == SIGTERM && sigaction(SIGTERM, nullptr, &action) == 0 &&
-         action.sa_handler != SIG_IGN;
+  sigaction(SIGTERM, nullptr, &action);
+  return number > 0 && action.sa_handler != SIG_IGN ? number : 0;
 }
 
 int64_t nanoseconds_on(clockid_t clock) {
@@ -140,7 +149,7 @@ Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) con
   return snapshot;
 }
 
-void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
+void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout) const {
   std::string text = fmt::format("{}: {}", program_invocation_short_name,
                                  rank < 0 ? "a rank during start-up" : fmt::format("rank {}", rank.load()));
   if (activity.step >= 0) text += fmt::format(", step {}", activity.step.load());
@@ -152,43 +161,62 @@ void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
   } else {
     text += "is computing, not waiting";
   }
-  if (seconds >= 1 || code == kTimeoutExitCode) text += fmt::format(", for {:.3g} s", seconds);
-  text += code == kTimeoutExitCode ? ": timed out\n" : "\n";
+  if (seconds >= 1 || is_timeout) text += fmt::format(", for {:.3g} s", seconds);
+  text += is_timeout ? ": timed out\n" : "\n";
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
   }  // nowhere to report a failure
+}
+
+void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
+  report(snapshot, seconds, code == kTimeoutExitCode);
   // Open MPI's launcher drops unread output when the last rank exits.
   std::this_thread::sleep_for(std::chrono::milliseconds(100));
   _exit(code);
+}
+
+/// Reports at once, because a launcher that has lost a rank sends SIGKILL a second later.
+void Watchdog::handle_signal(int number, const Snapshot& snapshot, double seconds) const {
+  if (is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
+  if (!activity.can_checkpoint) end(snapshot, seconds, 128 + number);
+  if (!activity.stop_requested.exchange(true)) report(snapshot, seconds, /*is_timeout=*/false);
 }
 
 void Watchdog::watch(clockid_t main_thread_clock) const {
   // Time is counted in polls, so that time spent suspended by a scheduler does not count.
   const double interval = patience_ > 0 ? std::min(1.0, patience_ / 4) : 1.0;
   Snapshot last;
-  double seconds = 0, since_received = 0, since_sent = 0;
+  double seconds = 0, since_received = 0, since_sent = 0, since_progress = 0, since_signal = 0;
   while (true) {
     const int64_t processor_time = nanoseconds_on(main_thread_clock);
     const uint64_t device_waits = device::HostWait::count;
-    const bool got_sigterm = wait_for_sigterm(interval);
+    const int signal_number = wait_for_signal(interval);
     if (is_over_) return;
-    Snapshot snapshot = sample(/*always_query=*/got_sigterm, last);  // new waits are queried only on SIGTERM
+    Snapshot snapshot = sample(/*always_query=*/signal_number != 0, last);  // new waits are queried only on a signal
     if (!snapshot.is_stuck_since(last))
       seconds = 0;
-    else if (!got_sigterm)
+    else if (signal_number == 0)
       seconds += interval;
     since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
-    if (got_sigterm && is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
-    if (got_sigterm) end(snapshot, seconds, 128 + SIGTERM);
+    if (signal_number != 0) handle_signal(signal_number, snapshot, seconds);
     since_sent += interval;
     const bool is_stuck_on_device = device_waits % 2 == 1 && device_waits == device::HostWait::count;
     // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
     const bool makes_progress =
         seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
-    if (patience_ > 0 && is_connected_ && makes_progress && since_sent >= patience_ / 4) {
+    const bool is_heartbeat_due = (patience_ > 0 && since_sent >= patience_ / 4) ||
+                                  (activity.stop_requested && since_sent >= kStoppingTimeoutSeconds / 4);
+    if (is_connected_ && makes_progress && is_heartbeat_due) {
       beacon_->send();
       since_sent = 0;
     }
     if (patience_ > 0 && std::min(seconds, since_received) >= patience_) end(snapshot, seconds, kTimeoutExitCode);
+    if (activity.stop_requested && activity.saves % 2 == 0) {
+      since_signal += interval;
+      since_progress = makes_progress || since_received == 0 ? 0 : since_progress + interval;
+      const bool is_overdue = since_signal >= (patience_ > 0 ? patience_ : kPatience);  // as in an infinite loop
+      if (is_overdue || since_progress >= kStoppingTimeoutSeconds)
+        end(snapshot, seconds > 0 ? seconds : since_signal, kTimeoutExitCode);
+    }
     last = std::move(snapshot);
   }
 }
@@ -200,6 +228,7 @@ void block_signal(int number) {
 
 Watchdog::Watchdog(double patience) : patience_(patience) {
   block_signal(SIGTERM);
+  block_signal(SIGINT);
   clockid_t clock{};
   pthread_getcpuclockid(pthread_self(), &clock);
   thread_ = std::thread([this, clock] { watch(clock); });
@@ -225,8 +254,8 @@ Watchdog::~Watchdog() {
   is_over_ = true;
   pthread_kill(thread_.native_handle(), SIGTERM);
   thread_.join();
-  const sigset_t sigterm = only(SIGTERM);
-  pthread_sigmask(SIG_UNBLOCK, &sigterm, nullptr);
+  const sigset_t signals = termination_signals();
+  pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
 }
 
 }  // namespace skewbench::exchange

@@ -4,10 +4,12 @@
 // It makes no MPI calls itself. Ranks that make progress notify all others (progress_beacon.h),
 // so a long computation is not a hang. After `patience` seconds without a byte or a notification,
 // the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
-// SIGTERM triggers the same report, so killing one rank of a hung run shows the state of all others:
+// SIGTERM and SIGINT trigger the same report, so killing one rank of a hung run shows the state of all others:
 //
 //   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
 //   train: rank 0, step 412: is computing, not waiting
+//
+// The rank then exits, unless it can write a checkpoint. For that it gets `patience` seconds, but less if it hangs.
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once
@@ -34,13 +36,16 @@ struct PendingMessage {
 constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)
 constexpr double kPatience = 600;      ///< seconds
 
-/// The main thread's current state. Only the main thread writes it, except for `report_requested`.
+/// The main thread's current state. Only the main thread writes it, except for the requests.
 /// Relaxed ordering suffices for a report.
 struct Activity {
   std::atomic<int64_t> step{-1};              ///< training step or benchmark round
   std::atomic<const char*> call{""};          ///< source text of the last MPI call
   std::atomic<uint64_t> calls{0}, waits{0};   ///< count entries and exits, so odd means inside
   std::atomic<bool> report_requested{false};  ///< the watchdog requests the pending messages
+  std::atomic<bool> can_checkpoint{false};    ///< the main thread polls `stop_requested`
+  std::atomic<bool> stop_requested{false};    ///< SIGTERM or SIGINT has arrived
+  std::atomic<uint64_t> saves{0};  ///< odd while a checkpoint or result is written, which may look like a hang
 
   void answer(std::vector<PendingMessage> missing);
 };
@@ -105,6 +110,8 @@ class Watchdog {
  private:
   struct Snapshot;
   Snapshot sample(bool always_query, const Snapshot& last) const;
+  void report(const Snapshot& snapshot, double seconds, bool is_timeout) const;
+  void handle_signal(int number, const Snapshot& snapshot, double seconds) const;
   [[noreturn]] void end(const Snapshot& snapshot, double seconds, int code) const;
   void watch(clockid_t main_thread_clock) const;
 

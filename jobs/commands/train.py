@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import threading
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -83,11 +84,12 @@ def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
 
 
 class Training:
-    """One run of the driver. From its creation on, SIGUSR1 asks for a checkpoint and a stop."""
+    """One run of the driver. From its creation on, a signal asks for a checkpoint and a stop."""
 
     def __init__(self) -> None:
         self.process: subprocess.Popen | None = None
         self.stop_requested = False
+        self._hides_rank_states = False
         self._errors: deque[str] = deque(maxlen=KEPT_LINES)
         launch.catch_signals()
         signal.signal(signal.SIGUSR1, self._request_stop)
@@ -103,7 +105,6 @@ class Training:
             errors="replace",
             start_new_session=True,
         )
-        is_interrupted = False
         try:
             signal.signal(signal.SIGTSTP, self._suspend)
             if self.stop_requested:
@@ -111,21 +112,31 @@ class Training:
             self._forward_errors()
             code = self.process.wait()
         except SystemExit as stop:
-            is_interrupted = stop.code == 128 + signal.SIGINT
+            self._stop(is_ctrl_c=stop.code == 128 + signal.SIGINT)
             raise
         finally:
             launch.catch_signals(signal.SIG_IGN)
             launch.end(self.process)
-            if is_interrupted:
-                print(f"\n{INTERRUPTED}", file=sys.stderr)
-            else:
-                self._forward_errors()  # ranks report where they stopped
         if code != 0 and not self.stop_requested:
             self._print_cause()
         if code >= 0:
             return code
         print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
         return 128 - code
+
+    def _stop(self, is_ctrl_c: bool) -> None:
+        """Lets the ranks save a checkpoint. They also report their state, which is the diagnosis of a hung run."""
+        assert self.process
+        launch.catch_signals(signal.SIG_IGN)
+        self.stop_requested = True
+        self._hides_rank_states = is_ctrl_c
+        forwarder = threading.Thread(target=self._forward_errors, daemon=True)
+        forwarder.start()
+        launch.stop_with_checkpoint(self.process)
+        launch.end(self.process)
+        forwarder.join(5)
+        if is_ctrl_c:
+            print(f"\n{INTERRUPTED}", file=sys.stderr)
 
     def _print_cause(self) -> None:
         cause = first_cause(self._errors)
@@ -150,6 +161,8 @@ class Training:
             from_driver = line.startswith("train: ")
             if from_driver or (self.stop_requested and line.startswith("-----")):
                 hide_launcher = True
+            if self._hides_rank_states and not first_cause([line]):
+                continue
             if from_driver or not hide_launcher:
                 print(error_text(line) if from_driver else line, end="", file=sys.stderr, flush=True)
 
@@ -178,7 +191,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
         skewbench train --workers 8 --topology ring --skew dirichlet:0.1
 
     Defaults are in brackets, and `skewbench list` shows the names to choose from. Without --out, the result goes to
-    results/runs/train/. SIGUSR1 saves a checkpoint and stops with exit code 42; the same command then resumes.
+    results/runs/train/. Ctrl-C, SIGTERM and SIGUSR1 save a checkpoint and stop the run; the same command then resumes.
     """
     options = [_with_found_example(word) for word in options]
     if QUERIES.intersection(map(str.lower, options)):

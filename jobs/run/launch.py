@@ -30,6 +30,9 @@ from skewbench.analysis import waiting
 from skewbench.jobs.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
+GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
+QUIET_WAIT = 5  # seconds after which a command says that it waits for checkpoints
+WAIT_NOTICE = f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them"
 
 # Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
 _LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
@@ -465,16 +468,27 @@ def option_value(options: Sequence[str], name: str) -> str:
     return values[-1] if values else ""
 
 
-def termination_target(leader: int) -> int:
-    """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`.
-
-    A terminated launcher of Open MPI 5 drops the ranks' output. If a rank exits first, it forwards that of the others.
-    """
+def local_ranks(leader: int) -> list[int]:
+    """Returns the ranks on this host under the launcher `leader`: those of Open MPI, and the driver's with any MPI."""
+    members = session_members(leader)
+    ranks = []
     for pid, entry in processes().items():
         with contextlib.suppress(OSError):
-            if entry.parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{pid}/environ").read_bytes():
-                return pid
-    return leader
+            if pid in members and entry.name == "train":
+                ranks.append(pid)
+            elif entry.parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{pid}/environ").read_bytes():
+                ranks.append(pid)
+    return ranks
+
+
+def terminate_ranks(process: subprocess.Popen) -> list[int]:
+    """Sends SIGTERM to local_ranks() and returns them. They report their state, and save a checkpoint unless they hang.
+
+    A terminated launcher would kill them too early, and that of Open MPI 5 would drop their output.
+    """
+    ranks = local_ranks(process.pid)
+    send_signal(signal.SIGTERM, ranks)
+    return ranks
 
 
 def _has_ended(process: subprocess.Popen, seconds: float) -> bool:
@@ -487,12 +501,29 @@ def _has_ended(process: subprocess.Popen, seconds: float) -> bool:
     return False
 
 
+def stop_with_checkpoint(process: subprocess.Popen) -> None:
+    """Terminates the ranks and waits for them, but not beyond GRACE or a Ctrl-C that follows the notice."""
+    ranks = terminate_ranks(process)
+    if not ranks or _has_ended(process, QUIET_WAIT):
+        return
+    send_signal(signal.SIGCONT, ranks)  # a suspended rank can neither save nor report
+    deadline = time.monotonic() + GRACE
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt):
+        with contextlib.suppress(OSError):  # the first Ctrl-C may have ended a `tee`
+            print(WAIT_NOTICE, file=sys.stderr)
+        while local_ranks(process.pid) and time.monotonic() < deadline:
+            _has_ended(process, 1)
+    signal.signal(signal.SIGINT, handler)
+    send_signal(signal.SIGKILL, local_ranks(process.pid))
+
+
 def end(process: subprocess.Popen, grace: float = 5.0) -> None:
     """Stops a process that leads a session, and its descendants: SIGTERM, then SIGKILL after `grace` seconds."""
-    if process.poll() is None:
-        send_signal(signal.SIGTERM, [termination_target(process.pid)])
-    else:
+    if process.poll() is not None:
         send_signal(signal.SIGTERM, session_members(process.pid))
+    elif not terminate_ranks(process):
+        process.terminate()
     if not _has_ended(process, grace):
         send_signal(signal.SIGKILL, session_members(process.pid))
         _has_ended(process, 5.0)

@@ -33,8 +33,6 @@ from skewbench.jobs.run.progress import Bars, duration, say
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE = 60  # seconds after which a log names a case that is still running
 SILENCE = 10  # seconds without a line after which a log gets the progress
-GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
-QUIET_WAIT = 5  # seconds after which the runner says that it waits for checkpoints
 
 
 @dataclass
@@ -230,7 +228,7 @@ class Runner:
             self._collect(self._jobs.popitem()[1])
 
     def _wait_for_checkpoints(self, jobs: list[RunningTask]) -> None:
-        """Waits until the jobs are over, but not beyond GRACE or a Ctrl-C that follows the notice.
+        """Waits until the jobs are over, but not beyond launch.GRACE or a Ctrl-C that follows the notice.
 
         An earlier Ctrl-C does not count, because a wrapper such as `timeout` may pass on the first one twice.
         """
@@ -238,13 +236,15 @@ class Runner:
         is_announced = False
         while not all(map(self._is_over, jobs)):
             waited = time.monotonic() - began
-            if waited > GRACE or (is_announced and self._has_seen_ctrl_c):
+            if waited > launch.GRACE or (is_announced and self._has_seen_ctrl_c):
                 break
-            if waited > QUIET_WAIT and not is_announced:
+            if waited > launch.QUIET_WAIT and not is_announced:
                 is_announced = True
                 self._has_seen_ctrl_c = False
                 # Not to stdout: the first Ctrl-C has also ended a `tee` that reads it.
-                say(f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them", sys.stderr)
+                say(launch.WAIT_NOTICE, sys.stderr)
+                for job in jobs:
+                    launch.terminate_ranks(job.attempt.process)  # this ends a hung run, with its diagnosis
             self._save_costs()
             time.sleep(0.2)
         for job in jobs:
@@ -294,7 +294,7 @@ class Runner:
         code = attempt.process.returncode
         if outcome.complete or outcome.state in ("RUNNING", "UNREADABLE"):  # possibly a concurrent runner's work
             attempt.close_log(f"exit {code} after {attempt.seconds:.1f} s")
-        elif self.is_stopped or code == case_state.CHECKPOINT:
+        elif self.is_stopped or (code == case_state.CHECKPOINT and not was_killed):
             attempt.close_log("interrupted")
             outcome = _without_run(task, "INTERRUPTED")
         else:

@@ -351,7 +351,10 @@ def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]
                     on_evaluation()
         except BaseException:
             process.terminate()
-            process.communicate()
+            try:
+                process.communicate()  # the run saves a checkpoint
+            finally:
+                process.kill()  # after a second interrupt
             raise
     return process.returncode, log
 

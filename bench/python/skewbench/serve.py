@@ -17,6 +17,7 @@ import os
 import platform
 import random
 import select
+import signal
 import sys
 import threading
 import traceback
@@ -275,11 +276,21 @@ def keep_freed_memory() -> None:
         libc.mallopt(M_MMAP_THRESHOLD, 32 << 20)
 
 
+def survive_sigterm() -> None:
+    """Lets the rank finish its step and save a checkpoint when a scheduler signals all processes of a job.
+
+    Child processes keep the default action, which multiprocessing needs to end them.
+    """
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+
+
 def main(kind: str, file: str, *more: str) -> None:
     """Answers requests until the rank closes the socket."""
     os.set_inheritable(SOCKET, False)
     faulthandler.enable(SOCKET, all_threads=False)
     threading.Thread(target=exit_with_rank, daemon=True).start()
+    survive_sigterm()
     keep_freed_memory()
     user_sources.RECORDER.start(kind, file)
     if isinstance(sys.stdout, io.TextIOWrapper):

@@ -204,7 +204,7 @@ class Training(TaskTest):
         again = {"case": self.attributes["case"], "task": str(TASK)}
         signal_both = (
             "import signal, time; [os.kill(p, signal.SIGUSR1) for p in (os.getpid(), os.getppid())]; "
-            "time.sleep(RANK * 3)"
+            "os.kill(os.getpid(), signal.SIGTERM); time.sleep(RANK * 3)"
         )
         code, output = self.finish(
             {**again, "patience": "2"}, 2, SKEWBENCH_EVENT=signal_both

@@ -10,8 +10,17 @@ namespace {
 
 constexpr double kUsualSecondsBetweenVotes = 1;
 constexpr double kMostSecondsBetweenVotes = 5;
+// A stop takes up to two votes, and a terminated mpirun leaves its ranks only one second.
+constexpr double kSecondsBetweenVotesOnOneHost = 0.25;
+
+/// Collective.
+double usual_seconds_between_votes(const exchange::Communicator& communicator) {
+  const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
+  return host.size() == communicator.size() ? kSecondsBetweenVotesOnOneHost : kUsualSecondsBetweenVotes;
+}
 
 bool is_requested() {
+  if (exchange::activity.stop_requested) return true;
   sigset_t pending;
   return sigpending(&pending) == 0 && sigismember(&pending, SIGUSR1) == 1;
 }
@@ -21,7 +30,8 @@ bool is_requested() {
 void listen_for_requests() { exchange::block_signal(SIGUSR1); }
 
 CheckpointPoll::CheckpointPoll(double seconds, const exchange::Communicator& communicator)
-    : seconds_(seconds), votes_(communicator), written_at_(MPI_Wtime()), voted_at_(written_at_) {}
+    : seconds_(seconds), usual_seconds_between_votes_(usual_seconds_between_votes(communicator)), votes_(communicator),
+      written_at_(MPI_Wtime()), voted_at_(written_at_) {}
 
 Demand CheckpointPoll::after_step() {
   if (has_demanded_) {
@@ -64,7 +74,7 @@ Demand CheckpointPoll::own_demand() const {
 
 /// A vote gets twice the time that the last one has needed, if that is more than usual.
 int64_t CheckpointPoll::steps_for_next_vote() const {
-  double wanted = std::clamp(2 * seconds_of_vote_, kUsualSecondsBetweenVotes, kMostSecondsBetweenVotes);
+  double wanted = std::clamp(2 * seconds_of_vote_, usual_seconds_between_votes_, kMostSecondsBetweenVotes);
   if (seconds_ > 0) wanted = std::min(wanted, seconds_);
   const double seconds_per_step = std::max(MPI_Wtime() - voted_at_, 1e-9) / static_cast<double>(steps_since_vote_);
   // The interval at most doubles, because the first steps may have been unusually short.

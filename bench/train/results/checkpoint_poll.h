@@ -1,7 +1,9 @@
-// Decides after which steps all ranks write a checkpoint: when one is due, or when any rank has received SIGUSR1.
+// Decides after which steps all ranks write a checkpoint: when one is due, or when any rank has received SIGUSR1,
+// SIGTERM or SIGINT. The watchdog receives the last two.
 //
 // The ranks vote in the background, and read each vote when they start the next. A vote gets one second, or up to five
 // if it needs them, and at least a step. So a request takes effect within ten seconds or two steps.
+// On a single host, votes are four times as frequent.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +12,7 @@
 
 namespace skewbench::train {
 
-constexpr int kStoppedOnRequest = 42;  ///< exit code after SIGUSR1: the run is unfinished and can be resumed
+constexpr int kStoppedOnRequest = 42;  ///< exit code after a signal: the run is unfinished and can be resumed
 
 /// Makes SIGUSR1 request a checkpoint and a clean exit. Call it before MPI starts.
 void listen_for_requests();
@@ -30,7 +32,7 @@ class CheckpointPoll {
   Demand own_demand() const;
   int64_t steps_for_next_vote() const;
 
-  const double seconds_;
+  const double seconds_, usual_seconds_between_votes_;
   exchange::BackgroundMaximum votes_;
   double written_at_, voted_at_;  // MPI_Wtime
   double seconds_of_vote_ = 0;    // how long the last one was seen to be under way

@@ -136,6 +136,7 @@ class TypedCaseRunner : public CaseRunner {
   }
 
   void passed() {
+    const exchange::ScopeCounter saving(exchange::activity.saves);
     if (run_.trainer.queue()) log_fallbacks(progress_, *run_.trainer.queue());
     const std::string warning = closing_warning();
     if (!warning.empty()) progress_.say("WARNING: " + warning);

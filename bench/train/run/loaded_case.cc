@@ -105,6 +105,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
     note = check_size_of_step(*this);
     if (communicator.rank() == 0) topology_texts = describe_topology(settings.topology);
   });
+  exchange::activity.can_checkpoint = !settings.trajectory;  // up to here, SIGTERM has no work to save
 }
 
 template <class T>

@@ -42,6 +42,7 @@ void Restarts::announce(Progress& progress) const {
 }
 
 void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& progress) {
+  const exchange::ScopeCounter saving(exchange::activity.saves);
   Past past = past_;
   past.costs.step = step;
   timers.gather_into(past.costs);

@@ -45,7 +45,7 @@ const OptionGroup kExecution = {
      {"timetable", "false",
       "Store what each step computes and sends, so that the run can be timed on other networks. Needs one rank."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
-      "Minutes between checkpoints. 0: only on SIGUSR1."},
+      "Minutes between checkpoints. 0: only on SIGTERM, SIGINT or SIGUSR1."},
      {"if-changed", "refuse",
       "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
 

@@ -101,10 +101,14 @@ class Termination(RunTest):
                 return
         self.fail(output)
 
-    def test_sigterm_to_one_rank_or_to_the_launcher(self):
-        reports = self.reports(self.end(lambda _, ranks: os.kill(ranks[1], signal.SIGTERM)))
-        self.assertEqual(set(reports), {1} if self.launcher.kind == launch.MPICH else {0, 1, 2})
-        reports = self.reports(
-            self.end(lambda launcher, _: os.kill(launch.termination_target(launcher), signal.SIGTERM))
-        )
-        self.assertEqual(set(reports), {0, 1, 2})
+    def test_sigterm_or_sigint_to_one_rank_saves_a_checkpoint(self):
+        for number in (signal.SIGTERM, signal.SIGINT):
+            output = self.end(lambda _, ranks, number=number: os.kill(ranks[1], number))
+            self.assertIn("stopped on request", output)
+
+    def test_sigterm_ends_a_hung_run_that_has_no_timeout(self):
+        def hang_and_terminate(launcher, ranks):
+            launch.send_signal(signal.SIGSTOP, [ranks[1], ranks[2]])
+            launch.send_signal(signal.SIGTERM, launch.local_ranks(launcher))
+
+        self.assertRegex(self.reports(self.end(hang_and_terminate, ("patience", "0")))[0], "wait.*: timed out")
