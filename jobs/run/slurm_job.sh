@@ -8,18 +8,59 @@
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
 failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; jobs/cases/case_state.py reads them
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of analysis/runs/liveness.py
-count=$(wc -l <"$cases") status=0 warned='' confine=''
+count=$(wc -l <"$cases") status=0 warned='' terminated='' launcher='' confine=''
 stopped=42  # exit code of a driver that has written a checkpoint on request
 
 mark() { echo "# $(date -u +%FT%TZ) $*" >>"$log"; }
 
-# SIGUSR1 comes `warning-seconds` before the time limit. The program then saves its state and exits with $stopped.
-forward_warning() { trap 'signalled=yes warned=yes; kill -USR1 $(jobs -p) 2>/dev/null' USR1; }
+# Replaces this shell by a launcher that has SIGTERM blocked. Slurm may signal all processes of a job,
+# and mpirun or its daemons would then kill the ranks before they have saved a checkpoint.
+exec_launcher() {
+  local blocked='env --block-signal=TERM,INT'
+  $blocked true 2>/dev/null || exec "$@"  # before coreutils 8.31
+  local daemon=$(dirname "$(command -v "$1")")/orted  # of Open MPI 4
+  if [[ -n $job && -x $daemon && $daemon != *' '* ]]; then
+    export OMPI_MCA_orte_launch_agent=${OMPI_MCA_orte_launch_agent:-$blocked $daemon}
+  fi
+  exec $blocked "$@"
+}
+
+# SIGUSR1 comes `warning-seconds` before the time limit, and SIGTERM with pre-emption or scancel.
+# The program then saves its state and exits with $stopped.
+forward_signals() {
+  trap 'signalled=yes warned=yes; kill -USR1 $(jobs -p) 2>/dev/null' USR1
+  trap 'signalled=yes warned=yes terminated=yes; terminate_children 2>/dev/null' TERM INT
+}
+
+# Ranks get SIGTERM if they are in reach, because it also ends a hung run.
+terminate_children() {
+  if [ -n "$launcher" ]; then
+    pkill -TERM -P $launcher -x train || kill -USR1 $launcher
+  else
+    kill -TERM $(jobs -p)
+  fi
+}
+
+# Prints "ending" if Slurm has cancelled or requeued this job, and "preempted" during the grace time before that.
+job_state() {
+  [ -n "$job" ] || return
+  case $(scontrol show job "$job") in
+    *JobState=RUNNING*PreemptTime=[!N]*) echo preempted ;;
+    *JobState=RUNNING*) ;;
+    *JobState=*) echo ending ;;
+  esac
+}
+
+# Requeues a job that was pre-empted or is near its time limit. `scontrol requeue` would also revive a cancelled one.
+requeue_unless_cancelled() {
+  local state=$(job_state)
+  if [ "$state" = preempted ] || [ -z "$state$terminated" ]; then scontrol requeue "$job"; fi
+}
 
 # Waits for the given processes, and ends them if this shell is killed. Sets `code` to the last exit code.
 # Sets `status` to $stopped if any process has saved its state, else to the last failure.
 supervise() {
-  exec 9> >(trap "" USR1; read -r _ || kill "$@" 2>/dev/null)
+  exec 9> >(trap "" USR1 TERM INT; read -r _ || kill -HUP "$@" 2>/dev/null)
   for child; do
     until signalled=; wait $child; code=$?; [ -z "$signalled" ]; do :; done  # a signal ends `wait`, but not the child
     [ $code = 0 ] || [ $status = $stopped ] || status=$code
@@ -50,14 +91,19 @@ run_case() {
   log=${result%.h5}.log
   [ -e "$result" ] && return
   earlier=$(stat -c %s "$log" 2>/dev/null)
-  { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; require_modules; exec "$@"; } >>"$log" 2>&1 &
+  [ -z "$warned" ] || { status=$stopped; return; }
+  { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; require_modules; exec_launcher "$@"; } >>"$log" 2>&1 &
   launcher=$!
   (watch_launcher $launcher ${earlier:-0} &>/dev/null &)
   supervise $launcher
-  [ "$code$warned" = 0yes ] && [ ! -e "$result" ] && code=$stopped status=$stopped  # mpirun of MPICH 4.0 may lose the code after a signal
-  if [ -n "$job" ] && [ $code != $stopped ] && [ ! -e "$result" ]; then
-    [[ $(scontrol show job "$job") == *JobState=COMPLETING* ]] && return  # the job was cancelled or preempted: the case did not fail
-    [ $per_job = 1 ] || echo $line >>"$failed"
+  if [ ! -e "$result" ]; then
+    state=$(job_state)
+    [ "$state" = ending ] && return  # the case did not fail, and Slurm's output has the reason
+    # mpirun of MPICH 4.0 may lose the code after a signal. During start-up, the signal is fatal.
+    if [ -n "$state$terminated" ] || { [ -n "$warned" ] && ((code == 0 || code == 128 + $(kill -l USR1))); }; then
+      code=$stopped status=$stopped
+    fi
+    if [ -n "$job" ] && [ $code != $stopped ] && [ $per_job != 1 ]; then echo $line >>"$failed"; fi
   fi
   mark "exit $code"
 }
@@ -87,7 +133,7 @@ run_side_by_side() {
   for ((slot = 0, line = (SLURM_ARRAY_TASK_ID - 1) * per_job + 1; slot < per_job && line <= count; slot++, line++)); do
     grep -qsx $line "$failed" && continue  # it may have been submitted again
     (
-      forward_warning
+      forward_signals
       mkdir "$scratch/$slot"  # Open MPI's launchers race for a shared session folder
       export {OMPI_MCA_orte,PRTE_MCA_prte}_tmpdir_base="$scratch/$slot"
       ((width)) && confine="taskset -c $(commas "${cores[@]:slot * width:width}")"
@@ -102,7 +148,7 @@ run_side_by_side() {
   [ $status = 0 ] && [ -e "$failed" ] && status=1
 }
 
-forward_warning
+forward_signals
 if [ -n "$job" ] && [ $per_job != 1 ]; then
   run_side_by_side
 else
@@ -112,5 +158,5 @@ else
     [ -z "$warned" ] || break
   done
 fi
-if [ $status = $stopped ] && [ -n "$job" ]; then scontrol requeue "$job"; fi
+if [ $status = $stopped ] && [ -n "$job" ]; then requeue_unless_cancelled; fi
 exit $status

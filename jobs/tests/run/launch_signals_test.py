@@ -1,4 +1,4 @@
-"""Tests signals to the commands that start ranks: SIGUSR1 saves a checkpoint, nohup works, and no rank is left."""
+"""Tests signals to the commands that start ranks: they save a checkpoint, nohup works, and no rank is left."""
 
 import contextlib
 import os
@@ -71,7 +71,7 @@ class Commands:
         process.send_signal(number)
         assert process.wait(SECONDS) == (code or -number)
         wait_for(lambda: not self.states())
-        if code == 42:
+        if number != signal.SIGKILL:
             assert any(self.folder.rglob("*checkpoint*")), list(self.folder.iterdir())
 
 
@@ -96,8 +96,14 @@ def test_sigusr1_waits_for_ranks_that_have_not_started(commands):
     commands.assert_ends(process, signal.SIGUSR1, 42)
 
 
-def test_sigterm_ends_the_ranks(commands):
+def test_sigterm_saves_a_checkpoint(commands):
     commands.assert_ends(commands.start(*TRAIN), signal.SIGTERM, 128 + signal.SIGTERM)
+
+
+def test_sigterm_to_a_job_script_and_its_launcher_saves_a_checkpoint(commands):
+    script = commands.start("setsid", "bash", commands.job_script(commands.sweep()))
+    os.killpg(script.pid, signal.SIGTERM)
+    commands.assert_ends(script, signal.SIGTERM, 42)
 
 
 def test_ctrl_c_says_what_happens_next(commands, capfd):

@@ -45,6 +45,7 @@ binding = "none"
 time = "00:01:00"
 warning-seconds = 10
 """
+PREEMPTION = "PreemptType=preempt/partition_prio\nPreemptMode=REQUEUE\nPartitionName=urgent Nodes=ALL PriorityTier=9\n"
 
 
 @pytest.fixture
@@ -138,6 +139,25 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
     assert first.starts()[1] != drained
     assert len(bits(folder / "local")) == 5
     assert bits(folder / "submitted") == bits(folder / "local")
+
+
+@pytest.mark.parametrize("grace_seconds", [0, 600])
+def test_a_preempted_job_on_two_nodes_saves_a_checkpoint_and_is_requeued(folder, grace_seconds):
+    write_file(folder / "sweep.toml", SWEEP.replace("400", "1000000").replace(", 2, 3, 4, 5", ""))
+    write_file(folder / "cluster.toml", 'time = "30:00"\nnodes = 2\nbinding = "none"\npartition = "spare"\n')
+
+    def log():
+        return "".join(path.read_text() for path in folder.glob("submitted/results/runs/small/*.log"))
+
+    cluster = LocalSlurm(folder, nodes=2)
+    with open(folder / "slurm.conf", "a") as settings:
+        settings.write(f"{PREEMPTION}PartitionName=spare Nodes=ALL GraceTime={grace_seconds}\n")
+    with cluster:
+        skewbench(cluster, "sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
+        cluster.wait("the case under way", lambda: " 40.00 " in log())
+        cluster.ask("sbatch", "--partition=urgent", "--exclusive", "--output=/dev/null", "--wrap=sleep 1000")
+        cluster.wait("the requeued job", lambda: "PENDING" in cluster.ask("squeue", "--partition=spare", "--format=%T"))
+    assert "stopped on request" in log()
 
 
 def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(folder):

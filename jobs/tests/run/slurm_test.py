@@ -10,7 +10,7 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.analysis.tests.example_results import write_example
-from skewbench.analysis.tests.fixture import TIMEOUT, write_file
+from skewbench.analysis.tests.fixture import TIMEOUT, wait_for, write_file
 from skewbench.jobs.run import slurm
 from skewbench.jobs.tests.run.fake_driver import Workplace
 
@@ -301,6 +301,31 @@ def test_a_stopped_case_is_not_over_where_the_launcher_forgets_its_exit_code(wor
         script.send_signal(signal.SIGUSR1)
     assert script.returncode == 42
     assert (work.bin / "stopped").exists()
+
+
+@pytest.mark.parametrize("cases", [1, 2])
+@pytest.mark.parametrize(
+    ("number", "state", "is_requeued"),
+    [
+        (signal.SIGUSR1, "RUNNING PreemptTime=None", True),
+        (signal.SIGTERM, "RUNNING PreemptTime=2025-01-01T00:00:00", True),
+        (signal.SIGTERM, "RUNNING PreemptTime=None", False),
+        (signal.SIGTERM, "COMPLETING", False),
+        (signal.SIGUSR1, "COMPLETING PreemptTime=2025-01-01T00:00:00", False),
+    ],
+)
+def test_a_signalled_job_saves_and_is_requeued_unless_it_was_cancelled(work, cases, number, state, is_requeued):
+    write_file(work.bin / "scontrol", f'#!/bin/sh\necho "$@" >>"$0.seen"; echo JobState={state}\n', executable=True)
+    hangs = write_file(work.bin / "hangs", "")
+    work.write(f'ranks = 1\n[[grid]]\nskew = "hang"\nseed = {list(range(cases))}\n')
+    submit(work, "ranks-per-node = 2")
+    job = {"SLURM_ARRAY_JOB_ID": "7", "SLURM_ARRAY_TASK_ID": "1"}
+    with subprocess.Popen(["bash", work.results / "slurm/1.sh"], env=work.environment | job) as script:
+        wait_for(lambda: len(hangs.read_text().split()) == cases)
+        script.send_signal(number)
+    assert (work.bin / "stopped").read_text() == "saved\n" * cases
+    assert ("requeue 7_1" in (work.bin / "scontrol.seen").read_text()) == is_requeued
+    assert not any(work.results.glob("slurm/*.failed"))
 
 
 def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
