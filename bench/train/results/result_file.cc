@@ -103,6 +103,15 @@ void ResultFile::require_lock() const {
           "{} was deleted or replaced during the run", paths_.running);
 }
 
+void ResultFile::expire_lock() {
+  heartbeat_ = {};
+  struct stat file{};
+  if (fstat(fileno(text_.get()), &file) != 0) return;
+  file.st_mtim.tv_sec -= static_cast<time_t>(2 * kSilenceSeconds);
+  const timespec times[] = {file.st_atim, file.st_mtim};
+  futimens(fileno(text_.get()), times);  // if this fails, the lock expires later
+}
+
 void ResultFile::append(const EvaluationRow& row) {
   require_lock();
   require_shape(row, run_);

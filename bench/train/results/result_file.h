@@ -88,6 +88,9 @@ class ResultFile {
   void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges,
               const std::string& warning = "");
 
+  /// Lets a run on another host or in another container resume at once. Write nothing afterwards.
+  void expire_lock();
+
  private:
   void require_lock() const;
 

@@ -93,6 +93,22 @@ void require_startable(const ResultPaths& paths) {
           paths.complete);
 }
 
+void wait_for_lock_of_job(const ResultPaths& paths) {
+  std::ifstream file(paths.running);
+  Attributes owner = result_formats::read_header(file);
+  const FileWriter process{owner["pid_space"], std::atoll(owner["pid"].c_str())};
+  const std::string job = owner["job"];
+  if (job.empty() || is_earlier_attempt(job) || process.is_visible() || !is_alive(process, paths.running)) return;
+  std::error_code ignored;  // the owner may finish, and remove the file
+  const auto heartbeat = std::filesystem::last_write_time(paths.running, ignored);
+  fmt::print("waiting up to {:.0f} s for the lock of job {} to expire\n", kSilenceSeconds, job);
+  std::fflush(stdout);
+  for (int seconds = 0; seconds < 2 * kSilenceSeconds && is_alive(process, paths.running); ++seconds) {
+    sleep(1);
+    if (std::filesystem::last_write_time(paths.running, ignored) != heartbeat) return;
+  }
+}
+
 void move_interrupted_aside(const ResultPaths& paths) {
   for (int n = 1;; ++n) {
     const std::string aside = (paths.folder / fmt::format("{}.interrupted-{}.txt", paths.name, n)).string();

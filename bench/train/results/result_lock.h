@@ -20,6 +20,10 @@ struct ResultPaths {
 /// process. Has no side effects, so it can be called before the expensive set-up.
 void require_startable(const ResultPaths& paths);
 
+/// If a Slurm job on another host holds the lock, waits until the lock expires or is renewed.
+/// That job may have been killed just before the case was submitted again.
+void wait_for_lock_of_job(const ResultPaths& paths);
+
 /// Renames the text file of a dead process, if any, to FOLDER/NAME.interrupted-N.txt with the first free N >= 1.
 void move_interrupted_aside(const ResultPaths& paths);
 

@@ -123,7 +123,9 @@ class TypedCaseRunner : public CaseRunner {
       return;
     }
     restarts_.save(step_, is_end, timers_, progress_);
-    if (is_end) verdict_ = "STOPPED";
+    if (!is_end) return;
+    if (result_.file()) result_.file()->expire_lock();
+    verdict_ = "STOPPED";
   }
 
   /// Collective. May be empty.

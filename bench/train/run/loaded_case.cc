@@ -40,7 +40,9 @@ CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
                            const exchange::Communicator& communicator) {
   exchange::agree(communicator, [&] {
     exchange::Placement(settings.workers, communicator.size(), communicator.rank());
-    if (communicator.rank() == 0) require_startable(ResultPaths(out));
+    if (communicator.rank() != 0) return;
+    wait_for_lock_of_job(ResultPaths(out));
+    require_startable(ResultPaths(out));
   });
   const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
   CaseData data;
