@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shlex
@@ -64,6 +65,20 @@ def free_folder(run_name: str) -> Path:
         number += 1
         folder = DEFAULT_FOLDER.with_name(f"{DEFAULT_FOLDER.name}-{number}")
     return folder
+
+
+def note_other_lengths(case: str, folder: Path) -> None:
+    """Says how to extend the runs in `folder` that have a checkpoint, and differ from `case` only in --epochs."""
+    length = re.compile(r"/epochs=[^/]*")
+    stems = {path.name.rpartition(".step-")[0] for path in folder.glob("*.step-*.checkpoint")}
+    for stem in sorted(stems):
+        with contextlib.suppress(OSError):
+            text = (folder / f"{stem}.running.txt").read_text(errors="replace")
+            other = re.search(r"^case\t(.*)", text, re.MULTILINE)
+            is_own = stem.endswith(file_names.run_id(case))
+            if other and not is_own and length.sub("", other[1]) == length.sub("", case):
+                out = shlex.quote(os.path.relpath(folder / f"{stem}.h5"))
+                click.echo(f"NOTE: to extend the unfinished run with these options instead, pass --out {out}")
 
 
 def workers_of(case: str) -> int:
@@ -219,4 +234,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         if folder != DEFAULT_FOLDER:
             progress.say(f"Chosen: --out {os.path.relpath(folder)}/, because this case has run before.")
+    out = launch.option_value(options, "--out")
+    if out.endswith("/") and not launch.option_value(options, "--variant"):
+        note_other_lengths(case, Path(out))
     sys.exit(training.run(planned))

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <numeric>
 
 #include "bench/train/results/checkpoint_file.h"
@@ -167,8 +168,11 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
 
   Provenance provenance;
   transfer_provenance(stream, provenance);
-  REQUIRE(provenance.case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path,
-          provenance.case_string, identity_.case_string);
+  Past past;
+  if (provenance.format == kFormat) transfer_past(stream, past);
+  const bool is_same_case = provenance.case_string == identity_.case_string;
+  REQUIRE(is_same_case || (identity_.continues && identity_.continues(provenance.case_string, past.costs.step)),
+          "{} belongs to case {}, not {}; move it away", path, provenance.case_string, identity_.case_string);
   const std::string changed = what_changed(provenance.program, provenance.data);
   REQUIRE(changed.empty() || rules_.if_changed != IfChanged::refuse,
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to "
@@ -178,15 +182,17 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
   REQUIRE(provenance.format == kFormat,
           "{} has another format than this program writes; pass --if-changed restart to discard it", path);
 
-  Past past;
   std::vector<WorkerRecord> records;
-  transfer_past(stream, past);
   stream.transfer(records);
   const RecordReader reader(path, std::move(records), state, communicator_);
   if (is_damaged(path, reader.damage())) return std::nullopt;
   transfer_global_state(stream, state);
   reader.load();
 
+  if (!is_same_case) {
+    std::erase_if(past.rows, [&](const EvaluationRow& row) { return row.step > past.costs.step; });
+    past.history += ", then --epochs changed";
+  }
   if (changed.empty())
     add_later_rows(past.rows);
   else
@@ -196,11 +202,15 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
   return past;
 }
 
-/// Collective. Reuses the rows that this program wrote after the checkpoint.
+/// Collective. Reuses the rows that this program wrote for this case after the checkpoint.
 void Checkpoints::add_later_rows(std::vector<EvaluationRow>& rows) const {
   if (communicator_.rank() == 0) {
-    const auto later = result_formats::read_rows(ResultPaths(out_).running, identity_.program);
-    if (later && later->size() > rows.size()) rows = *later;
+    const std::string running = ResultPaths(out_).running;
+    std::ifstream file(running);
+    const bool is_same_case =
+        result_formats::read_header(file)["case"] == result_formats::escape_newlines(identity_.case_string);
+    const auto later = result_formats::read_rows(running, identity_.program);
+    if (is_same_case && later && later->size() > rows.size()) rows = *later;
   }
   broadcast_values([&](CheckpointStream& stream) { transfer_rows(stream, rows); }, communicator_);
 }

@@ -38,13 +38,15 @@ class Checkpoints {
     std::function<std::string()> data;  ///< returns a hash; called once, on rank 0, at the first read or write
     /// Collective. Returns gather_user_sources() for the text of an earlier attempt.
     std::function<std::string(const std::string& earlier)> sources = [](const std::string&) { return std::string(); };
+    /// Returns whether the first `steps` steps of another case are also those of this one. May throw to say why not.
+    std::function<bool(const std::string& other_case, int64_t steps)> continues = nullptr;
   };
   Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
               const exchange::Communicator& communicator);
 
   /// Collective. Loads the latest intact checkpoint into `state`.
   /// Returns its progress, including rows written after it, or step 0 if there is none.
-  /// Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.
+  /// Throws on all ranks if this case cannot continue it, or if the rules reject a changed program or changed data.
   /// It also throws if there are checkpoints, but none can be read, unless the rule is to restart.
   Past read(const StateTable& state);
 

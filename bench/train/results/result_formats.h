@@ -73,6 +73,9 @@ Attributes read_header(std::istream& file);
 /// Returns the complete rows of a text file, or nullopt if it is missing, is damaged or has another build hash.
 std::optional<std::vector<EvaluationRow>> read_rows(const std::string& path, const std::string& build);
 
+/// Returns an attribute's value as the text file stores it.
+std::string escape_newlines(const std::string& text);
+
 /// Creates or overwrites `path` with an empty HDF5 file.
 void create_hdf5(const std::string& path);
 

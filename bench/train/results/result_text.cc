@@ -12,12 +12,6 @@
 namespace skewbench::train::result_formats {
 namespace {
 
-std::string escape_newlines(const std::string& text) {
-  std::string escaped;
-  for (const char c : text) escaped += c == '\n' ? "\\n" : c == '\\' ? "\\\\" : std::string(1, c);
-  return escaped;
-}
-
 /// Returns false at the end of the file, and for a last line that a kill or a full disk has cut short.
 bool read_whole_line(std::istream& file, std::string& line) { return std::getline(file, line) && !file.eof(); }
 
@@ -50,6 +44,12 @@ bool parse_row(const std::string& line, EvaluationRow& row) {
 }
 
 }  // namespace
+
+std::string escape_newlines(const std::string& text) {
+  std::string escaped;
+  for (const char c : text) escaped += c == '\n' ? "\\n" : c == '\\' ? "\\\\" : std::string(1, c);
+  return escaped;
+}
 
 std::string format_header(const Attributes& attributes, const RunDescription& run) {
   std::string text;

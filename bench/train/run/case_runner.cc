@@ -11,16 +11,32 @@
 #include "bench/train/run/restarts.h"
 #include "bench/train/run/result_writer.h"
 #include "bench/train/run/run_log.h"
+#include "bench/train/settings/case_string.h"
 
 namespace skewbench::train {
 namespace {
+
+/// Returns whether another case differs only in --epochs. Throws if that has affected its first `done` steps.
+template <class T>
+bool continues_case(const LoadedCase<T>& run, const std::string& other_case, int64_t done) {
+  Options other = from_case_string(other_case);
+  const std::string other_epochs = other.text("epochs"), epochs = run.settings.options.text("epochs");
+  other.set("epochs", epochs);
+  if (other != from_case_string(run.settings.case_string)) return false;
+  const std::string reason = run.trainer.why_not_continuable(parse_duration(other_epochs, "--epochs"), done);
+  REQUIRE(reason.empty(),
+          "{} cannot resume after step {} with --epochs {}: {}; keep --epochs {}, or give another --out", run.out, done,
+          epochs, reason, other_epochs);
+  return true;
+}
 
 template <class T>
 Checkpoints::Identity identity_of(const LoadedCase<T>& run) {
   return {.case_string = run.settings.case_string,
           .program = run.build,
           .data = [&run] { return data_digits(run.data); },
-          .sources = [&run](const std::string& earlier) { return run.user_sources(earlier); }};
+          .sources = [&run](const std::string& earlier) { return run.user_sources(earlier); },
+          .continues = [&run](const std::string& other, int64_t done) { return continues_case(run, other, done); }};
 }
 
 /// Implements CaseRunner for the task's scalar type. It decides what is due, and its members do the work.

@@ -207,13 +207,39 @@ void Trainer<T>::set_clocks_of_returning_workers() {
 }
 
 template <class T>
-std::vector<int64_t> Trainer<T>::evaluation_steps() const {
-  const int64_t steps = planned_steps();
+std::vector<int64_t> Trainer<T>::evaluation_steps(int64_t steps) const {
   const Duration& every = settings_.eval_every;
   if (settings_.eval_seconds) return {steps};
   if (settings_.eval_growth) return growing_evaluation_steps(*settings_.eval_growth, steps);
   if (every.is_steps || !ctx_->samples().is_uneven()) return train::evaluation_steps(steps_in(every), steps);
   return train::evaluation_steps(ctx_->samples(), every.count, steps);
+}
+
+template <class T>
+std::string Trainer<T>::why_not_continuable(const Duration& other_length, int64_t done) const {
+  const int64_t steps = planned_steps(), other_steps = whole_steps_in(other_length);
+  if (done >= steps) return fmt::format("this run has only {} steps", steps);
+  const auto depends = [&](const char* option, const char* what) {
+    return fmt::format("with --{} {}, {} on the length", option, settings_.options.text(option), what);
+  };
+  if (settings_.norm == "batch_renorm") return depends("norm", "the clipping limits depend");
+
+  const SampleCount& samples = ctx_->samples();
+  const LearningRate& schedule = settings_.learning_rate;
+  for (int64_t step = 0; step < done; ++step) {
+    const double epoch = samples.epoch_after(step);
+    if (schedule.at(epoch, step, samples, steps) != schedule.at(epoch, step, samples, other_steps))
+      return depends("lr-schedule", "the learning rates so far depend");
+  }
+
+  const std::vector<int64_t> own = evaluation_steps(steps), other = evaluation_steps(other_steps);
+  for (std::size_t i = 0; std::min(own.at(i), other.at(i)) <= done; ++i) {
+    if (own[i] != other[i]) return depends("eval-every", "the evaluation steps so far depend");
+    const auto full = static_cast<std::size_t>(settings_.eval_full);
+    if ((own.size() - i <= full) != (other.size() - i <= full))
+      return depends("eval-full", "the test samples of the evaluations so far depend");
+  }
+  return "";
 }
 
 template <class T>

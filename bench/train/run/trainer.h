@@ -39,12 +39,15 @@ class Trainer {
     return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count);
   }
   /// Those of --epochs, and at least one.
-  int64_t planned_steps() const { return std::max<int64_t>(1, std::llround(steps_in(settings_.epochs))); }
+  int64_t planned_steps() const { return whole_steps_in(settings_.epochs); }
   bool is_shorter_than_a_step() const { return std::llround(steps_in(settings_.epochs)) < 1; }
 
   /// Returns the steps after which the models are evaluated, ascending.
   /// With an interval in virtual seconds, only the last is known.
-  std::vector<int64_t> evaluation_steps() const;
+  std::vector<int64_t> evaluation_steps() const { return evaluation_steps(planned_steps()); }
+
+  /// Returns why this run cannot continue one of another length after `done` steps, or "" if it can.
+  std::string why_not_continuable(const Duration& other_length, int64_t done) const;
 
   /// Collective. Returns what the result of a run that has ended after `steps` should warn of.
   /// Some entries may be empty.
@@ -62,6 +65,8 @@ class Trainer {
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host
 
  private:
+  int64_t whole_steps_in(const Duration& length) const { return std::max<int64_t>(1, std::llround(steps_in(length))); }
+  std::vector<int64_t> evaluation_steps(int64_t steps) const;
   void exchange_setup_messages(const partitions::Dataset& dataset);
   int64_t samples_of_present_workers(int64_t step) const;
   void record_samples();
