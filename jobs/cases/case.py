@@ -73,8 +73,8 @@ class Case:
 
     def program(self, folder: Path) -> list[str]:
         """Returns the command of one rank, which writes its result to `folder`. Paths are relative to WORK."""
-        options = self.options | {"variant": self.variant or False, "out": paths.relative(folder / f"{self.stem}.h5")}
-        options |= self._pinned_files()
+        options = self.options | self._pinned_files() | self._pinned_dataset()
+        options |= {"variant": self.variant or False, "out": paths.relative(folder / f"{self.stem}.h5")}
         command = [paths.relative(self.train)]
         for word in driver.arguments(options):
             command.append(os.fsdecode(word.encode(errors="surrogateescape")))  # the same bytes in every locale
@@ -92,3 +92,12 @@ class Case:
             if file and name in self.options:
                 pinned[name] = self.options[name].removesuffix(file["checksum"]) + file["checksum"]
         return pinned
+
+    def _pinned_dataset(self) -> dict[str, str]:
+        """Does the same for a named dataset. Without a checksum in the case, it means the published files."""
+        dataset = self.config.get("dataset", "")
+        if "file:" in dataset or "case" in self.options:
+            return {}
+        if dataset.removeprefix("collaboration:") in inputs.PUBLISHED_DATASETS:
+            return {"dataset": f"{dataset}@published"}
+        return {"dataset": dataset} if "@" in dataset else {}

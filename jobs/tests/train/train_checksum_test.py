@@ -14,7 +14,8 @@ import pytest
 from skewbench import paths, user_sources
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import capture, write_file
-from skewbench.jobs.cases import driver, expansion
+from skewbench.jobs.cases import driver, expansion, inputs
+from skewbench.jobs.cases.case import Case
 from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, contents, idx, small
 from skewbench.partitions.tools import fetch
 
@@ -179,3 +180,22 @@ class OtherFiles(TrainTest):
         self.program = write_file(self.folder / "train", script)
         self.program.chmod(0o755)
         self.assert_refused("rank 1 on .* has different files", *small(dataset="fashion_mnist"), ranks=2)
+
+
+@pytest.mark.parametrize("is_published", [False, True])
+def test_a_waiting_case_rejects_other_files_of_a_named_dataset(tmp_path, is_published):
+    if not is_published:  # missing files count as the published ones
+        write_idx(tmp_path)
+    options = {"data": tmp_path, "workers": 2}
+    (resolved,) = driver.resolve([options])
+    command = Case(resolved.case, options, resolved.config).program(tmp_path)
+    assert command[-2] == "--out", "a job script expects the result last"
+    assert capture([*command, "--show-case"], cwd=paths.WORK) == (0, f"{resolved.case}\n")
+    write_idx(tmp_path, shift=1)
+    code, output = capture(command, cwd=paths.WORK)
+    assert code == 1
+    assert f"the files in {tmp_path} are fashion_mnist@" in output
+
+
+def test_every_published_dataset_is_pinned():
+    assert set(inputs.PUBLISHED_DATASETS) == set(fetch.DATASETS)
