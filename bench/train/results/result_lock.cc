@@ -114,6 +114,7 @@ void move_interrupted_aside(const ResultPaths& paths) {
     const std::string aside = (paths.folder / fmt::format("{}.interrupted-{}.txt", paths.name, n)).string();
     if (std::filesystem::exists(aside)) continue;
     if (!std::filesystem::exists(paths.running)) return;
+    require_dead_owner(paths.running);  // a live owner would fail if its file were gone for a moment
     rename_without_overwriting(paths.running, aside);
     try {
       require_dead_owner(aside);  // another run may have taken the lock since the first check
