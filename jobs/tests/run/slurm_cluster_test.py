@@ -4,20 +4,18 @@ import contextlib
 import os
 import re
 import signal
-import sys
 from pathlib import Path
 
 import pytest
 
 from skewbench.analysis.comm import comm_results
-from skewbench.analysis.tests.fixture import capture, write_file
-from skewbench.jobs.dev import slurm_on_host
+from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.dev.slurm_on_host import LocalSlurm
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.run.fake_driver import Workplace, stem
+from skewbench.jobs.tests.run.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from skewbench.jobs.tests.train.helpers import BITS, contents
 
-WHY_NOT = slurm_on_host.missing()
 pytestmark = pytest.mark.skipif(bool(WHY_NOT), reason=WHY_NOT)
 
 SWEEP = """\
@@ -45,26 +43,12 @@ binding = "none"
 time = "00:01:00"
 warning-seconds = 10
 """
-PREEMPTION = "PreemptType=preempt/partition_prio\nPreemptMode=REQUEUE\nPartitionName=urgent Nodes=ALL PriorityTier=9\n"
 
 
 @pytest.fixture
 def folder(tmp_path_factory):
     """A short path, as the daemons' sockets need."""
     return tmp_path_factory.mktemp("slurm")
-
-
-def skewbench(cluster, *arguments, work="submitted"):
-    """Runs the command with its results in a subfolder of the cluster's, and returns its output."""
-    (cluster.folder / work).mkdir(exist_ok=True)
-    environment = cluster.environment | {"SKEWBENCH_WORK": str(cluster.folder / work)}
-    code, output = capture([sys.executable, "-m", "skewbench", *arguments], env=environment, cwd=cluster.folder)
-    assert code == 0, output
-    return output
-
-
-def queue(cluster):
-    return cluster.ask("squeue", "--array", "--noheader", "--format=%F_%K").split()
 
 
 def bits(results):

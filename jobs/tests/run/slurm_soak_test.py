@@ -13,7 +13,7 @@ import pytest
 from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.dev.slurm_on_host import LocalSlurm
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.run.slurm_cluster_test import PREEMPTION, WHY_NOT, queue, skewbench
+from skewbench.jobs.tests.run.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from skewbench.jobs.tests.train.helpers import BITS, contents
 
 pytestmark = [pytest.mark.full, pytest.mark.skipif(bool(WHY_NOT), reason=WHY_NOT)]
