@@ -43,7 +43,9 @@ CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
                            const exchange::Communicator& communicator) {
   exchange::agree(communicator, [&] {
     exchange::Placement(settings.workers, communicator.size(), communicator.rank());
-    if (communicator.rank() == 0) require_startable(ResultPaths(out));
+    if (communicator.rank() != 0) return;
+    wait_for_lock_of_job(ResultPaths(out));
+    require_startable(ResultPaths(out));
   });
   const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
   CaseData data;
@@ -108,6 +110,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
     note = check_size_of_step(*this);
     if (communicator.rank() == 0) topology_texts = describe_topology(settings.topology);
   });
+  exchange::activity.can_checkpoint = !settings.trajectory;  // up to here, SIGTERM has no work to save
 }
 
 template <class T>

@@ -4,20 +4,18 @@ import contextlib
 import os
 import re
 import signal
-import sys
 from pathlib import Path
 
 import pytest
 
 from skewbench.analysis.comm import comm_results
-from skewbench.analysis.tests.fixture import capture, write_file
-from skewbench.jobs.dev import slurm_on_host
+from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.dev.slurm_on_host import LocalSlurm
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.run.fake_driver import Workplace, stem
+from skewbench.jobs.tests.run.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from skewbench.jobs.tests.train.helpers import BITS, contents
 
-WHY_NOT = slurm_on_host.missing()
 pytestmark = pytest.mark.skipif(bool(WHY_NOT), reason=WHY_NOT)
 
 SWEEP = """\
@@ -51,19 +49,6 @@ warning-seconds = 10
 def folder(tmp_path_factory):
     """A short path, as the daemons' sockets need."""
     return tmp_path_factory.mktemp("slurm")
-
-
-def skewbench(cluster, *arguments, work="submitted"):
-    """Runs the command with its results in a subfolder of the cluster's, and returns its output."""
-    (cluster.folder / work).mkdir(exist_ok=True)
-    environment = cluster.environment | {"SKEWBENCH_WORK": str(cluster.folder / work)}
-    code, output = capture([sys.executable, "-m", "skewbench", *arguments], env=environment, cwd=cluster.folder)
-    assert code == 0, output
-    return output
-
-
-def queue(cluster):
-    return cluster.ask("squeue", "--array", "--noheader", "--format=%F_%K").split()
 
 
 def bits(results):
@@ -138,6 +123,25 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
     assert first.starts()[1] != drained
     assert len(bits(folder / "local")) == 5
     assert bits(folder / "submitted") == bits(folder / "local")
+
+
+@pytest.mark.parametrize("grace_seconds", [0, 600])
+def test_a_preempted_job_on_two_nodes_saves_a_checkpoint_and_is_requeued(folder, grace_seconds):
+    write_file(folder / "sweep.toml", SWEEP.replace("400", "1000000").replace(", 2, 3, 4, 5", ""))
+    write_file(folder / "cluster.toml", 'time = "30:00"\nnodes = 2\nbinding = "none"\npartition = "spare"\n')
+
+    def log():
+        return "".join(path.read_text() for path in folder.glob("submitted/results/runs/small/*.log"))
+
+    cluster = LocalSlurm(folder, nodes=2)
+    with open(folder / "slurm.conf", "a") as settings:
+        settings.write(f"{PREEMPTION}PartitionName=spare Nodes=ALL GraceTime={grace_seconds}\n")
+    with cluster:
+        skewbench(cluster, "sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
+        cluster.wait("the case under way", lambda: " 40.00 " in log())
+        cluster.ask("sbatch", "--partition=urgent", "--exclusive", "--output=/dev/null", "--wrap=sleep 1000")
+        cluster.wait("the requeued job", lambda: "PENDING" in cluster.ask("squeue", "--partition=spare", "--format=%T"))
+    assert "stopped on request" in log()
 
 
 def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(folder):
