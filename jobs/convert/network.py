@@ -16,7 +16,7 @@ from skewbench.jobs.convert import reading, topology
 from skewbench.jobs.convert.reading import Ambiguous, examples, is_number
 
 MILLISECONDS = {"s": 1000, "ms": 1, "us": 0.001, "km": 0.005}  # light in fibre travels 200 km in 1 ms
-NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null")
+NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null", "*", "?", "timeout")
 HEADER_HINT = "a list of links needs a header such as from,to,latency"
 
 Entry = tuple[str, str, Any]  # sender, receiver and latency, as the file has them
@@ -170,7 +170,7 @@ def _split_off_names(rows: list[list[str]]) -> tuple[list[str], list[str], list[
     header, *body = rows
     first_column = [row[0] for row in body]
     numbers = [str(number) for number in range(len(rows))]
-    names_rows = any(map(_is_name, first_column))
+    names_rows = any(map(_is_name, first_column)) and not any(map(is_number, first_column))
     is_numbered = header[1:] == first_column and not is_number(header[0]) and all(map(str.isdecimal, first_column))
     if is_numbered and first_column not in (numbers[:-1], numbers[1:]):
         is_numbered = all(len(row) > i and is_number(row[i]) for i, row in enumerate(body, 1))  # else a blank diagonal
@@ -187,4 +187,7 @@ def _split_off_names(rows: list[list[str]]) -> tuple[list[str], list[str], list[
         raise Error(
             f"its three rows may be a matrix or links; a matrix needs the names of its sites, and {HEADER_HINT}"
         )
+    is_lower_triangle = not any(any(row[index + 1 :]) for index, row in enumerate(rows))
+    if is_lower_triangle and is_number(header[0]) and float(header[0]) > 0:
+        raise Error("its triangle may or may not include the diagonal; start the row of each site with a name")
     return numbers, [str(number) for number in range(max(map(len, rows)))], rows

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,7 @@ from skewbench.jobs.graphs import programs
 
 PADDING = -1
 MAX_INDEX = 2**53  # floats are exact up to here
-NOT_A_CLIENT = re.compile(r"train|test|label|offsets|indices|sizes|counts")
+NOT_A_CLIENT = re.compile(r"train|test|label|offsets|indices|sizes|counts", re.IGNORECASE)
 
 
 def read_labels(dataset: str, data: Path | None) -> tuple[str, np.ndarray | None]:
@@ -47,7 +48,7 @@ def convert(content: Any, labels: np.ndarray | None, one_based: bool, notes: lis
     shards = {name: _indices(name, clients[name], one_based) for name in reading.in_worker_order(clients)}
     padding = sum(len(clients[name]) - len(shard) for name, shard in shards.items())
     if padding:
-        notes.append(f"Dropped entries of {PADDING}, as padding: {padding}.")
+        notes.append(f"Dropped entries of {PADDING}, null or NaN, as padding: {padding}.")
     empty = [name for name, shard in shards.items() if not len(shard)]
     if len(empty) == len(shards):
         raise Error("it has no sample index")
@@ -75,11 +76,19 @@ def _is_flat_list(value: Any) -> bool:
     return isinstance(value, list) and not any(isinstance(item, (list, dict)) for item in value)
 
 
+def _is_padding(value: Any) -> bool:
+    return value in (PADDING, None) or (isinstance(value, float) and math.isnan(value))
+
+
 def _clients(content: Any, labels: np.ndarray | None, notes: list[str]) -> dict[str, list]:
     """Returns the list of each client, by its name."""
     if _is_flat_list(content):
         return _clients_of_assignment(content, labels, notes)
     entries = _by_name(content)
+    metadata = [name for name, value in entries.items() if np.isscalar(value) and not re.search(r"\d", name)]
+    if 0 < len(metadata) < len(entries):
+        notes.append(f"Ignored keys without a list: {examples(metadata)}.")
+        entries = {name: value for name, value in entries.items() if name not in metadata}
     values = list(entries.values())
     if len(values) == 1 and (not _is_flat_list(values[0]) or reading.repeated(values[0])):
         return _clients(values[0], labels, notes)  # a wrapper, as in an .npz file of one array
@@ -102,7 +111,7 @@ def _clients_of_assignment(owners: list, labels: np.ndarray | None, notes: list[
     notes.append("Read one list as the client of each sample.")
     clients: dict[str, list] = {}
     for sample, owner in enumerate(owners):
-        if owner not in (PADDING, None):
+        if not _is_padding(owner):
             clients.setdefault(str(owner), []).append(sample)
     return clients
 
@@ -134,7 +143,7 @@ def _indices(client: str, values: list, one_based: bool) -> np.ndarray:
     first = int(one_based)
     indices = []
     for value in values:
-        if value == PADDING:
+        if _is_padding(value):
             continue
         number = float(value) if reading.is_number(str(value)) else np.nan
         if not (first <= number < MAX_INDEX and number.is_integer()):
@@ -145,6 +154,8 @@ def _indices(client: str, values: list, one_based: bool) -> np.ndarray:
 
 def _check_coverage(indices: np.ndarray, labels: np.ndarray | None, one_based: bool, notes: list[str]) -> None:
     used, counts = np.unique(indices, return_counts=True)
+    if used.tolist() == [0, 1] and len(indices) > 2:
+        raise Error("it has only zeros and ones; turn each client's mask into indices with numpy.flatnonzero()")
     if len(used) < len(indices):
         notes.append(f"Samples that are listed repeatedly, and stay so: {np.sum(counts > 1)}.")
     if labels is None:

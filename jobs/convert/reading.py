@@ -109,8 +109,13 @@ def table_rows(text: str) -> list[list[str]]:
     delimiters = [delimiter for delimiter in "\t;," if delimiter in last_line]
     rows = []
     for line in lines:
-        if delimiters:
+        words = line.partition("#")[0].split()
+        if re.search(r"\d +[\d#]", line) and all(map(is_number, words)):  # whatever separates the other lines
+            cells = words
+        elif delimiters:
             cells = next(csv.reader([line], delimiter=delimiters[0], skipinitialspace=True))
+            if delimiters[0] == ";":  # as spreadsheets with decimal commas write it
+                cells = [re.sub(r"^(\d+),(\d+)$", r"\1.\2", cell) for cell in cells]
         else:
             cells = re.findall(rf"{ENCLOSED}|\S+", line)
         rows.append([cell.strip().strip('"') for cell in cells])
@@ -141,7 +146,7 @@ def read_object(path: Path, allow_pickle: bool = False) -> Any:
     except json.JSONDecodeError as error:
         reason = str(error)
     try:
-        return _as_builtin(ast.literal_eval(text))
+        return _as_builtin(ast.literal_eval(re.sub(r"\bnp\.u?int\d+\(", "(", text)))  # as NumPy 2 prints them
     except (ValueError, SyntaxError, TypeError):
         raise Error(f"it is neither JSON nor a Python literal ({reason})") from None
 

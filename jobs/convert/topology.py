@@ -23,7 +23,8 @@ def convert(path: Path, directed: bool | None, header: bool | None, largest_comp
     graph = read_graph_format(path)
     if graph is None:
         text = reading.read_text(path)
-        graph = _read_table(text, header, notes)
+        is_adjacency_list = reading.uncompressed(path).suffix == ".adjlist"
+        graph = _read_adjacency_list(text) if is_adjacency_list else _read_table(text, header, notes)
         if directed is None:
             directed = _is_directed_table(text, graph, notes)
     elif directed is None:
@@ -45,15 +46,13 @@ def convert(path: Path, directed: bool | None, header: bool | None, largest_comp
 
 
 def read_graph_format(path: Path) -> networkx.Graph | None:
-    """Reads GML, GraphML or an adjacency list, with strings as nodes. Returns None for other text. Raises Error."""
+    """Reads GML or GraphML, with strings as nodes. Returns None for other text. Raises Error."""
     text = reading.read_text(path)
     try:
         if "<graphml" in text:
             return networkx.read_graphml(io.BytesIO(reading.read_bytes(path)))
         if GML_START.search(text):
             return _parse_gml(text)
-        if reading.uncompressed(path).suffix == ".adjlist":
-            return networkx.parse_adjlist(filter(str.strip, text.splitlines()))
     except (networkx.NetworkXError, SyntaxError, ValueError, KeyError) as error:
         raise Error(f"NetworkX cannot read it: {error}") from None
     return None
@@ -68,6 +67,20 @@ def _parse_gml(text: str) -> networkx.Graph:
     return networkx.relabel_nodes(graph, labels)
 
 
+def _read_adjacency_list(text: str) -> networkx.MultiDiGraph:
+    """NetworkX's own parser would split a name such as (0, 1) into two nodes."""
+    lines = [line.partition("#")[0] for line in text.splitlines()]
+    rows = [re.findall(rf"{reading.ENCLOSED}|[^\s,]+", line) for line in lines if line.strip(", \t")]
+    graph = networkx.MultiDiGraph()
+    for first, *neighbours in rows:
+        node = first.removesuffix(":")
+        graph.add_node(node)
+        graph.add_edges_from((node, neighbour) for neighbour in neighbours)
+    if "\n# GMT " in text and len(graph) != len(rows):  # NetworkX writes this header, and a line for each node
+        raise Error(f"it has {len(rows)} lines for {len(graph)} names; if names contain blanks, write it as GML")
+    return graph
+
+
 def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.MultiDiGraph:
     """Reads an edge list or an adjacency matrix."""
     if text.lstrip().startswith(("{", "[", "<")):
@@ -75,7 +88,7 @@ def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.Mu
     rows = reading.table_rows(re.sub(r"(?m)^(directed|weighted)\s*$", "", text))
     matrix = _as_adjacency_matrix(rows)
     if matrix is not None:
-        notes.append("Read an adjacency matrix: an entry above 0 is an edge from its row to its column.")
+        notes.append("Read an adjacency matrix: a finite entry above 0 is an edge from its row to its column.")
         return matrix
     rows = reading.with_endpoints_first(rows)
     if header is None:
@@ -108,7 +121,8 @@ def _is_edge(row: list[str], first_row: list[str], has_header: bool) -> bool:
     if has_header and not is_number(first_row[0]):
         return len(row) <= len(first_row)
     has_same_width = has_header or len(first_row) in (1, len(row))
-    return has_same_width and len(row) <= MAX_COLUMNS and all(map(is_number, row[2:]))
+    has_whole_names = all(map(is_number, row[:2])) or all(map(is_number, row[2:]))
+    return has_same_width and len(row) <= MAX_COLUMNS and has_whole_names
 
 
 def _node_name(cell: str) -> str:
@@ -145,7 +159,7 @@ def _as_adjacency_matrix(rows: list[list[str]]) -> networkx.MultiDiGraph | None:
     graph.add_nodes_from(senders)
     for sender, row in zip(senders, values):
         for receiver, entry in zip(receivers, map(float, row)):
-            if entry > 0:
+            if 0 < entry < np.inf:
                 graph.add_edge(sender, receiver, **({} if entry == 1 else {"weight": entry}))
     return graph
 

@@ -82,6 +82,9 @@ def shards():
         ("(0, 0) (0, 1) {}\n(0, 1) (1, 0) {}\n(1, 0) (1, 1) {}\n", "(0, 1) -> 1"),
         ("%%MatrixMarket matrix coordinate pattern symmetric\n4 4 3\n2 1\n3 2\n4 3\n", "header '4 4 3'"),
         ("1.0e+01 9.0e+00 0.5\r\n9.0e+00 2.0e+00 0.5\r\n1.0e+01 1.1e+01 2\r\n", "2 -> 0"),
+        ("0 1 #first\n1\t2\n2\t3\n", "Workers: 4"),
+        ("0,1,2010-01-01\n1,2,2010-01-02\n2,3,2010-01-03\n", "Ignored all"),
+        ("0 1 inf inf\n1 0 1 inf\ninf 1 0 1\ninf inf 1 0\n", "adjacency matrix"),
         ("0 1 0 0\n1 0 1 0\n0 1 0 1\n0 0 1 0\n", "adjacency matrix"),
         (
             'graph [ node [ id 1 label "é" ] node [ id 2 label "é" ] node [ id 3 ] node [ id 4 ]\n'
@@ -103,6 +106,15 @@ def test_what_networkx_writes_keeps_its_edges(suffix):
     convert("topology", None, name=f"in.{suffix}.gz")
     names = [line.split("'")[1] for line in Path("out").read_text().splitlines() if line.startswith("#")]
     assert {frozenset((names[i], names[j])) for i, j in edges()} == set(map(frozenset, graph.edges))
+
+
+def test_an_adjacency_list_keeps_its_names_and_directions():
+    networkx.write_adjlist(networkx.path_graph(["New York", "Lima"]), "in.adjlist")
+    with pytest.raises(Error, match="names contain blanks"):
+        convert("topology", None, name="in.adjlist")
+    networkx.write_adjlist(networkx.cycle_graph([(0, 0), (0, 1), (1, 0)], networkx.DiGraph), "in.adjlist")
+    convert("topology", None, "--directed", "in.adjlist")
+    assert edges() == {(0, 1), (1, 2), (2, 0)}
 
 
 def test_a_directed_graph_keeps_its_directions():
@@ -134,6 +146,7 @@ def test_an_ambiguous_graph_names_the_command_that_resolves_it(text, message, no
         ("in.csv", ",20,40\n22,,60\n42,62,\n"),
         ("in.csv", ",0,1,2\n0,0,20,40\n1,22,0,60\n2,42,62,0\n"),
         ("in.csv", "a;b;c\n0;20;40\n22;0;60\n42;62;0\n"),
+        ("in.csv", "0;20,0;40,0\n22,0;0;60,0\n42,0;62,0;0\n"),
         ("in.csv", "a,0,20,40\nb,22,0,60\nc,42,62,0\n"),
         ("in.json", "[[null, 20, 40], [22, null, 60], [42, 62, null]]"),
         ("in.json", '{"a": {"c": 40, "b": 20}, "b": {"a": 22, "c": 60}, "c": {"a": 42, "b": 62}}'),
@@ -154,6 +167,7 @@ def test_symmetric_and_triangular_matrices(text):
     "text, options, message",
     [
         ("0 2 6\n2 0 4\n6 4 0\n", "", "needs --unit"),
+        ("0 2 *\n2 0 4\n* 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("0 2 0\n2 0 4\n0 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("a,b,rtt,speed\nx,y,1,9\nx,y,3,9\nx,z,6,9\ny,z,4,9\n", PINGS, "--column must name"),
         (
@@ -174,6 +188,8 @@ def test_ambiguous_latencies_name_the_command_that_resolves_them(text, options, 
     [
         (str(SHARDS), "Samples on no worker: 34 of 40."),
         ('{"c10": [1, 39, 4], "c2": [5.0, "0", 2], "c3": []}', "without samples: c3."),
+        ('{"0": [5, 0, 2, NaN], "1": [1, 39, 4, null], "alpha": 0.5}', "without a list: alpha."),
+        ("[[np.int64(5), 0, 2], [1, 39, 4]]", "Workers: 2."),
         ("{1: [5, 0, 2, -1], 2: (1, 39, 4)}", "Renumbered clients: 1 -> 0, 2 -> 1."),
     ],
 )
@@ -197,7 +213,7 @@ def test_numpy_files_are_converted_and_pickles_need_consent(name):
 
 
 def test_a_client_for_each_sample():
-    convert("partition", str([1, 0] * 19 + [-1, -1]))
+    convert("partition", json.dumps([1, 0] * 19 + [-1, np.nan]))
     assert shards() == [list(range(1, 38, 2)), list(range(0, 38, 2))]
 
 
@@ -241,6 +257,10 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("network", ",a,b\na,0,1s\nb,1,0\n", PINGS, "'1s', not a number of ms"),
         ("network", "0 1\n1 0\n", f"{PINGS} --bandwidth 100", "not '100'"),
         ("partition", "[[0], [40]]", "", "index 40, but the dataset has 40 training samples$"),
+        ("network", "0 2 lost\n2 0 4\nlost 4 0\n", PINGS, "'lost', not a number"),
+        ("network", ",,\n2,,\n3,4,\n", PINGS, "include the diagonal"),
+        ("partition", "[[0, 1, 1], [1, 0, 0]]", "", "mask"),
+        ("partition", '{"Train": [1, 2], "Test": [3]}', "", "under Train, Test"),
         ("partition", "[[0.5], [1]]", "", "client 0 has 0.5"),
         ("partition", "[[true], [false]]", "", "client 0 has True"),
         ("partition", '{"a": [0], "a": [1]}', "", "repeats the keys a"),
