@@ -1,5 +1,6 @@
 #include "partitions/file_checksum.h"
 
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <zlib.h>
 
@@ -76,9 +77,21 @@ std::vector<Handle> hashed_arrays(const Handle& file) {
   return arrays;
 }
 
+/// Returns false if the attribute content_shapes, which lists the dimensions of all hashed arrays, is out of date.
+bool has_recorded_shapes(const Handle& file) {
+  std::vector<hsize_t> all;
+  for (const Handle& array : hashed_arrays(file)) {
+    std::array<hsize_t, H5S_MAX_RANK> dims{};
+    const int rank = H5Sget_simple_extent_dims(Handle(H5Dget_space(array), H5Sclose), dims.data(), nullptr);
+    all.insert(all.end(), dims.begin(), dims.begin() + std::max(rank, 0));
+  }
+  const auto recorded = hdf5::read_text(file, "content_shapes");
+  return !recorded || *recorded == fmt::format("{}", fmt::join(all, " "));
+}
+
 uLong compute_crc(const std::string& path, const Handle& file) {
   const auto stored = file.is_open() ? hdf5::read_text(file, kContentDigits) : std::nullopt;
-  if (!stored) return crc_of_bytes(path);
+  if (!stored || !has_recorded_shapes(file)) return crc_of_bytes(path);
   uLong crc = 0;
   for (const Handle& array : hashed_arrays(file)) crc = crc_of_array(crc, array);
   return fmt::format("{:08x}", crc) == *stored ? crc : crc_of_bytes(path);

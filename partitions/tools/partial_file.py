@@ -72,13 +72,17 @@ class PartialFile:
     def finish(self) -> None:
         """Adds the CRC-32 of labels, groups and pixels, which names the file in a case (value_name.h)."""
         crc = 0
+        dimensions = []  # the CRC alone would miss a reshape
         with h5py.File(self.file) as content:
             for name in ("train/labels", "train/groups", "test/labels"):
                 if name in content:
                     crc = zlib.crc32(content[name][()].tobytes(), crc)
+                    dimensions += content[name].shape
+            dimensions += content["train/images"].shape + content["test/images"].shape
         for number in range(len(self.keys)):
             crc = zlib.crc32(self.read(number), crc)
         with h5py.File(self.file, "r+") as content:
+            content.attrs["content_shapes"] = " ".join(map(str, dimensions))
             content.attrs["content_crc32"] = f"{crc:08x}"
         os.fsync(self.descriptor)
 

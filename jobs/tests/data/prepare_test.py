@@ -14,6 +14,7 @@ import pytest
 from PIL import ExifTags, Image, ImageOps, PngImagePlugin
 
 from skewbench import Error
+from skewbench.jobs.cases import driver
 from skewbench.jobs.tests.train.helpers import small
 from skewbench.partitions.tools.prepare import Conversion, prepare
 
@@ -280,6 +281,21 @@ def test_imagenet_32_trains_like_a_file_made_by_hand(cli, capsys):
     for name in ("x", "by_hand"):
         cli("train", "--ranks", 1, *own_images(f"{name}.h5"), "--out", f"{name}_run.h5")
     assert read("loss", "x_run.h5").tolist() == read("loss", "by_hand_run.h5").tolist()
+
+
+def test_a_reshape_changes_the_case():
+    def name():
+        (resolved,) = driver.resolve([{"dataset": f"file:{Path('x.h5').resolve()}"}])
+        return resolved.config["dataset"]
+
+    add_archives()
+    convert(32)
+    prepared = f"file:x.h5@{read('content_crc32')}"
+    assert name() == prepared
+    with h5py.File("x.h5", "r+") as file:
+        for array in ("train/images", "test/images"):
+            file[array] = file.pop(array)[()].reshape(-1, 16, 64, 3)
+    assert name() != prepared
 
 
 def test_imagenet_32_resumes_within_an_archive(capsys):
