@@ -113,6 +113,21 @@ def test_a_job_rejects_only_a_changed_module_that_it_reads(project):
     assert code == 0, output
 
 
+def test_ranks_compare_the_files_of_an_algorithm(project):
+    for rank in "01":
+        write_file(project / rank / "rule.py", "LEVEL = int(open('level').read())\ndef algorithm(w): w.x.fill_(LEVEL)")
+        write_file(project / rank / "level", rank)
+    train = paths.program("train")
+    in_own_folder = ["sh", "-c", 'cd ${OMPI_COMM_WORLD_RANK:-$PMI_RANK} && exec "$0" "$@"', str(train)]
+    options = "--algorithm rule.py --dataset quadratics --workers 2 --epochs 2steps --out x.h5".split()
+    command = launch.find_launcher(train).start(in_own_folder + options, 2, bind=False)
+    code, output = capture(command, env=launch.environment())
+    assert code != 0 and re.search(r"different versions of \S*/level", output)
+    write_file(project / "1/level", "0")
+    code, output = capture(command, env=launch.environment())
+    assert code == 0, output
+
+
 def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, capsys):
     monkeypatch.setattr(sweeps, "RUNS", project)
     sweep = 'name = "runs"\nreason = "a test"\n[[grid]]\ntask = "mine.py"\nworkers = 2\nbatch = 4\nseed = [1, 2]'

@@ -2,12 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <iterator>
+#include <map>
 #include <numeric>
 #include <set>
 #include <sstream>
 
 #include "bench/train/tasks/python_process.h"
+#include "kernels/base/error.h"
 
 namespace skewbench::train {
 namespace {
@@ -40,6 +43,20 @@ std::string gather_user_sources(const exchange::Communicator& communicator,
   std::string text;
   for (const std::string& word : source_words(all)) text += " " + word;
   return text;
+}
+
+void require_same_sources(const std::string& sources) {
+  std::map<std::string, std::string> checksums;  // by role and name
+  for (const std::string& word : source_words(sources)) {
+    const std::size_t first = word.find(':'), last = word.rfind(':');
+    const std::string checksum = word.substr(0, first), key = word.substr(first, last - first);
+    const std::string path = word.substr(last + 1);
+    std::error_code ignored;
+    const bool is_file = path.starts_with('/') && !std::filesystem::is_directory(path, ignored);
+    if (!is_file || !(key.starts_with(":algorithm:") || path.ends_with(".py"))) continue;
+    const std::string& expected = checksums.emplace(key, checksum).first->second;
+    REQUIRE(checksum == expected, "the ranks have read different versions of {}; copy one to all hosts", path);
+  }
 }
 
 std::string first_changed_source(const std::string& earlier, const std::string& present) {

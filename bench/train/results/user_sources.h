@@ -16,6 +16,10 @@ class PythonProcess;
 std::string gather_user_sources(const exchange::Communicator& communicator,
                                 const std::vector<PythonProcess*>& processes, const std::string& earlier);
 
+/// Throws if a text of gather_user_sources() has two versions of a module, or of a file that the algorithm has read.
+/// A task's data is compared by its samples instead.
+void require_same_sources(const std::string& sources);
+
 /// Returns the path of the first file of `earlier` that `present` lacks or has with another content, or "".
 /// Files may have moved.
 std::string first_changed_source(const std::string& earlier, const std::string& present);

@@ -5,6 +5,7 @@
 #include <span>
 
 #include "bench/train/results/topology_facts.h"
+#include "bench/train/results/user_sources.h"
 #include "bench/train/step/agreed_error.h"
 
 namespace skewbench::train {
@@ -93,6 +94,7 @@ ResultWriter<T>::ResultWriter(const LoadedCase<T>& run, const Evaluator<T>& eval
   const std::string sources = run.user_sources();
   exchange::agree(run.communicator, [&] {
     if (run.communicator.rank() != 0) return;
+    require_same_sources(sources);
     RunDescription description = description_of(run, evaluator);
     description.environment = environment_of(run, command_line, past.history, sources);
     file_ = std::make_unique<ResultFile>(run.out, description, past.rows);
