@@ -8,6 +8,7 @@ import fcntl
 import os
 import re
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -49,7 +50,7 @@ def file_age(path: Path) -> float:
 
 @contextlib.contextmanager
 def exclusive_lock(path: Path) -> Iterator[None]:
-    """Locks a file for a short task. Without file locks, the folder PATH.held is a lock that expires after SILENCE."""
+    """Locks a file. Without file locks, the folder PATH.held is the lock. It expires SILENCE after its owner dies."""
     with open(path, "a") as file, contextlib.ExitStack() as release:
         try:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -57,7 +58,16 @@ def exclusive_lock(path: Path) -> Iterator[None]:
             folder = Path(f"{path}.held")
             _create_when_free(folder)
             release.callback(folder.rmdir)
+            released = threading.Event()
+            release.callback(released.set)
+            threading.Thread(target=_send_heartbeats, args=(folder, released), daemon=True).start()
         yield
+
+
+def _send_heartbeats(path: Path, stop: threading.Event) -> None:
+    while not stop.wait(SILENCE / 6):
+        with contextlib.suppress(OSError):
+            os.utime(path)
 
 
 def _create_when_free(folder: Path) -> None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import fcntl
 import math
 import os
 import re
@@ -16,12 +15,12 @@ import shutil
 import subprocess
 import sys
 import textwrap
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error
 from skewbench.analysis.names import unknown
+from skewbench.analysis.runs import liveness
 from skewbench.analysis.sweeps.toml_file import read_toml, with_lower_keys
 from skewbench.jobs.cases import case_state, sweep_cases
 from skewbench.jobs.cases.case import Case
@@ -428,20 +427,11 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
     if cluster.clusters and case_state.squeue(cluster.clusters) is None:
         raise Error(f"`squeue --clusters={cluster.clusters}` fails, so jobs there could not be found again")
     try:
-        with _submission_lock(folder):
+        folder.mkdir(parents=True, exist_ok=True)
+        with liveness.exclusive_lock(folder / ".submit.lock"):  # a concurrent submission must see this one's jobs
             _submit_due(sweep, cluster, folder, dry_run)
     except OSError as error:
         raise Error(f"the jobs cannot be written to {relative(folder)}: {error.strerror}") from None
-
-
-@contextlib.contextmanager
-def _submission_lock(folder: Path) -> Iterator[None]:
-    """Makes a concurrent submission wait, so that it sees this one's jobs in the queue."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with open(folder / ".submit.lock", "a") as lock:
-        with contextlib.suppress(OSError):  # a file system without locks
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
 
 
 def _due_cases(sweep: Sweep, now: case_state.Folder) -> list[Case]:

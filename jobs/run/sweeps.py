@@ -174,6 +174,11 @@ def status(sweep: Sweep) -> None:
     if seconds_left is not None and seconds_left > 0:
         summary += f"; about {duration(seconds_left)} left"
     say(summary)
+    if "MISSING" in states.values():  # an edited input makes a new case, so its error is in the log of another
+        rejected = [reason for reason in snapshot.failures() if re.search(r"does not match '.*@\w", reason)]
+        if rejected:
+            say(f"Earlier cases that failed because an input file changed: {len(rejected)}. The first:")
+            say(f"  {rejected[0]}")
     if not snapshot.knows_jobs and any(state in case_state.DUE for state in states.values()):
         say("squeue does not answer, so the cases without a result may still be queued.")
     explain_kept_results(outcomes)

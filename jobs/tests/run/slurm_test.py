@@ -150,7 +150,7 @@ def test_a_job_rejects_an_input_that_changed_in_the_queue(work, option, name, te
     submit(work, f'launcher = "{work.bin}/mpirun"')
     file.write_text(text.format(2))
     assert by_hand(work) == 1
-    assert f"{name} does not match" in next(work.results.glob("*.log")).read_text()
+    assert f"{name} does not match" in " ".join(work.sweep("status").split())
     file.write_text(text.format(1))
     assert by_hand(work) == 0
 

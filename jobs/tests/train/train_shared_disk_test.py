@@ -115,3 +115,9 @@ def test_writers_exclude_each_other_without_file_locks(tmp_path, monkeypatch):
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(increment, range(4)))
     assert counter.read_text() == "5"
+
+    monkeypatch.setattr(liveness, "SILENCE", 0.06)
+    with liveness.exclusive_lock(tmp_path / "lock"):
+        os.utime(abandoned, (0, 0))
+        time.sleep(0.5)
+        assert abandoned.stat().st_mtime > 0, "a living owner renews its lock"
