@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import os
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from skewbench.jobs.cases.case import Case
 from skewbench.jobs.cases.expansion import expand
 
 RUNS = paths.WORK / "results/runs"
+LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
 
 
 def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
@@ -37,7 +39,8 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         sweep = load_folder(folder)
         sweep.notes.append(f"{error}: cases without a result are not shown, and outdated results cannot be detected")
     else:
-        sweep = collect(file.name, folder, expected, check_build=True, only_expected="brief" in file.content)
+        is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
+        sweep = collect(file.name, folder, expected, check_build=True, only_expected=is_brief, is_tuned=is_tuned)
         everything = stored.outcomes()
         matching = {case.name: everything[case.name] for case in expected if case.name in everything}
     sweep.cases = stored.merge(sweep.cases, matching)
@@ -97,9 +100,17 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
 
 
 def collect(
-    name: str, folder: Path, expected: list[Case], check_build: bool = False, only_expected: bool = False
+    name: str,
+    folder: Path,
+    expected: list[Case],
+    check_build: bool = False,
+    only_expected: bool = False,
+    is_tuned: bool = False,
 ) -> SweepResults:
-    """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs."""
+    """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs.
+
+    With `is_tuned`, it omits runs that differ from an expected case only in their learning rate.
+    """
     runs, skipped = read_folder(folder)
     now = case_state.Folder(folder)
     faults = [f"not read: {message}" for message in skipped]
@@ -108,6 +119,8 @@ def collect(
     notes = list(faults)
     found = _best_run_per_case(runs, notes)
     outcomes = [_outcome_of_case(case, found.pop(case.name, None), now) for case in expected]
+    if is_tuned:
+        found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
     if others and only_expected:
         notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
@@ -117,6 +130,14 @@ def collect(
     hashes = _build_hashes(others) if check_build else {}
     outcomes += [_outcome_of_run(run, hashes.get(run.case), now) for run in others]
     return SweepResults(name, folder, outcomes, notes, faults=faults)
+
+
+def _without_untuned_runs(runs: dict[str, Run], tuned: list[Case], notes: list[str]) -> dict[str, Run]:
+    names = {LEARNING_RATE.sub("", case.name) for case in tuned}
+    kept = {name: run for name, run in runs.items() if LEARNING_RATE.sub("", name) not in names}
+    if len(kept) < len(runs):
+        notes.append(f"results in this folder at other learning rates, and not shown: {len(runs) - len(kept)}")
+    return kept
 
 
 def _failure_notes(now: case_state.Folder) -> list[str]:

@@ -64,7 +64,10 @@ def climb(score: Callable[[int], object], start: int) -> int:
                 break
         else:
             return best
-    raise Error(f"no learning rate is better than its neighbours after {MOST_MOVES} moves along the grid")
+    raise Error(
+        f"no learning rate is better than its neighbours after {MOST_MOVES} moves along the grid; "
+        "state lr in the case's [[grid]], or remove the [tune] table"
+    )
 
 
 def score_of(outcome: Outcome) -> TrialScore:

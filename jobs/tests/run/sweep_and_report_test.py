@@ -36,7 +36,8 @@ def test_a_sweep_runs_once_and_its_report_has_the_accuracies(cli, tmp_path):
 
 
 def test_the_command_in_a_report_tunes_a_shared_learning_rate(cli, tmp_path):
-    sweep = SWEEP.partition("[[grid]]")[0] + '[[grid]]\nworkers = 4\nalgorithm = ["d_psgd", "relaysgd"]\nseed = 1'
+    defaults = SWEEP.partition("[[grid]]")[0] + "lr = 0.005\n"  # too low, so that tuning changes it
+    sweep = defaults + '[[grid]]\nworkers = 4\nalgorithm = ["d_psgd", "relaysgd"]\nseed = 1'
     (tmp_path / "small.toml").write_text(sweep)
     cli("sweep", "run", "small.toml")
     command = "sweep tune small.toml --holdout 16"
@@ -48,4 +49,6 @@ def test_the_command_in_a_report_tunes_a_shared_learning_rate(cli, tmp_path):
     for _ in range(2):  # the same command resumes
         assert "2 of 2 learning rates" in cli(*command.split(), "--ranks", 1).stdout
     cli("sweep", "run", "small.toml")
-    assert "sweep tune" not in cli("report", "small.toml").stdout
+    report = cli("report", "small.toml").stdout
+    assert "sweep tune" not in report
+    assert "2 cases: 2 PASSED" in report and "at other learning rates" in report
