@@ -19,7 +19,11 @@ from skewbench.analysis.sweeps.sweep_file import KEEP_THE_RATE
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
 MOST_NAMES = 3  # in a sentence
 # Rows that differ only in these options show the same method.
-NOT_OF_A_METHOD = {*KEEP_THE_RATE, *CLOCK_OPTIONS, "workers", "dataset", "shard-order", "lr", "file"}
+NOT_OF_A_METHOD = {
+    *KEEP_THE_RATE,
+    *CLOCK_OPTIONS,
+    *("workers", "dataset", "shard-order", "epochs", "drop", "absence", "lr", "file"),
+}
 VALIDATION_FRACTION = 0.1  # of the training set, in the suggested tuning command
 
 
@@ -76,9 +80,10 @@ def cautions(grid: Grid) -> list[str]:
         which = "Each number comes" if max(seeds) == 1 else "Some numbers come"
         sentences.append(f"{which} from one seed, so small differences may be chance.")
     if any(_has_sorted_labels_on_sparse_graph(case) for case in grid.cases):
+        advice = "" if "random" in grid.values("shard-order") else ", so compare with --shard-order random"
         sentences.append(
             "In sequential shard order, a label split is sorted by class. On a sparse graph that can exaggerate "
-            "the cost of skew, so compare with --shard-order random."
+            f"the cost of skew{advice}."
         )
 
     diverged = _diverged_methods(grid)
@@ -116,15 +121,17 @@ def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
 
 
 def _shared_learning_rates(grid: Grid) -> list[str]:
-    """Returns the learning rates if there are several methods, which share one at each skew and worker count."""
-    if NOT_OF_A_METHOD.issuperset(grid.varied):
-        return []
-    rates = defaultdict(set)
+    """Returns the learning rates if all methods that meet at a skew and worker count share one."""
+    options = [name for name in grid.varied if name not in NOT_OF_A_METHOD]
+    rates, compared = defaultdict(set), defaultdict(set)
     for case in grid.cases:
-        rates[case.options.get("skew"), case.options.get("workers")].add(case.options.get("lr"))
-    if any(len(values) > 1 for values in rates.values()):
+        setting = case.options.get("skew"), case.options.get("workers")
+        rates[setting].add(case.options.get("lr"))
+        compared[setting].add(tuple(case.options.get(name) for name in options))
+    shared = [rates[setting] for setting in rates if len(compared[setting]) > 1]
+    if any(len(values) > 1 for values in shared):
         return []
-    return grid.values("lr")
+    return [rate for rate in grid.values("lr") if {rate} in shared]
 
 
 def _validation_samples(grid: Grid) -> int:
@@ -140,8 +147,9 @@ def _validation_samples(grid: Grid) -> int:
 def _has_sorted_labels_on_sparse_graph(case: Outcome) -> bool:
     skew = case.options.get("skew", "")
     is_sorted = skew.startswith("label:") and skew != "label:0" and case.options.get("shard-order") != "random"
-    is_sparse = case.options.get("topology") not in ("complete", "star", "none")
-    return is_sorted and is_sparse and int(case.options.get("workers", 0)) > 3
+    family = case.options.get("topology", "").partition(":")[0]
+    order_matters = family not in ("complete", "star", "none", "random_regular", "stl_fw")
+    return is_sorted and order_matters and int(case.options.get("workers", 0)) > 3
 
 
 def _diverged_methods(grid: Grid) -> list[str]:

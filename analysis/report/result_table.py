@@ -184,7 +184,7 @@ class Grid:
         names = _row_options(self.cases)
         rows: dict[tuple, Row] = {}
         for case in self.cases:
-            options = {name: case.options.get(name, "") for name in names}
+            options = {name: _row_value(case, name) for name in names}
             row = rows.setdefault(tuple(map(_natural, options.values())), Row(options, {}))
             row.cells.setdefault(case.options.get("skew", ""), Cell([])).cases.append(case)
         self.rows = [rows[key] for key in sorted(rows)]
@@ -245,6 +245,11 @@ class Grid:
         return family != "iid", 1.0 if measured is None else measured, family, strength, argument
 
 
+def _row_value(case: Outcome, option: str) -> str:
+    """Returns the value of an option. Runs from before --shard-order existed were sequential."""
+    return case.options.get(option, "sequential" if option == "shard-order" else "")
+
+
 def _row_options(cases: list[Outcome]) -> list[str]:
     """Returns MAIN_OPTIONS, and the other options that vary among the cases that have them."""
     values = defaultdict(set)
@@ -265,7 +270,7 @@ def _row_options(cases: list[Outcome]) -> list[str]:
     options = [*MAIN_OPTIONS, *sorted(varied, key=lambda name: (name != "workers", name))]
 
     def combinations(*names: str) -> int:
-        return len({tuple(case.options.get(name) for name in names) for case in cases})
+        return len({tuple(_row_value(case, name) for name in names) for case in cases})
 
     # A learning rate that is tuned for each cell would tear the rows apart.
     others = [name for name in options if name != "lr"]

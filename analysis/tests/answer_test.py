@@ -96,6 +96,8 @@ def test_runs_that_stop_at_a_target_are_not_ranked(runs):
         ({"shard-order": "sequential", "skew": "label:80"}, True),
         ({"shard-order": "random"}, False),
         ({"topology": "complete"}, False),
+        ({"topology": "random_regular:4:1"}, False),  # neighbours are random already
+        ({"topology": "stl_fw:3"}, False),  # the graph is fitted to the shards
         ({"skew": "dirichlet:0.1"}, False),
         ({"skew": "label:0"}, False),
     ],
@@ -113,3 +115,23 @@ def test_only_methods_at_a_shared_learning_rate_get_tuning_advice(runs):
     assert "share one learning rate (0.3)" in answer.tuning_advice(runs.load(), runs.grid()).text
     write(runs, "relaysgd", 0.9, lr="0.1")
     assert answer.tuning_advice(runs.load(), runs.grid()) is None
+
+
+@pytest.mark.parametrize(
+    ("algorithm", "change"), [("relaysgd", {"skew": "label:50", "lr": "0.1"}), ("d_psgd", {"drop": "0.1"})]
+)
+def test_no_tuning_advice_without_two_methods_in_one_setting(runs, algorithm, change):
+    options = {"lr": "0.3", "drop": "0"}
+    write(runs, "d_psgd", 0.8, **options)
+    write(runs, algorithm, 0.7, **options | change)
+    assert answer.tuning_advice(runs.load(), runs.grid()) is None
+
+
+def test_a_run_without_a_shard_order_counts_as_sequential_beside_both_orders(runs):
+    options = {"workers": "16", "topology": "ring", "skew": "label:100"}
+    write(runs, "d_psgd", 0.5, **options | {"skew": "iid"})
+    for order in ("sequential", "random"):
+        write(runs, "d_psgd", 0.5, **options | {"shard-order": order})
+    grid = runs.grid()
+    assert [row.options["shard-order"] for row in grid.rows] == ["random", "sequential"]
+    assert answer.cautions(grid)[-1].endswith("can exaggerate the cost of skew.")
