@@ -17,6 +17,7 @@ from skewbench.analysis.papers import (
     steps_figure,
     summary,
     tables,
+    verdict,
 )
 from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
@@ -83,25 +84,30 @@ def run(
         return
     runner = Runner(Settings(jobs, ranks, store=store))
     papers.run_table(runner, parts, dry_run)
+    counts_differ = False
     if not (dry_run or runner.is_stopped):
         if table.is_exact:
-            report_step_counts(table)
+            counts_differ = report_step_counts(table)
         advise("For the comparison", ["paper", "show", name])
-    sys.exit(runner.finish())
+    sys.exit(runner.finish() or int(counts_differ))
 
 
-def report_step_counts(table: published.PublishedTable) -> None:
-    """Compares the user's own runs of an exact table with the paper, and draws them. Stored runs do not count."""
+def report_step_counts(table: published.PublishedTable) -> bool:
+    """Compares the user's own runs of an exact table with the paper, and draws them. Stored runs do not count.
+
+    Returns whether any step count differs from the published one.
+    """
     with Waiting(READING):
         results = comparison.compare(table, paper_runs.own_runs([table.name]).outcomes)
     results = [result for result in results if not result.departures]
     if not results:
-        return
+        return False
     say(f"Your runs: {summary.equal_counts(results)}.")
     figure = sweep_cases.RUNS / table.name / "figure.svg"
     with Waiting("Drawing the figure"):
         steps_figure.draw(table, results, figure)
     say(f"Figure: {paths.relative(figure)}")
+    return any(result.judgement.verdict == verdict.OFF for result in results)
 
 
 @command.command("list")

@@ -2,6 +2,7 @@
 
 import math
 
+import h5py
 import pytest
 
 from skewbench import paths
@@ -24,6 +25,15 @@ def test_a_run_of_each_row_has_the_published_step_count(cli, tmp_path, table, on
     conclusion = f"{runs} of {runs} step counts equal the published ones"
     assert f"Your runs: {conclusion}" in output
     assert conclusion in (tmp_path / "results/runs" / table / "figure.svg").read_text()
+
+
+def test_a_different_step_count_fails_the_command(cli, tmp_path):
+    command = ("paper", "run", "relaysum-appendix-quadratics", "--only", "zeta2=0.1,.*/chain/")
+    cli(*command)
+    (result,) = (tmp_path / "results/runs").glob("*/*.h5")
+    with h5py.File(result, "r+") as file:
+        file["loss_of_average"][:] += 1
+    assert "0 of 1 step counts" in cli(*command, code=1).stdout
 
 
 def runs_outside_the_tables():
