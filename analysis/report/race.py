@@ -189,7 +189,7 @@ def times(race: Race) -> layout.Block:
     """Returns each entrant's median seconds on each network. The notes name the fastest settings."""
     rows = []
     notes = [
-        "→: the fastest of all, and the fastest of the communication division",
+        "→: the fastest in this table, overall and in the communication division",
         f"own: the accuracy of the workers' own models at the target, from {race.workload.options['eval-workers']} "
         "workers of each seed; in brackets, the best score of a miss",
     ]
