@@ -69,7 +69,7 @@ def test_a_network_in_the_current_folder_is_found_where_its_case_starts(tmp_path
     monkeypatch.chdir(tmp_path)
     (tmp_path / "links.csv").write_text("from,to,latency,bandwidth\na,a,1ms,1Gbit/s\n")
     (case,) = expand(sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [{"network": stated}]})).cases
-    assert f"file:{tmp_path}/links.csv" in case.program(tmp_path)
+    assert f"file:{tmp_path}/links.csv@" in " ".join(case.program(tmp_path))
     assert "/network=file:links.csv@" in case.text
 
 
