@@ -73,7 +73,7 @@ def column_text(grid: Grid, row: Row, option: str) -> str:
 def topology_name(topology: str) -> str:
     """Returns a value of --topology in words."""
     if topology.startswith("spanning_tree:"):
-        return "spanning tree of " + topology_name(topology.removeprefix("spanning_tree:"))
+        return "tree of " + topology_name(topology.removeprefix("spanning_tree:"))
     if topology.startswith("file:"):
         return topology
     return topology.replace("stl_fw:", "STL-FW of degree ").replace("_", " ")
@@ -109,7 +109,7 @@ def _option_text(option: str, value: str) -> str:
     if option == "epochs" and value.endswith("steps"):
         return value.replace("steps", " steps")
     if option == "shard-order":
-        return f"{value} order"
+        return "random order" if value == "random" else value
     if option == "codec":
         return value
     return f"{option} {value}"

@@ -14,7 +14,7 @@ from skewbench.analysis.runs.results_file import Run
 from skewbench.jobs.graphs import by_delay, programs
 
 ROUTES = ("best", "direct", "hub")  # of all-reduces; see comm/topology/timing.h
-ALONG_A_TOUR = ("ring", "chain")
+ALONG_A_TOUR = ("ring", "chain", "spanning_tree:ring")
 TOUR_BYTES = 407_080  # of the MLP; one size for all, so that all entries get the same tour
 SCALED = re.compile(r"(?P<network>.+):(?P<factor>\d+(\.\d+)?)x")
 
