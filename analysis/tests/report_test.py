@@ -111,7 +111,7 @@ def test_a_brief_report_is_one_table_the_answer_and_the_next_command(runs, repor
     sweep = runs.load(*CASES)
     sweep.brief = "A caption."
     printed, _ = report_of(sweep)
-    heading, _, rows, ranking, skew, caution, end = printed.split("\n\n")
+    heading, _, rows, ranking, skew, caution, tuning, end = printed.split("\n\n")
     assert heading.endswith("A caption.")
     assert rows.splitlines()[:3] == [
         "method     iid  label:100  worst   sent",
@@ -121,6 +121,7 @@ def test_a_brief_report_is_one_table_the_answer_and_the_next_command(runs, repor
     assert ranking.startswith("At the skew label:100, RelaySGD has the highest accuracy: 79.0 %.")
     assert skew.startswith("From iid to label:100, D-PSGD loses the most: 50.0 points.")
     assert "one seed" in caution
+    assert "skewbench sweep tune" in tuning
     assert end.startswith("report:")
     assert max(map(len, printed.splitlines())) <= 80
 

@@ -120,7 +120,7 @@ class Field:
 
 
 def _require_same_data(run: Run, other: Run) -> None:
-    """A case does not name the contents of its dataset. With one seed, they show in the split and the first loss."""
+    """A case does not name the data that a task loads. With one seed, they show in the split and the first loss."""
     losses = [each.rows["loss_of_average"][0] for each in (run, other)]
     is_same_split = np.array_equal(np.asarray(run.class_histogram), np.asarray(other.class_histogram))
     if not is_same_split or not math.isclose(*losses, rel_tol=LOSS_TOLERANCE):

@@ -163,11 +163,11 @@ def test_printing_the_leaderboard_does_not_train_its_missing_runs(monkeypatch):
         command.main(["--only=all-reduce", "--dry-run"])
 
 
-def test_stored_runs_do_not_stand_for_other_data(tmp_path):
+def test_stored_runs_do_not_stand_for_other_data(capsys, tmp_path):
     stripes = idx([60000, 28, 28], bytes([0, 255]) * (60000 * 392))
     write_images(tmp_path, train_images=gzip.compress(stripes, 1))
-    with pytest.raises(Error, match="the data differ from those of the run"):
-        command.main([f"--set=data={tmp_path}", "--only=all-reduce"])
+    command.main([f"--set=data={tmp_path}", "--only=all-reduce", "--dry-run"], standalone_mode=False)
+    assert "Runs to train: 20," in capsys.readouterr().out  # five settings, with three seeds and the tuning seed
 
 
 def test_a_rivals_setting_that_does_not_fit_is_left_out():
