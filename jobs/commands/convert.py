@@ -87,9 +87,15 @@ def command() -> None:
 @out_option
 @click.option("--directed/--undirected", default=None, help="How to read the edges. [from the file]")
 @click.option("--header/--no-header", default=None, help="Whether to skip the first line. [from the file]")
+@click.option("--adjacency-list/--no-adjacency-list", default=None, help="A line is a node and its neighbours.")
 @click.option("--largest-component", is_flag=True, help="Drop the nodes outside the largest component.")
 def convert_topology(
-    file: Path, out: Path | None, directed: bool | None, header: bool | None, largest_component: bool
+    file: Path,
+    out: Path | None,
+    directed: bool | None,
+    header: bool | None,
+    adjacency_list: bool | None,
+    largest_component: bool,
 ) -> None:
     """Convert a graph for --topology.
 
@@ -100,7 +106,7 @@ def convert_topology(
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
     with Waiting("Converting the graph"):
-        _write_text(out, topology.convert(file, directed, header, largest_component, notes))
+        _write_text(out, topology.convert(file, directed, header, adjacency_list, largest_component, notes))
     _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
 
 
@@ -111,6 +117,7 @@ def convert_topology(
 @click.option("--round-trip/--one-way", default=None, help="Round-trip times are halved. [required]")
 @click.option("--bandwidth", metavar="RATE", help="Of every link, such as 1Gbit/s. [required]")
 @click.option("--column", metavar="NAME", help="The latency, in a list of links or a graph.")
+@click.option("--header/--no-header", default=None, help="Whether a matrix starts with site IDs. [from the file]")
 @click.option("--shortest-paths", is_flag=True, help="Route over other sites where a link is missing.")
 def convert_network(
     file: Path,
@@ -119,6 +126,7 @@ def convert_network(
     round_trip: bool | None,
     bandwidth: str | None,
     column: str | None,
+    header: bool | None,
     shortest_paths: bool,
 ) -> None:
     """Convert latencies for --network.
@@ -136,7 +144,7 @@ def convert_network(
     _check_bandwidth(bandwidth)
     notes: list[str] = []
     with Waiting("Converting the latencies"):
-        graph = network.read_latencies(file, column, unit, round_trip, notes)
+        graph = network.read_latencies(file, column, header, unit, round_trip, notes)
         network.fill_missing_links(graph, shortest_paths, notes)
         _write_text(out, network.links_text(graph, bandwidth, notes))
     _report(notes, ["--model", "mlp", "--network", f"file:{out}", "--workers", str(len(graph))])
@@ -148,7 +156,11 @@ def convert_network(
 @click.option("--dataset", metavar="NAME", required=True, help="As in `skewbench train`; `own` for a task's data.")
 @click.option("--data", type=click.Path(path_type=Path), help="The folder of the dataset.")
 @click.option("--key", "keys", metavar="NAME", multiple=True, help="Where a nested file has the indices. Repeatable.")
-@click.option("--one-based", is_flag=True, help="The first sample has the index 1.")
+@click.option("--clients", metavar="REGEX", help="The keys that are clients. Others are ignored.")
+@click.option("--columns", nargs=2, metavar="SAMPLE CLIENT", help="Of a table, by name or by number from 0.")
+@click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0]")
+@click.option("--zero-padded", is_flag=True, help="Drop the zeros at the end of each list.")
+@click.option("--allow-repeats", is_flag=True, help="Keep samples that are listed more than once.")
 @click.option("--allow-pickle", is_flag=True, help="Load pickled objects. Only for files that you trust.")
 def convert_partition(
     file: Path,
@@ -156,8 +168,8 @@ def convert_partition(
     dataset: str,
     data: Path | None,
     keys: tuple[str, ...],
-    one_based: bool,
     allow_pickle: bool,
+    **options: Any,
 ) -> None:
     """Convert lists of sample indices for --skew.
 
@@ -168,7 +180,7 @@ def convert_partition(
     with Waiting("Converting the partition"):
         content = partition.select(reading.read_object(file, allow_pickle), keys)
         name, labels = partition.read_labels(dataset, data)
-        shards = partition.convert(content, labels, one_based, notes)
+        shards = partition.convert(content, labels, partition.Options(**options), notes)
         published_splits.write_shards(out, shards, labels, dataset=name, spec="converted", seed=0)
     model = ["--task", "TASK.py"] if labels is None else ["--model", "mlp", "--dataset", dataset]
     folder = ["--data", str(data)] if data else []

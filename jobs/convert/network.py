@@ -22,9 +22,11 @@ HEADER_HINT = "a list of links needs a header such as from,to,latency"
 Entry = tuple[str, str, Any]  # sender, receiver and latency, as the file has them
 
 
-def read_latencies(path: Path, column: str | None, unit: str, round_trip: bool, notes: list[str]) -> networkx.DiGraph:
+def read_latencies(
+    path: Path, column: str | None, has_header: bool | None, unit: str, round_trip: bool, notes: list[str]
+) -> networkx.DiGraph:
     """Returns the sites in the workers' order, with one-way latencies as the edge attribute `ms`. Raises Error."""
-    sites, entries = _read_entries(path, column, notes)
+    sites, entries = _read_entries(path, column, has_header, notes)
     if len(sites) < 2:
         raise Error(f"a network needs at least 2 sites, but it has {len(sites)}")
     measurements: dict[tuple[str, str], list[float]] = {}
@@ -89,21 +91,36 @@ def links_text(graph: networkx.DiGraph, bandwidth: str, notes: list[str]) -> str
     return "".join(lines)
 
 
-def _read_entries(path: Path, column: str | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
+def _read_entries(
+    path: Path, column: str | None, has_header: bool | None, notes: list[str]
+) -> tuple[list[str], list[Entry]]:
     if reading.uncompressed(path).suffix in (".json", *reading.ARRAY_SUFFIXES):
-        return _entries_of_object(path)
+        return _entries_of_object(path, has_header, notes)
     graph = topology.read_graph_format(path)
     if graph is not None:
         return _entries_of_links(list(graph), list(graph.edges(data=True)), column, notes)
-    rows = reading.with_endpoints_first(reading.table_rows(reading.read_text(path)))
+    rows = reading.table_rows(reading.read_text(path))
+    if _starts_with_count(rows):
+        if has_header is None:
+            has_header = len(rows) == int(rows[0][0]) + 2
+        notes.append(f"Skipped the count line '{' '.join(rows.pop(0))}'.")
+    rows = reading.with_endpoints_first(rows)
     header, *body = rows
     if column is None and not _lists_links(rows):
-        return _entries_of_matrix(rows)
+        return _entries_of_matrix(rows, has_header, notes)
     if is_number(header[-1]) or len(header) < 3 or any(not 2 <= len(row) <= len(header) for row in body):
         raise Error("it is neither a square matrix nor a list of links below a header such as from,to,latency")
     links = [(row[0], row[1], dict(zip(header[2:], row[2:]))) for row in body]
     sites = list(dict.fromkeys(site for row in body for site in row[:2]))
     return _entries_of_links(sites, links, column, notes)
+
+
+def _starts_with_count(rows: list[list[str]]) -> bool:
+    """Returns whether the first line is `n` or `n n`, above n rows and perhaps a header."""
+    first, *others = rows
+    is_triangle = all(len(row) == width and not _is_name(row[0]) for width, row in enumerate(rows, 1))
+    counts = [str(count) for count in (len(others), len(others) - 1) if count > 1]
+    return not is_triangle and any(first in ([count], [count, count]) for count in counts)
 
 
 def _lists_links(rows: list[list[str]]) -> bool:
@@ -129,7 +146,7 @@ def _entries_of_links(
     return reading.in_worker_order(sites), [(sender, receiver, data.get(column)) for sender, receiver, data in links]
 
 
-def _entries_of_object(path: Path) -> tuple[list[str], list[Entry]]:
+def _entries_of_object(path: Path, has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
     try:
         content = reading.read_object(path)
     except Ambiguous:
@@ -137,19 +154,22 @@ def _entries_of_object(path: Path) -> tuple[list[str], list[Entry]]:
     while isinstance(content, dict) and len(content) == 1:
         (content,) = content.values()
     if content and isinstance(content, list) and all(row and isinstance(row, list) for row in content):
-        return _entries_of_matrix([[str(cell) for cell in row] for row in content])
+        return _entries_of_matrix([[str(cell) for cell in row] for row in content], has_header, notes)
     if not isinstance(content, dict) or not all(isinstance(row, dict) for row in content.values()):
         raise Error("it is neither a list of rows nor {sender: {receiver: latency}}")
     entries = [(sender, receiver, cell) for sender, row in content.items() for receiver, cell in row.items()]
     return list(dict.fromkeys(itertools.chain(content, *content.values()))), entries
 
 
-def _entries_of_matrix(rows: list[list[str]]) -> tuple[list[str], list[Entry]]:
-    senders, receivers, cells = _split_off_names(rows)
+def _entries_of_matrix(
+    rows: list[list[str]], has_header: bool | None, notes: list[str]
+) -> tuple[list[str], list[Entry]]:
+    senders, receivers, cells = _split_off_names(rows, has_header, notes)
     if reading.repeated(senders):
         raise Error(f"it has several rows for {examples(reading.repeated(senders))}; {HEADER_HINT}")
     if len(senders) != len(receivers):
-        raise Error(f"its matrix has {len(senders)} rows and {len(receivers)} columns; {HEADER_HINT}")
+        shape = f"{len(senders)} rows and {len(receivers)} columns"
+        raise Error(f"its matrix has {shape}; a row of site IDs needs --header, and {HEADER_HINT}")
     if set(senders) != set(receivers):
         raise Error(f"only a row or only a column is named {examples(sorted(set(senders) ^ set(receivers)))}")
     is_lower_triangle = all(len(row) in (index, index + 1) for index, row in enumerate(cells))
@@ -165,23 +185,64 @@ def _is_name(cell: str) -> bool:
     return cell.lower() not in NO_VALUE and not is_number(re.sub(r"[mu]?s$", "", cell))
 
 
-def _split_off_names(rows: list[list[str]]) -> tuple[list[str], list[str], list[list[str]]]:
+def _has_header(rows: list[list[str]], notes: list[str]) -> bool:
+    """Returns whether the first row has the names or numeric IDs of the sites. Raises Ambiguous."""
+    header, *body = rows
+    first_column = [row[0] for row in body]
+    is_extra_row = len(header) == len(body)
+    ids = header if is_extra_row else header[1:]
+    if any(map(_is_name, header[1:])):
+        return is_extra_row or not any(map(is_number, first_column))
+    if len(ids) < 2 or not all(map(str.isdecimal, ids)) or reading.repeated(ids):
+        return False
+    if is_extra_row and len(body[-1]) <= len(ids):
+        return all(_is_smallest(row, index) for index, row in enumerate(body))
+    if sorted(ids) != sorted(first_column):
+        return False
+    if is_extra_row or _is_name(header[0]):
+        return True
+    numbers = list(map(int, ids))
+    counts_up = numbers in (list(range(len(ids))), list(range(1, len(ids) + 1)))
+    has_diagonal = all(len(row) > index and is_number(row[index]) for index, row in enumerate(body, 1))
+    if not is_number(header[0]) and (counts_up or has_diagonal):
+        return True
+    # The first row of a symmetric matrix of integers also equals its first column.
+    is_symmetric = rows == [list(column) for column in zip(*rows)]
+    has_fractions = any("." in cell for row in body for cell in row)
+    if counts_up or (len(ids) > 2 and (numbers == sorted(numbers) or has_fractions or not is_symmetric)):
+        message = f"its first row and column ({examples(ids)}) may be site IDs or latencies"
+        raise Ambiguous(message, ["--header"], ["--no-header"])
+    notes.append("Read the first row and column as latencies. If they are site IDs, pass --header.")
+    return False
+
+
+def _is_smallest(row: list[str], index: int) -> bool:
+    """Returns whether a cell can be on the diagonal: it is missing, or no latency in its row is lower."""
+    if index >= len(row) or not is_number(row[index]):
+        return True
+    return not any(0 < float(cell) < float(row[index]) for cell in row if is_number(cell))
+
+
+def _split_off_names(
+    rows: list[list[str]], has_header: bool | None, notes: list[str]
+) -> tuple[list[str], list[str], list[list[str]]]:
     """Returns the names of the rows, those of the columns, and the values. Unnamed sites get numbers."""
+    rows = [list(map(reading.plain_name, row)) for row in rows]
     header, *body = rows
     first_column = [row[0] for row in body]
     numbers = [str(number) for number in range(len(rows))]
+    if has_header is None:
+        has_header = _has_header(rows, notes)
     names_rows = any(map(_is_name, first_column)) and not any(map(is_number, first_column))
-    is_numbered = header[1:] == first_column and not is_number(header[0]) and all(map(str.isdecimal, first_column))
-    if is_numbered and first_column not in (numbers[:-1], numbers[1:]):
-        is_numbered = all(len(row) > i and is_number(row[i]) for i, row in enumerate(body, 1))  # else a blank diagonal
-    if is_numbered or (names_rows and any(map(_is_name, header[1:]))):
-        receivers = header if header[0] in first_column else header[1:]
-        return first_column, receivers, [row[1:] for row in body]
+    if has_header:
+        has_row_ids = sorted(header) == sorted(first_column) and len(body[-1]) > len(header)
+        if len(header) == len(body) and not names_rows and not has_row_ids:
+            return header, header, body
+        has_corner = len(header) > len(body) or header[0] not in first_column
+        return first_column, header[1:] if has_corner else header, [row[1:] for row in body]
     if names_rows:
         names = [header[0], *first_column]
         return names, names, [row[1:] for row in rows]
-    if len(header) == len(body) and (any(map(_is_name, header)) or header == numbers[:-1]):
-        return header, header, body
     pairs = sorted(sorted(row[:2]) for row in rows)
     if pairs in ([["0", "1"], ["0", "2"], ["1", "2"]], [["1", "2"], ["1", "3"], ["2", "3"]]):
         raise Error(

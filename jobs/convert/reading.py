@@ -55,10 +55,22 @@ def is_number(text: str) -> bool:
     return True
 
 
+def plain_name(cell: str) -> str:
+    """Returns 3 for the 3.0e+00 of NumPy's savetxt and the 3.0 of pandas. Other names stay."""
+    if re.fullmatch(r"\d\.\d+e\+\d\d|\d+\.0+", cell) and float(cell).is_integer():
+        return str(int(float(cell)))
+    return cell
+
+
+def name_pattern(name: str) -> str:
+    """Returns a regular expression for the names that differ from this one only in their numbers."""
+    return re.sub(r"\d+", r"\\d+", re.escape(name))
+
+
 def in_worker_order(names: Iterable[str]) -> list[str]:
     """Sorts names that differ only in their numbers, such as node2 and node10. Others keep their order."""
     names = list(names)
-    if len({re.sub(r"\d+", "0", name) for name in names}) > 1:
+    if len(set(map(name_pattern, names))) > 1:
         return names
     return sorted(names, key=lambda name: [int(number) for number in re.findall(r"\d+", name)])
 
@@ -146,7 +158,11 @@ def read_object(path: Path, allow_pickle: bool = False) -> Any:
     except json.JSONDecodeError as error:
         reason = str(error)
     try:
-        return _as_builtin(ast.literal_eval(re.sub(r"\bnp\.u?int\d+\(", "(", text)))  # as NumPy 2 prints them
+        tree = ast.parse(re.sub(r"\bnp\.u?int\d+\(", "(", text), mode="eval")  # as NumPy 2 prints them
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Dict):
+                _with_unique_keys([(ast.literal_eval(key), None) for key in node.keys if key is not None])
+        return _as_builtin(ast.literal_eval(tree))
     except (ValueError, SyntaxError, TypeError):
         raise Error(f"it is neither JSON nor a Python literal ({reason})") from None
 

@@ -18,13 +18,23 @@ GML_START = re.compile(r"(?m)^\s*graph\s*\[")
 MAX_COLUMNS = 4  # two nodes, a weight and a time
 
 
-def convert(path: Path, directed: bool | None, header: bool | None, largest_component: bool, notes: list[str]) -> str:
+def convert(
+    path: Path,
+    directed: bool | None,
+    header: bool | None,
+    adjacency_list: bool | None,
+    largest_component: bool,
+    notes: list[str],
+) -> str:
     """Returns the edge list, and adds every change to `notes`. None leaves a choice to the file. Raises Error."""
     graph = read_graph_format(path)
     if graph is None:
         text = reading.read_text(path)
-        is_adjacency_list = reading.uncompressed(path).suffix == ".adjlist"
-        graph = _read_adjacency_list(text) if is_adjacency_list else _read_table(text, header, notes)
+        if adjacency_list is None:
+            adjacency_list = reading.uncompressed(path).suffix == ".adjlist"
+            if not adjacency_list:
+                _check_not_an_adjacency_list(text)
+        graph = _read_adjacency_list(text, header) if adjacency_list else _read_table(text, header, notes)
         if directed is None:
             directed = _is_directed_table(text, graph, notes)
     elif directed is None:
@@ -67,13 +77,42 @@ def _parse_gml(text: str) -> networkx.Graph:
     return networkx.relabel_nodes(graph, labels)
 
 
-def _read_adjacency_list(text: str) -> networkx.MultiDiGraph:
+def _adjacency_rows(text: str) -> list[list[str]]:
     """NetworkX's own parser would split a name such as (0, 1) into two nodes."""
-    lines = [line.partition("#")[0] for line in text.splitlines()]
-    rows = [re.findall(rf"{reading.ENCLOSED}|[^\s,]+", line) for line in lines if line.strip(", \t")]
+    lines = [re.sub(r"#.*|^%.*|:(?=\s|$)", "", line) for line in text.splitlines()]
+    rows = [re.findall(rf"{reading.ENCLOSED}|[^\s,;]+", line) for line in lines]
+    return [list(map(reading.plain_name, row)) for row in rows if row]
+
+
+def _lists_neighbours(rows: list[list[str]]) -> bool:
+    """Returns whether no node starts two rows, and what would be the weights of edges are further nodes."""
+    further = {cell for row in rows for cell in row[2:]}
+    if len(further) < 2 or reading.repeated(row[0] for row in rows):
+        return False
+    if any(map(reading.repeated, rows)) and not all(reading.repeated(row) == row[:1] for row in rows):
+        return False  # a row repeats a node only if every node is its own neighbour
+    return further <= {cell for row in rows for cell in row[:2]}
+
+
+def _check_not_an_adjacency_list(text: str) -> None:
+    rows = _adjacency_rows(text)
+    if not rows or [cell.lower() for cell in rows[0][:2]] in reading.ENDPOINT_COLUMNS:
+        return
+    is_title = not any(rows[0][0] in row[1:] for row in rows) and not is_number(rows[0][0])
+    is_count = len(rows[0]) <= 2 and rows[0][0] == str(len(rows) - 1)
+    choices = [["--adjacency-list", "--header"]] if (is_title or is_count) and _lists_neighbours(rows[1:]) else []
+    if _lists_neighbours(rows):
+        choices.append(["--adjacency-list"])
+    if choices:
+        raise Ambiguous(
+            "its lines may list the neighbours of a node, or hold weights", *choices, ["--no-adjacency-list"]
+        )
+
+
+def _read_adjacency_list(text: str, header: bool | None) -> networkx.MultiDiGraph:
+    rows = _adjacency_rows(text)[1 if header else 0 :]
     graph = networkx.MultiDiGraph()
-    for first, *neighbours in rows:
-        node = first.removesuffix(":")
+    for node, *neighbours in rows:
         graph.add_node(node)
         graph.add_edges_from((node, neighbour) for neighbour in neighbours)
     if "\n# GMT " in text and len(graph) != len(rows):  # NetworkX writes this header, and a line for each node
@@ -103,9 +142,9 @@ def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.Mu
         if not _is_edge(row, first_row or rows[0], has_header=len(first_row) > 1):
             raise Error(
                 f"the line '{' '.join(row):.60}' is not an edge like the others; separate names that contain blanks "
-                "with commas or tabs, and name an adjacency list *.adjlist"
+                "with commas or tabs, and pass --adjacency-list for an adjacency list"
             )
-        graph.add_edge(_node_name(row[0]), _node_name(row[1]))
+        graph.add_edge(*map(reading.plain_name, row[:2]))
     if any(row[2:] not in ([], ["{}"]) for row in rows):
         notes.append("Ignored all that follows the two nodes of an edge, such as weights.")
     if first_row and first_row[0].isdecimal() and int(first_row[0]) != len(graph):
@@ -114,7 +153,7 @@ def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.Mu
 
 
 def _is_edge(row: list[str], first_row: list[str], has_header: bool) -> bool:
-    if len(row) < 2 or not all(row[:2]):
+    if len(row) < 2 or not all(row[:2]) or row[0].endswith(":"):
         return False
     if row[-1].endswith("}"):
         return len(row) > 2 and row[2].startswith("{")
@@ -123,13 +162,6 @@ def _is_edge(row: list[str], first_row: list[str], has_header: bool) -> bool:
     has_same_width = has_header or len(first_row) in (1, len(row))
     has_whole_names = all(map(is_number, row[:2])) or all(map(is_number, row[2:]))
     return has_same_width and len(row) <= MAX_COLUMNS and has_whole_names
-
-
-def _node_name(cell: str) -> str:
-    """NumPy's savetxt writes 3 as 3.0e+00, and pandas may write 3.0."""
-    if re.fullmatch(r"\d\.\d+e\+\d\d|\d+\.0", cell) and float(cell).is_integer():
-        return str(int(float(cell)))
-    return cell
 
 
 def _is_adjacency_matrix(rows: list[list[str]]) -> bool:

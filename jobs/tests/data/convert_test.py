@@ -21,6 +21,7 @@ DATASET = "synthetic:4x4x1,4,40,8"
 PINGS = "--unit ms --round-trip --bandwidth 1Gbit/s"
 CHAIN = {(0, 1), (1, 2), (2, 3)}
 SHARDS = [[5, 0, 2], [1, 39, 4]]
+PAIRS = [(sample, client) for client, shard in enumerate(SHARDS) for sample in shard]
 
 
 @pytest.fixture(autouse=True)
@@ -148,6 +149,11 @@ def test_an_ambiguous_graph_names_the_command_that_resolves_it(text, message, no
         ("in.csv", "a;b;c\n0;20;40\n22;0;60\n42;62;0\n"),
         ("in.csv", "0;20,0;40,0\n22,0;0;60,0\n42,0;62,0;0\n"),
         ("in.csv", "a,0,20,40\nb,22,0,60\nc,42,62,0\n"),
+        ("in.txt", "3\n0 20 40\n22 0 60\n42 62 0\n"),
+        ("in.txt", "3 3\na b c\n0 20 40\n22 0 60\n42 62 0\n"),
+        ("in.txt", "3\na 0 20 40\nb 22 0 60\nc 42 62 0\n"),
+        ("in.csv", "1,2,3\n0,20,40\n22,0,60\n42,62,0\n"),
+        ("in.txt", "7 5 9\n7 0 20 40\n5 22 0 60\n9 42 62 0\n"),
         ("in.json", "[[null, 20, 40], [22, null, 60], [42, 62, null]]"),
         ("in.json", '{"a": {"c": 40, "b": 20}, "b": {"a": 22, "c": 60}, "c": {"a": 42, "b": 62}}'),
     ],
@@ -167,6 +173,10 @@ def test_symmetric_and_triangular_matrices(text):
     "text, options, message",
     [
         ("0 2 6\n2 0 4\n6 4 0\n", "", "needs --unit"),
+        ("0 1 2 3\n1 0 2 6\n2 2 0 4\n3 6 4 0\n", PINGS, "site IDs or latencies"),
+        ("0,0,1,2\n0,0,2,6\n1,2,0,4\n2,6,4,0\n", PINGS, "site IDs or latencies"),
+        ("0.0 11.0 25.0 70.0\n11 0 2 6\n25 2 0 4\n70 6 4 0\n", PINGS, "site IDs or latencies"),
+        ("0 9 5 7\n9 0.1 2 6\n5 2 0.1 4\n7 6 4 0.1\n", PINGS, "site IDs or latencies"),
         ("0 2 *\n2 0 4\n* 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("0 2 0\n2 0 4\n0 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("a,b,rtt,speed\nx,y,1,9\nx,y,3,9\nx,z,6,9\ny,z,4,9\n", PINGS, "--column must name"),
@@ -221,6 +231,17 @@ def test_a_client_for_each_sample():
     "content, message",
     [
         ([[6, 1, 3], [2, 40, 5]], "the index 40"),
+        ([[5, 0, 2, 0], [1, 39, 4, 0], [0, 0, 0, 0]], "repeats the sample indices 0"),
+        ([[5, 0, 2, 0, 0], [1, 39, 4, 0, 0]], "--zero-padded"),
+        (PAIRS, "a table"),
+        ([(f"c{client}", sample) for sample, client in PAIRS], "a table"),
+        (list(zip(*PAIRS)), "a table"),
+        ([{"index": sample, "client": client} for sample, client in PAIRS], "a table"),
+        ({"client": [0, 1, 0, 1, 0, 1], "index": [5, 1, 0, 39, 2, 4]}, "a table"),
+        ({"0": SHARDS[0], "1": SHARDS[1], "server": [7], "rest": [8]}, "server, rest may not be"),
+        ({"split": {"ann": SHARDS[0], "bob": SHARDS[1], "val": [7]}}, "val may not be"),
+        ({"train0": SHARDS[0], "train1": SHARDS[1], "val0": [7], "val1": [8]}, "under train0"),
+        ({"clients": SHARDS, "server": [7]}, "under clients, server"),
         ({"train": SHARDS, "test": [[1], [2]], "alpha": 0.1}, "under train, test"),
         ([{"train": shard, "test": [3]} for shard in SHARDS], "under train, test"),
     ],
@@ -228,6 +249,41 @@ def test_a_client_for_each_sample():
 def test_an_ambiguous_partition_names_the_command_that_resolves_it(content, message):
     resolve(message, "partition", json.dumps(content))
     assert shards() == SHARDS
+
+
+def test_indices_that_start_at_one_need_a_choice():
+    resolve("1 to 39, without 0", "partition", str([[1, 2], list(range(3, 40))]))
+    assert shards() == [[0, 1], list(range(2, 39))]
+
+
+@pytest.mark.parametrize("degree", [2, 3, 5])
+@pytest.mark.parametrize("header, separator", [("", " "), ("", ": "), ("6\n", "\t"), ("node neighbours\n", " ")])
+def test_a_regular_adjacency_list_is_not_read_as_weights(degree, header, separator):
+    graph = networkx.circulant_graph(6, {2: [1], 3: [1, 3], 5: [1, 2, 3]}[degree])
+    lines = [f"{node}{separator}{' '.join(map(str, graph[node]))}\n" for node in graph]
+    resolve("neighbours", "topology", header + "".join(lines))
+    assert edges() == set(graph.edges)
+
+
+@pytest.mark.parametrize(
+    "kind, text, options, note",
+    [
+        ("topology", "0 1 1\n1 2 2\n2 3 1\n3 0 2\n", "", "edges: 4"),
+        ("topology", "0 1 2\n1 2 3\n2 3 0\n", "--no-adjacency-list", "edges: 3"),
+        ("network", "0 9 5 7\n9 0 2 6\n5 2 0 4\n7 6 4 0\n", PINGS, "If they are site IDs, pass --header."),
+        ("network", "0 1 2\n1 0 3\n2 3 0\n", f"{PINGS} --no-header", "Sites: 3."),
+        ("network", "a 0\nb 2 0\nc 4 6 0\n", PINGS, "Sites: 3."),
+        ("network", "7,5\n7,\n5,8,\n", PINGS, "latency: 4 to 4 ms"),
+        ("network", "3\na 0\nb 2 0\nc 4 6 0\n", PINGS, "Sites: 3."),
+        ("partition", "[[0, 1], [2, -1], [4, -1]]", "", "Workers: 3."),
+        ("partition", '{"valencia": [0], "laval": [1], "paris13": [2]}', "", "Workers: 3."),
+        ("partition", '{"0": [0], "1": [1], "server": [2]}', "--clients .*", "Workers: 3."),
+        ("partition", "[[1, 2], [3]]", "--zero-based", "Workers: 2."),
+        ("partition", "[[1, 2], [7]]", "", "If the file counts from 1, pass --one-based."),
+    ],
+)
+def test_files_that_resemble_another_format_still_convert(kind, text, options, note):
+    assert note in convert(kind, text, options)
 
 
 def test_the_file_names_of_leaf_must_match_the_labels():
@@ -264,6 +320,11 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("partition", "[[0.5], [1]]", "", "client 0 has 0.5"),
         ("partition", "[[true], [false]]", "", "client 0 has True"),
         ("partition", '{"a": [0], "a": [1]}', "", "repeats the keys a"),
+        ("partition", "{'train': {0: [0], 1: [1], 0: [2]}}", "", "repeats the keys 0"),
+        ("partition", "[[0, 1, 2], [2, 3]]", "", "--allow-repeats"),
+        ("partition", "[[0], [1]]", "--clients (", "not a regular expression"),
+        ("partition", "[[0], [1]]", "--columns a b", "must name two columns"),
+        ("network", "1 2 3\n1 3 5\n2 3 4\n3 4 7\n", PINGS, "4 rows and 3 columns"),
         ("partition", "[3, 1, 2]", "", "one list of 3 values"),
     ],
 )
@@ -296,7 +357,7 @@ def test_the_driver_names_the_converter():
 
 def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(cli):
     convert("network", ",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0\n", f"{PINGS} --out links.csv")
-    assert "and stay so: 1." in convert("partition", "[[0, 1, 2, 3], [3, 4, 5, 39]]")
+    assert "and stay so: 1." in convert("partition", "[[0, 1, 2, 3], [3, 4, 5, 39]]", "--allow-repeats")
     cli(*"train --ranks 1 --model mlp --skew file:out --network links.csv --epochs 3 --out x.h5".split())
     unused = "only 2 of the 3 sites of links.csv have a worker (unused: c/2)"
     with h5py.File("x.h5") as file:
