@@ -178,6 +178,7 @@ void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
 void Watchdog::handle_signal(int number, const Snapshot& snapshot, double seconds) const {
   if (is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
   if (!activity.can_checkpoint) end(snapshot, seconds, 128 + number);
+  signal(SIGPIPE, SIG_IGN);  // Ctrl-C also ends a `tee` that reads the log
   if (!activity.stop_requested.exchange(true)) report(snapshot, seconds, /*is_timeout=*/false);
 }
 

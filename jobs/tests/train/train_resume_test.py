@@ -10,7 +10,7 @@ import pytest
 from skewbench.analysis.runs import liveness
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.helpers import BITS, COMMAND, SMALL, TRAIN, contents, words
+from skewbench.jobs.tests.train.helpers import BITS, COMMAND, ENDLESS, SMALL, TRAIN, contents, words
 
 SHORT = SMALL | {"epochs": "7steps", "eval-every": "1steps"}
 LONGER = {"epochs": "5"}
@@ -86,6 +86,16 @@ def test_a_run_in_a_folder_names_the_file_that_it_could_extend(tmp_path):
     train(f"{tmp_path}/", {}, code=42)
     _, output = capture([*COMMAND, "--ranks=1", *words(SHORT | LONGER), "--out=./"], cwd=tmp_path)
     assert_resumes_bit_identically(tmp_path / re.search(r"NOTE: to extend .* --out (\S+)", output)[1], LONGER)
+
+
+def test_ctrl_c_saves_a_checkpoint_although_it_ends_the_reader_of_the_log(tmp_path):
+    command = [TRAIN, *words(ENDLESS), "--out", tmp_path / "x.h5"]
+    with subprocess.Popen(command, env=launch.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as run:
+        next(line for line in run.stdout if line.startswith(b"done "))
+        run.stdout.close()
+        run.send_signal(signal.SIGINT)
+    assert run.returncode == 42
+    assert any(tmp_path.glob("*.checkpoint"))
 
 
 def test_a_stopped_run_releases_its_lock_for_other_hosts(tmp_path):
