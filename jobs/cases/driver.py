@@ -17,7 +17,7 @@ EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<mi
 # A row, or the step that a long silence has reached.
 PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
 KEPT_LINES = 10_000  # the end of a run's output, in which the cause of a failure is searched
-# What a rank prints because another one has ended: its position (comm/exchange/watchdog.cc), or a failed MPI call.
+# Output of a rank after another one has ended: its position (comm/exchange/watchdog.cc), or a failed MPI call.
 _CONSEQUENCE = re.compile(
     r"train: (a )?rank [^:]*: (waits |worker \d+ (waits|may wait) |is computing|MPI_.* failed at )(?!.*: timed out$)"
 )

@@ -1,4 +1,4 @@
-"""What the converters share: reading text, tables and arrays, and reporting on them."""
+"""Helpers of the converters: reading text, tables and arrays, and reporting on them."""
 
 from __future__ import annotations
 

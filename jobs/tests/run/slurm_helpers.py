@@ -1,4 +1,4 @@
-"""What the tests under a real Slurm share."""
+"""Helpers for the tests under a real Slurm."""
 
 import sys
 
