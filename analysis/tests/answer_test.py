@@ -104,7 +104,9 @@ def test_runs_that_stop_at_a_target_are_not_ranked(runs):
 )
 def test_a_sorted_label_split_on_a_sparse_graph_is_noted(runs, change, is_noted):
     write(runs, "d_psgd", 0.5, **{"workers": "16", "topology": "ring", "skew": "label:100"} | change)
-    assert ("--shard-order random" in " ".join(answer.cautions(runs.grid()))) == is_noted
+    cautions = " ".join(answer.cautions(runs.grid()))
+    assert ("sorted by class" in cautions) == is_noted
+    assert ("--shard-order random" in cautions) == is_noted
 
 
 def test_only_methods_at_a_shared_learning_rate_get_tuning_advice(runs):
