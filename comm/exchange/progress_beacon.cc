@@ -30,6 +30,8 @@ ProgressBeacon::~ProgressBeacon() { close(socket_); }
 
 void ProgressBeacon::send() const { broadcast(kNobody); }
 
+void ProgressBeacon::send_stopping() const { broadcast(kStopping); }
+
 void ProgressBeacon::send_failure(int rank) const {
   note_failure(rank);
   broadcast(rank);
@@ -40,11 +42,11 @@ void ProgressBeacon::note_failure(int rank) const {
     if (lowest_failed_.compare_exchange_weak(lowest, rank)) break;
 }
 
-void ProgressBeacon::broadcast(int failed) const {
+void ProgressBeacon::broadcast(int message) const {
   for (const Address& peer : peers)
     for (const uint32_t host : peer.hosts) {
       const sockaddr_in to{AF_INET, peer.port, {host}, {}};
-      const uint64_t datagram[] = {peer.token, static_cast<uint64_t>(failed)};
+      const uint64_t datagram[] = {peer.token, static_cast<uint64_t>(message)};
       if (host != 0) sendto(socket_, datagram, sizeof datagram, 0, reinterpret_cast<const sockaddr*>(&to), sizeof to);
     }
 }
@@ -53,6 +55,10 @@ bool ProgressBeacon::receive() const {
   bool has_report = false;
   for (uint64_t datagram[] = {0, kNobody}; recv(socket_, datagram, sizeof datagram, 0) >= 0;) {
     if (datagram[0] != address_.token) continue;
+    if (datagram[1] == kStopping) {
+      is_peer_stopping_ = true;
+      continue;
+    }
     has_report = true;
     note_failure(static_cast<int>(datagram[1]));
   }

@@ -34,14 +34,19 @@ class ProgressBeacon {
   bool has_failure() const { return lowest_failed_ != kNobody; }
   int lowest_failed() const { return lowest_failed_; }  ///< among the announcements sent, or seen by receive()
 
+  void send_stopping() const;  ///< announces that this rank has been signalled, and now has a shorter timeout
+  bool is_peer_stopping() const { return is_peer_stopping_; }  ///< as seen by receive()
+
   std::vector<Address> peers;
 
  private:
   static constexpr int kNobody = INT32_MAX;
-  void broadcast(int failed) const;
+  static constexpr int kStopping = kNobody - 1;
+  void broadcast(int message) const;  ///< a failed rank, kNobody or kStopping
   void note_failure(int rank) const;
 
   mutable std::atomic<int> lowest_failed_{kNobody};
+  mutable std::atomic<bool> is_peer_stopping_{false};
   const int socket_;
   Address address_;
 };

@@ -60,6 +60,8 @@ int wait_for_signal(double seconds) {
   return number > 0 && action.sa_handler != SIG_IGN ? number : 0;
 }
 
+bool is_saving() { return activity.saves % 2 == 1; }
+
 int64_t nanoseconds_on(clockid_t clock) {
   timespec time{};
   clock_gettime(clock, &time);
@@ -158,6 +160,8 @@ void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout)
     text += snapshot.missing.empty() ? "waits for messages" : describe(snapshot.missing);
   } else if (snapshot.is_in_call()) {
     text += fmt::format("waits in {}", snapshot.call.substr(0, snapshot.call.find('(')));
+  } else if (is_saving()) {
+    text += "waits for a checkpoint or result to be written";
   } else {
     text += "is computing, not waiting";
   }
@@ -179,7 +183,9 @@ void Watchdog::handle_signal(int number, const Snapshot& snapshot, double second
   if (is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
   if (!activity.can_checkpoint) end(snapshot, seconds, 128 + number);
   signal(SIGPIPE, SIG_IGN);  // Ctrl-C also ends a `tee` that reads the log
-  if (!activity.stop_requested.exchange(true)) report(snapshot, seconds, /*is_timeout=*/false);
+  if (activity.stop_requested.exchange(true)) return;
+  report(snapshot, seconds, /*is_timeout=*/false);
+  if (is_connected_) beacon_->send_stopping();
 }
 
 void Watchdog::watch(clockid_t main_thread_clock) const {
@@ -187,6 +193,7 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
   const double interval = patience_ > 0 ? std::min(1.0, patience_ / 4) : 1.0;
   Snapshot last;
   double seconds = 0, since_received = 0, since_sent = 0, since_progress = 0, since_signal = 0;
+  bool was_stalled = false;
   while (true) {
     const int64_t processor_time = nanoseconds_on(main_thread_clock);
     const uint64_t device_waits = device::HostWait::count;
@@ -204,19 +211,25 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
     // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
     const bool makes_progress =
         seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
-    const bool is_heartbeat_due = (patience_ > 0 && since_sent >= patience_ / 4) ||
-                                  (activity.stop_requested && since_sent >= kStoppingTimeoutSeconds / 4);
+    const bool is_stopping = activity.stop_requested || (is_connected_ && beacon_->is_peer_stopping());
+    const bool is_heartbeat_due =
+        (patience_ > 0 && since_sent >= patience_ / 4) || (is_stopping && since_sent >= kStoppingTimeoutSeconds / 4);
     if (is_connected_ && makes_progress && is_heartbeat_due) {
       beacon_->send();
       since_sent = 0;
     }
     if (patience_ > 0 && std::min(seconds, since_received) >= patience_) end(snapshot, seconds, kTimeoutExitCode);
-    if (activity.stop_requested && activity.saves % 2 == 0) {
+    if (activity.stop_requested) {
       since_signal += interval;
       since_progress = makes_progress || since_received == 0 ? 0 : since_progress + interval;
-      const bool is_overdue = since_signal >= (patience_ > 0 ? patience_ : kPatience);  // as in an infinite loop
-      if (is_overdue || since_progress >= kStoppingTimeoutSeconds)
+      const bool is_overdue = since_signal >= std::max(patience_, kPatience);  // as in an infinite loop
+      const bool is_stalled = since_progress >= kStoppingTimeoutSeconds;
+      // A slow file system may yet finish the save. Report it early all the same, since SIGKILL may come first.
+      const bool may_finish = is_saving() && (patience_ == 0 || since_progress < patience_);
+      if (is_overdue || (is_stalled && !may_finish))
         end(snapshot, seconds > 0 ? seconds : since_signal, kTimeoutExitCode);
+      if (is_stalled && !was_stalled) report(snapshot, since_progress, /*is_timeout=*/false);
+      was_stalled = is_stalled;
     }
     last = std::move(snapshot);
   }

@@ -185,6 +185,52 @@ TEST(Sigterm, ReportsComputationOrMpiCall) {
   EXPECT_EXIT(end_in_call(), testing::ExitedWithCode(kSigtermExitCode), "rank 1, step 412: waits in MPI_Allreduce\n$");
 }
 
+void request_stop() {
+  activity.can_checkpoint = true;
+  kill(getpid(), SIGTERM);
+}
+
+TEST(Sigterm, AStepMayTakeLongerThanTheTimeout) {
+  const auto long_step = [] {
+    Rank rank(0.05);
+    request_stop();
+    usleep(500'000);
+    _exit(0);
+  };
+  EXPECT_EXIT(long_step(), testing::ExitedWithCode(0), "is computing, not waiting\n$");
+}
+
+/// These tests outlast the timeout of 15 s that follows SIGTERM.
+class SlowStop : public testing::Test {
+  void SetUp() override {
+    const char* const full = std::getenv("SKEWBENCH_TEST_FULL");
+    if (!full || !*full) GTEST_SKIP() << "only in make test-full";
+  }
+};
+
+TEST_F(SlowStop, WaitsForAComputingRankThatGotNoSignal) {
+  const auto signal_first_rank = [] {
+    sleep(1);  // until its watchdog is connected
+    kill(getppid(), SIGTERM);
+    while (true) usleep(10'000);  // any processor time counts as progress
+  };
+  const auto wait = [&] {
+    activity.can_checkpoint = true;
+    wait_beside(signal_first_rank, kPatience, 20);
+  };
+  EXPECT_EXIT(wait(), testing::ExitedWithCode(0), "waits in MPI_Barrier");
+}
+
+TEST_F(SlowStop, AHungSaveIsReportedAndTimesOut) {
+  const auto hang = [] {
+    Rank rank(16);
+    const ScopeCounter saving(activity.saves);
+    request_stop();
+    sleep(40);
+  };
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode), "to be written, for 15 s\n.*to be written.*timed out");
+}
+
 TEST(Watchdog, DestructorRestoresSigterm) {
   const auto end = [] {
     {
