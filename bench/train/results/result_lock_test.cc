@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <thread>
 
 #include "bench/train/testing/result_cases.h"
 #include "kernels/base/liveness.h"
@@ -77,6 +78,23 @@ TEST_F(ResultLockTest, LockIsReadableWhileItsOwnerChanges) {
   }
   kill(poller.pid(), SIGKILL);
   EXPECT_TRUE(WIFSIGNALED(poller.wait())) << "the poller saw a spurious error";
+}
+
+TEST_F(ResultLockTest, OneOfSimultaneousStartsFinishes) {
+  for (int n = 0; n < 30; ++n) {
+    const fs::path path = in(fmt::format("run{}.h5", n));
+    const bool has_stale_lock = n % 3 > 0;
+    std::vector<EvaluationRow> resumed_rows;
+    if (n % 3 == 2) resumed_rows.push_back(make_row(0));
+    if (has_stale_lock) Child([&](auto) { ResultFile(path, example_run()); }).wait();
+    const auto start = std::chrono::steady_clock::now() + std::chrono::milliseconds(5);
+    const auto run = [&](auto report) {
+      std::this_thread::sleep_until(start);
+      report(refusal([&] { ResultFile(path, example_run(), resumed_rows).finish("PASSED", "", {}); }).empty());
+    };
+    const Child first(run), second(run);
+    ASSERT_EQ(first.next_report() + second.next_report(), 1) << "round " << n;
+  }
 }
 
 TEST_F(ResultLockTest, ZombieIsDead) {
