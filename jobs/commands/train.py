@@ -111,23 +111,26 @@ class Training:
 
     def run(self, planned: Launch) -> int:
         """Trains, and returns the exit code as a shell would: 0, 1 after an error, or 42 after SIGUSR1."""
-        self.process = subprocess.Popen(
+        self.process = launch.start_training(
             planned.command,
-            env=launch.environment(planned.on_device),
-            stdin=subprocess.DEVNULL,
+            launch.environment(planned.on_device),
+            stdout=subprocess.PIPE if Path("/dev/stdout").is_fifo() else None,
             stderr=subprocess.PIPE,
             text=True,
             errors="replace",
-            start_new_session=True,
         )
+        output = threading.Thread(target=self._forward_output, daemon=True)
+        output.start()
         try:
             signal.signal(signal.SIGTSTP, self._suspend)
             if self.stop_requested:
                 launch.request_checkpoint(self.process)
             self._forward_errors()
             code = self.process.wait()
+            output.join()
         except SystemExit as stop:
             self._stop(is_ctrl_c=stop.code == 128 + signal.SIGINT)
+            output.join(5)
             raise
         finally:
             launch.catch_signals(signal.SIG_IGN)
@@ -151,7 +154,7 @@ class Training:
         launch.end(self.process)
         forwarder.join(5)
         if is_ctrl_c:
-            print(f"\n{INTERRUPTED}", file=sys.stderr)
+            progress.write(f"\n{INTERRUPTED}\n", sys.stderr)
 
     def _print_cause(self) -> None:
         cause = first_cause(self._errors)
@@ -167,6 +170,17 @@ class Training:
         if self.process is not None:
             launch.request_checkpoint(self.process)
 
+    def _forward_output(self) -> None:
+        """Copies the run's stdout to a pipe, and stops the run with a checkpoint if the reader exits.
+
+        Ctrl-C also ends a `tee`, and a launcher that writes to a closed pipe kills its ranks.
+        """
+        assert self.process
+        for line in self.process.stdout or ():
+            is_written = progress.write(line, sys.stdout)
+            if not is_written and not self.stop_requested:
+                self._request_stop()
+
     def _forward_errors(self) -> None:
         """Copies the run's stderr, without the launcher's report on the exit code after an error or a stop."""
         assert self.process and self.process.stderr
@@ -179,7 +193,7 @@ class Training:
             if self._hides_rank_states and not first_cause([line]):
                 continue
             if from_driver or not hide_launcher:
-                print(error_text(line) if from_driver else line, end="", file=sys.stderr, flush=True)
+                progress.write(error_text(line) if from_driver else line, sys.stderr)
 
 
 def _with_found_example(word: str) -> str:

@@ -40,14 +40,8 @@ class Attempt:
         own_folder = launch.process_folder("/dev/shm")
         self._session_folder = tempfile.mkdtemp(dir=own_folder)
         places = {name: self._session_folder for name in launch.PLACES if environment.get(name) == own_folder}
-        self.process = subprocess.Popen(
-            command,
-            cwd=WORK,
-            env=environment | places,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
+        self.process = launch.start_training(
+            command, environment | places, cwd=WORK, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
         origin = f"pid {self.process.pid} on {socket.gethostname()} in {liveness.pid_space()}"
         self._mark(f"start {origin}: {shlex.join(command)}")

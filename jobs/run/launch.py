@@ -29,10 +29,11 @@ from skewbench import Error
 from skewbench.analysis import waiting
 from skewbench.jobs.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
 
-OPENMPI, MPICH = "Open MPI", "MPICH"
+OPENMPI, MPICH, SRUN = "Open MPI", "MPICH", "srun"
 GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
 QUIET_WAIT = 5  # seconds after which a command says that it waits for checkpoints
 WAIT_NOTICE = f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them"
+_SECONDS_TO_START = 10  # until a launcher has started its ranks
 
 # Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
 _LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
@@ -67,7 +68,7 @@ def _site_forbids_oversubscription() -> bool:
 
 @dataclass
 class Launcher:
-    """An MPI launcher command and its kind, OPENMPI or MPICH."""
+    """An MPI launcher command and its kind: OPENMPI, MPICH or SRUN."""
 
     command: list[str]
     kind: str | None
@@ -77,10 +78,13 @@ class Launcher:
 
         bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
         """
-        return [*self.command, "-np", str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
+        count = "--ntasks" if self.kind == SRUN else "-np"
+        return [*self.command, count, str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
 
     def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the options for placing the ranks, except those that the user has chosen."""
+        if self.kind == SRUN and threads > 1:
+            return [f"--cpus-per-task={threads}"]
         if self.kind != OPENMPI:
             return []
         in_command = " ".join(self.command[1:]).lower()
@@ -123,6 +127,8 @@ def find_launcher(program: str | Path) -> Launcher:
     for command in commands:
         if not command or not shutil.which(command[0]):
             continue
+        if Path(command[0]).name == SRUN:
+            return Launcher(command, SRUN)
         kind = _kind(_BANNERS, output_of(command[0], "--version"))
         if not library or not kind or kind == library:
             return Launcher(command, kind or library)
@@ -135,7 +141,7 @@ def find_launcher(program: str | Path) -> Launcher:
 
 # The guard reads folder names until the process that started it is gone.
 # It then ends all processes that carry its token, and removes the folders.
-_GUARD = """exec 3<&0; (
+_GUARD = """trap "" TERM; exec 3<&0; (
 while IFS= read -r folder <&3; do set -- "$@" "$folder"; done
 for signal in TERM CONT 0 0 0 0 0 0 KILL KILL; do
   left=$(grep -lszxF "SKEWBENCH_OWNER=$0" /proc/[0-9]*/environ | cut -d/ -f3)
@@ -275,6 +281,35 @@ def environment(on_device: bool = False) -> dict[str, str]:
     return values
 
 
+def _daemon_settings(launcher: str) -> dict[str, str]:
+    """Returns the variables that block SIGTERM in the daemons of Open MPI 4 and 5 on the nodes of a Slurm job."""
+    path = shutil.which(launcher) or ""
+    if "SLURM_JOB_ID" not in os.environ or not Path(path).name.startswith("mpi") or " " in path:
+        return {}
+    if "--block-signal" not in output_of("env", "--help"):  # before coreutils 8.31
+        return {}
+    settings = {}
+    for name, variable in (("orted", "OMPI_MCA_orte_launch_agent"), ("prted", "PRTE_MCA_prte_launch_agent")):
+        daemon = Path(path).absolute().with_name(name)
+        if daemon.exists():
+            settings[variable] = f"env --block-signal=TERM,INT {daemon}"
+    return settings
+
+
+def start_training(command: Sequence[str], env: dict[str, str], **options: Any) -> subprocess.Popen:
+    """Starts the driver's launcher in a new session, with SIGTERM and SIGINT blocked. `options` are those of Popen.
+
+    Slurm and systemd may signal all processes of a job, and the launcher would then kill the ranks before they have
+    saved a checkpoint. exec_launcher() of slurm_job.sh does the same.
+    """
+    env = _daemon_settings(command[0]) | env
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGINT])
+    try:
+        return subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, start_new_session=True, **options)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
 class ProcessEntry(NamedTuple):
     """What /proc says of a process."""
 
@@ -333,28 +368,44 @@ def catch_signals(handler: Callable | signal.Handlers = _exit_on_signal) -> None
             signal.signal(number, handler)
 
 
+def _mask_has(pid: int, mask: str, number: int) -> bool:
+    """Checks whether a process blocks (`mask` is "SigBlk") or catches ("SigCgt") a signal. Raises OSError."""
+    status = Path(f"/proc/{pid}/status").read_text(errors="replace")
+    bit = 1 << (number - 1)
+    return any(int(digits, 16) & bit for digits in re.findall(rf"{mask}:\s*(\w+)", status))
+
+
 def _is_rank_that_can_save(pid: int) -> bool:
     """Checks that a process is the driver, and that it blocks or catches SIGUSR1. Raises OSError."""
-    status = Path(f"/proc/{pid}/status").read_bytes()
-    masks = [int(mask, 16) for mask in re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)]
-    bit = 1 << (signal.SIGUSR1 - 1)
-    return status.startswith(b"Name:\ttrain\n") and any(mask & bit for mask in masks)
+    is_driver = Path(f"/proc/{pid}/comm").read_bytes() == b"train\n"
+    return is_driver and any(_mask_has(pid, mask, signal.SIGUSR1) for mask in ("SigBlk", "SigCgt"))
 
 
-def request_checkpoint(process: subprocess.Popen, patience: float = 10.0) -> None:
+def _age(pid: int) -> float:
+    """Returns the seconds since a process started, or 0 if it is gone."""
+    try:
+        start_ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
+    except OSError:
+        return 0.0
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - start_ticks / os.sysconf("SC_CLK_TCK")
+
+
+def request_checkpoint(process: subprocess.Popen) -> None:
     """Sends SIGUSR1 to a rank under the launcher `process` as soon as one is ready: earlier it would be fatal.
 
-    After `patience` seconds the ranks are taken to be on other hosts, and the launcher forwards the signal.
+    A launcher that has none after _SECONDS_TO_START is taken to have remote ranks, and forwards the signal to them.
     """
-    deadline = time.monotonic() + patience
-    while process.poll() is None and time.monotonic() < deadline:
+    deadline = time.monotonic() + _SECONDS_TO_START - _age(process.pid)
+    while process.poll() is None:
         for member in sorted(session_members(process.pid)):
             with contextlib.suppress(OSError):
                 if _is_rank_that_can_save(member):
                     os.kill(member, signal.SIGUSR1)
                     return
+        if time.monotonic() > deadline:
+            process.send_signal(signal.SIGUSR1)
+            return
         time.sleep(0.05)
-    process.send_signal(signal.SIGUSR1)
 
 
 def send_signal(number: int, targets: Iterable[int]) -> None:
@@ -503,8 +554,10 @@ def _has_ended(process: subprocess.Popen, seconds: float) -> bool:
 
 def stop_with_checkpoint(process: subprocess.Popen) -> None:
     """Terminates the ranks and waits for them, but not beyond GRACE or a Ctrl-C that follows the notice."""
+    if not local_ranks(process.pid):  # they are remote, or have yet to start
+        request_checkpoint(process)
     ranks = terminate_ranks(process)
-    if not ranks or _has_ended(process, QUIET_WAIT):
+    if _has_ended(process, QUIET_WAIT):
         return
     send_signal(signal.SIGCONT, ranks)  # a suspended rank can neither save nor report
     deadline = time.monotonic() + GRACE
@@ -512,8 +565,9 @@ def stop_with_checkpoint(process: subprocess.Popen) -> None:
     with contextlib.suppress(KeyboardInterrupt):
         with contextlib.suppress(OSError):  # the first Ctrl-C may have ended a `tee`
             print(WAIT_NOTICE, file=sys.stderr)
-        while local_ranks(process.pid) and time.monotonic() < deadline:
-            _has_ended(process, 1)
+        while not _has_ended(process, 1) and time.monotonic() < deadline:
+            if ranks and not local_ranks(process.pid):
+                break  # the launcher may wait for a host that is cut off
     signal.signal(signal.SIGINT, handler)
     send_signal(signal.SIGKILL, local_ranks(process.pid))
 
@@ -523,7 +577,8 @@ def end(process: subprocess.Popen, grace: float = 5.0) -> None:
     if process.poll() is not None:
         send_signal(signal.SIGTERM, session_members(process.pid))
     elif not terminate_ranks(process):
-        process.terminate()
+        is_blocked = _mask_has(process.pid, "SigBlk", signal.SIGTERM)  # by start_training()
+        process.send_signal(signal.SIGHUP if is_blocked else signal.SIGTERM)
     if not _has_ended(process, grace):
         send_signal(signal.SIGKILL, session_members(process.pid))
         _has_ended(process, 5.0)

@@ -28,12 +28,18 @@ def duration(seconds: float) -> str:
 
 def say(text: str, stream: TextIO | None = None) -> None:
     """Prints a line, wrapped between words. A full disk or a closed pipe does not stop the runner."""
-    stream = stream or sys.stdout
     lines = textwrap.wrap(relative(text), WIDTH, subsequent_indent="  ", break_on_hyphens=False, break_long_words=False)
+    write("\n".join(lines) + "\n", stream or sys.stdout)
+
+
+def write(text: str, stream: TextIO) -> bool:
+    """Writes and flushes. If that fails, it returns False and discards the stream's further output."""
     try:
-        print("\n".join(lines), file=stream, flush=True)
+        print(text, end="", file=stream, flush=True)
     except OSError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
+        return False
+    return True
 
 
 def advise(purpose: str, arguments: list[str]) -> None:

@@ -18,9 +18,10 @@ mark() { echo "# $(date -u +%FT%TZ) $*" >>"$log"; }
 exec_launcher() {
   local blocked='env --block-signal=TERM,INT'
   $blocked true 2>/dev/null || exec "$@"  # before coreutils 8.31
-  local daemon=$(dirname "$(command -v "$1")")/orted  # of Open MPI 4
-  if [[ -n $job && -x $daemon && $daemon != *' '* ]]; then
-    export OMPI_MCA_orte_launch_agent=${OMPI_MCA_orte_launch_agent:-$blocked $daemon}
+  local bin=$(dirname "$(command -v "$1")")
+  if [[ -n $job && $bin != *' '* ]]; then  # the daemons of Open MPI 4 and 5
+    [ -x $bin/orted ] && export OMPI_MCA_orte_launch_agent=${OMPI_MCA_orte_launch_agent:-$blocked $bin/orted}
+    [ -x $bin/prted ] && export PRTE_MCA_prte_launch_agent=${PRTE_MCA_prte_launch_agent:-$blocked $bin/prted}
   fi
   exec $blocked "$@"
 }

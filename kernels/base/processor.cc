@@ -68,7 +68,12 @@ __attribute__((target("arch=x86-64"), constructor(101))) void check_processor_fe
             " and uses %s, which the processor of %s lacks: build with MARCH=%s\n",
             program_invocation_short_name, missing, host, runs_here);
   // MPICH's launcher stops the other ranks after a signal, but leaves them waiting after a plain exit.
-  if (getenv("MPI_LOCALRANKID")) raise(SIGTERM);
+  if (getenv("MPI_LOCALRANKID")) {
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, nullptr);  // its ranks inherit a blocked SIGTERM
+    raise(SIGTERM);
+  }
   _exit(1);
 }
 

@@ -6,11 +6,13 @@ import shlex
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 from skewbench.analysis.tests.fixture import wait_for, write_file
+from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import ENDLESS, SECONDS, words
 
 SKEWBENCH = (sys.executable, "-m", "skewbench")
@@ -32,18 +34,18 @@ class Commands:
         self.started = []
 
     def states(self):
-        """Returns the state letter of each process."""
-        found = []
+        """Returns the state letter of each process, by its ID."""
+        found = {}
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
                 if f"SKEWBENCH_WORK={self.folder}\0".encode() in (process / "environ").read_bytes():
-                    found.append((process / "stat").read_text().rpartition(") ")[2][0])
+                    found[int(process.name)] = (process / "stat").read_text().rpartition(") ")[2][0]
         return found
 
-    def start(self, *command, until=None):
+    def start(self, *command, until=None, stdout=subprocess.DEVNULL, stderr=None):
         """Starts a command and waits until it trains, or for another condition."""
         process = subprocess.Popen(
-            command, cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL
+            command, cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr
         )
         self.started.append(process)
 
@@ -100,6 +102,30 @@ def test_sigterm_saves_a_checkpoint(commands):
     commands.assert_ends(commands.start(*TRAIN), signal.SIGTERM, 128 + signal.SIGTERM)
 
 
+@pytest.mark.parametrize("is_sweep", [False, True])
+def test_sigterm_to_all_processes_leaves_time_for_a_long_step(commands, is_sweep):
+    process = commands.start(*([*SKEWBENCH, "sweep", "run", commands.sweep()] if is_sweep else TRAIN))
+    (launcher,) = (pid for pid, entry in launch.processes().items() if entry.parent == process.pid)
+    ranks = launch.local_ranks(launcher)
+    launch.send_signal(signal.SIGTERM, set(commands.states()) - {process.pid, *ranks})
+    time.sleep(3)  # stands for the step; a terminated mpirun would kill the ranks within 2 s
+    assert ranks and launch.local_ranks(launcher) == ranks
+    launch.send_signal(signal.SIGTERM, ranks)
+    commands.assert_ends(process, signal.SIGTERM, 128 + signal.SIGTERM)
+
+
+@pytest.mark.parametrize("is_ctrl_c", [False, True])
+def test_a_run_with_much_output_saves_a_checkpoint_when_its_reader_exits(commands, is_ctrl_c):
+    verbose = [*SKEWBENCH, "train", "--ranks=1", *words(ENDLESS | {"epochs": "100000", "eval-every": "1"})]
+    process = commands.start(*verbose, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    next(line for line in process.stdout if b" 300.00 " in line)
+    process.stdout.close()
+    if is_ctrl_c:
+        process.send_signal(signal.SIGINT)
+    assert process.wait(SECONDS) == (128 + signal.SIGINT if is_ctrl_c else 42)
+    assert any(commands.folder.rglob("*.checkpoint"))
+
+
 def test_sigterm_to_a_job_script_and_its_launcher_saves_a_checkpoint(commands):
     script = commands.start("setsid", "bash", commands.job_script(commands.sweep()))
     os.killpg(script.pid, signal.SIGTERM)
@@ -115,7 +141,7 @@ def test_ctrl_z_stops_the_ranks_and_sigkill_ends_them(commands):
     process = commands.start(*TRAIN)
     for number, stopped in ((signal.SIGTSTP, True), (signal.SIGCONT, False), (signal.SIGTSTP, True)):
         process.send_signal(number)
-        wait_for(lambda stopped=stopped: {state == "T" for state in commands.states()} == {stopped})
+        wait_for(lambda stopped=stopped: {state == "T" for state in commands.states().values()} == {stopped})
     commands.assert_ends(process, signal.SIGKILL)
 
 

@@ -3,7 +3,9 @@
 import contextlib
 import os
 import re
+import shlex
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,7 +16,7 @@ from skewbench.jobs.dev.slurm_on_host import LocalSlurm
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.run.fake_driver import Workplace, stem
 from skewbench.jobs.tests.run.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
-from skewbench.jobs.tests.train.helpers import BITS, contents
+from skewbench.jobs.tests.train.helpers import BITS, ENDLESS, TRAIN, contents, words
 
 pytestmark = pytest.mark.skipif(bool(WHY_NOT), reason=WHY_NOT)
 
@@ -142,6 +144,24 @@ def test_a_preempted_job_on_two_nodes_saves_a_checkpoint_and_is_requeued(folder,
         cluster.ask("sbatch", "--partition=urgent", "--exclusive", "--output=/dev/null", "--wrap=sleep 1000")
         cluster.wait("the requeued job", lambda: "PENDING" in cluster.ask("squeue", "--partition=spare", "--format=%T"))
     assert "stopped on request" in log()
+
+
+@pytest.mark.parametrize("uses_srun", [False, True])
+def test_train_saves_a_checkpoint_in_a_users_own_job_script(folder, uses_srun):
+    """Either Slurm signals all processes on two nodes, or only the command, which has no rank among its children."""
+    train = shlex.join([sys.executable, "-m", "skewbench", "train", "--ranks=2", *words(ENDLESS), "--out=x.h5"])
+    nodes = 1 if uses_srun else 2
+    with LocalSlurm(folder, nodes=nodes) as cluster:
+        if uses_srun:
+            plugin = "pmix" if launch.mpi_library(TRAIN) == launch.OPENMPI else "pmi2"
+            if plugin not in cluster.ask("srun", "--mpi=list"):
+                pytest.skip(f"srun lacks {plugin}")
+            cluster.environment["MPIRUN"] = f"srun --mpi={plugin}"
+        cluster.ask("sbatch", f"--nodes={nodes}", "--ntasks=2", f"--chdir={folder}", f"--wrap=exec {train}")
+        cluster.wait("the case under way", (folder / "x.running.txt").exists)
+        cluster.ask("scancel", *(["--batch", "--signal=TERM"] if uses_srun else []), "1")
+        cluster.wait("an empty queue", lambda: not queue(cluster))
+    assert any(folder.glob("*.checkpoint")), (folder / "slurm-1.out").read_text()
 
 
 def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(folder):

@@ -122,10 +122,10 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
     for number, code in ((signal.SIGKILL, -9), (signal.SIGINT, 130), (signal.SIGTERM, 143)):
         process = work.start("--set", "checkpoint-every=0.005")
         wait_for(lambda earlier=step: latest_step() > earlier)
-        rank = work.rank()
+        session = os.getsid(work.rank())
         process.send_signal(number)
         assert process.wait(TIMEOUT) == code
-        wait_for(lambda rank=rank: rank not in launch.processes())
+        wait_for(lambda own=session: not launch.session_members(own))  # a case runs until its launcher exits
         log = work.files("*.log")[0].read_text()
         assert (f"resuming after step {step} " in log) == (step > 0)
         assert ("stopped on request" in log) == (code > 0)
