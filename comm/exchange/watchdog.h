@@ -9,7 +9,7 @@
 //   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
 //   train: rank 0, step 412: is computing, not waiting
 //
-// The rank then exits, unless it can write a checkpoint. For that it gets `patience` seconds, but less if it hangs.
+// The rank then exits, unless it can write a checkpoint. For that it gets at least kPatience, unless it hangs.
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once

@@ -148,7 +148,7 @@ def test_a_preempted_job_on_two_nodes_saves_a_checkpoint_and_is_requeued(folder,
 
 @pytest.mark.parametrize("uses_srun", [False, True])
 def test_train_saves_a_checkpoint_in_a_users_own_job_script(folder, uses_srun):
-    """Either Slurm signals all processes on two nodes, or only the command, which has no rank among its children."""
+    """Slurm signals the launcher's daemons and the ranks on two nodes, or only the command above srun."""
     train = shlex.join([sys.executable, "-m", "skewbench", "train", "--ranks=2", *words(ENDLESS), "--out=x.h5"])
     nodes = 1 if uses_srun else 2
     with LocalSlurm(folder, nodes=nodes) as cluster:
@@ -159,8 +159,10 @@ def test_train_saves_a_checkpoint_in_a_users_own_job_script(folder, uses_srun):
             cluster.environment["MPIRUN"] = f"srun --mpi={plugin}"
         cluster.ask("sbatch", f"--nodes={nodes}", "--ntasks=2", f"--chdir={folder}", f"--wrap=exec {train}")
         cluster.wait("the case under way", (folder / "x.running.txt").exists)
-        cluster.ask("scancel", *(["--batch", "--signal=TERM"] if uses_srun else []), "1")
+        cluster.ask("scancel", "--signal=TERM", *(["--batch"] if uses_srun else []), "1")
         cluster.wait("an empty queue", lambda: not queue(cluster))
+        if not uses_srun:  # a launcher that has lost its daemons has another code
+            assert "ExitCode=42:0" in cluster.ask("scontrol", "show", "job", "1")
     assert any(folder.glob("*.checkpoint")), (folder / "slurm-1.out").read_text()
 
 
