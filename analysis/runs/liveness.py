@@ -50,18 +50,22 @@ def file_age(path: Path) -> float:
 
 @contextlib.contextmanager
 def exclusive_lock(path: Path) -> Iterator[None]:
-    """Locks a file. Without file locks, the folder PATH.held is the lock. It expires SILENCE after its owner dies."""
-    with open(path, "a") as file, contextlib.ExitStack() as release:
+    """Excludes other processes, also on other hosts. The lock expires SILENCE after its owner is killed.
+
+    The folder PATH.held is the lock, because flock() may be missing, or local to a host as with Lustre's localflock.
+    """
+    folder = Path(f"{path}.held")
+    released = threading.Event()
+    with open(path, "a") as file:
+        with contextlib.suppress(OSError):
+            fcntl.flock(file, fcntl.LOCK_EX)  # lets only one waiting process remove an expired folder
+        _create_when_free(folder)
         try:
-            fcntl.flock(file, fcntl.LOCK_EX)
-        except OSError:
-            folder = Path(f"{path}.held")
-            _create_when_free(folder)
-            release.callback(folder.rmdir)
-            released = threading.Event()
-            release.callback(released.set)
             threading.Thread(target=_send_heartbeats, args=(folder, released), daemon=True).start()
-        yield
+            yield
+        finally:
+            released.set()
+            folder.rmdir()
 
 
 def _send_heartbeats(path: Path, stop: threading.Event) -> None:

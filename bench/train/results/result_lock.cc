@@ -4,6 +4,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -16,6 +17,11 @@
 
 namespace skewbench::train {
 namespace {
+
+// On Lustre, a file gets the time of its writer's clock. So a lock that seems to have expired recently is watched
+// for longer than one heartbeat. Slurm's authentication already fails if clocks differ by five minutes.
+constexpr double kMaxClockSkewSeconds = 900;
+constexpr double kMinWatchSeconds = 15;
 
 /// True if `job` is this Slurm job before it was requeued. That attempt cannot still be running.
 bool is_earlier_attempt(const std::string& job) {
@@ -98,14 +104,21 @@ void wait_for_lock_of_job(const ResultPaths& paths) {
   Attributes owner = result_formats::read_header(file);
   const FileWriter process{owner["pid_space"], std::atoll(owner["pid"].c_str())};
   const std::string job = owner["job"];
-  if (job.empty() || is_earlier_attempt(job) || process.is_visible() || !is_alive(process, paths.running)) return;
+  if (!file.is_open() || is_earlier_attempt(job) || process.is_visible()) return;
   std::error_code ignored;  // the owner may finish, and remove the file
   const auto heartbeat = std::filesystem::last_write_time(paths.running, ignored);
-  fmt::print("waiting up to {:.0f} s for the lock of job {} to expire\n", kSilenceSeconds, job);
+  const double silence = seconds_of_silence(paths.running);
+  if (silence > kMaxClockSkewSeconds || (job.empty() && silence <= kSilenceSeconds)) return;
+
+  const double timeout = std::clamp(kSilenceSeconds + 1 - silence, kMinWatchSeconds, 2 * kSilenceSeconds);
+  const std::string writer = job.empty() ? "host " + owner["host"] : "job " + job;
+  fmt::print("waiting up to {:.0f} s for the lock of {} to expire\n", timeout, writer);
   std::fflush(stdout);
-  for (int seconds = 0; seconds < 2 * kSilenceSeconds && is_alive(process, paths.running); ++seconds) {
+  for (int seconds = 0; seconds < timeout; ++seconds) {
     sleep(1);
-    if (std::filesystem::last_write_time(paths.running, ignored) != heartbeat) return;
+    const auto latest = std::filesystem::last_write_time(paths.running, ignored);
+    if (latest < heartbeat) return;  // released or removed
+    REQUIRE(latest == heartbeat, "{} is being written by {}", paths.running, writer);
   }
 }
 

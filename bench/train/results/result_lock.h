@@ -20,8 +20,8 @@ struct ResultPaths {
 /// process. Has no side effects, so it can be called before the expensive set-up.
 void require_startable(const ResultPaths& paths);
 
-/// If a Slurm job on another host holds the lock, waits until the lock expires or is renewed.
-/// That job may have been killed just before the case was submitted again.
+/// Watches the lock of another host until it expires, and throws if it is renewed. Its Slurm job may have been killed
+/// just before the case was submitted again, or its clock may be behind.
 void wait_for_lock_of_job(const ResultPaths& paths);
 
 /// Renames the text file of a dead process, if any, to FOLDER/NAME.interrupted-N.txt with the first free N >= 1.

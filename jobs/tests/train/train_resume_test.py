@@ -103,12 +103,15 @@ def test_a_stopped_run_releases_its_lock_for_other_hosts(tmp_path):
     assert not liveness.writer_may_live(tmp_path / "x.running.txt", "another host", 1, "")
 
 
+@pytest.mark.parametrize("clock_lag", [0, 300])
 @pytest.mark.parametrize("is_alive", [False, True])
-def test_a_run_waits_to_see_whether_a_job_on_another_host_is_alive(tmp_path, is_alive):
+def test_a_run_waits_to_see_whether_a_job_on_another_host_is_alive(tmp_path, is_alive, clock_lag):
     lock = write_file(tmp_path / "x.running.txt", "suite\tskewbench\npid\t1\npid_space\tother\njob\t7 restart 0\n\n")
+    heartbeat = lock.stat().st_mtime - clock_lag
+    os.utime(lock, (0, heartbeat))
     command = [TRAIN, *words(SHORT), "--out", tmp_path / "x.h5"]
     with subprocess.Popen(command, env=launch.environment(), stdout=subprocess.PIPE, text=True) as process:
         assert "for the lock of job 7" in process.stdout.readline()
-        os.utime(lock, None if is_alive else (0, 0))
+        os.utime(lock, (0, heartbeat + 1 if is_alive else 0))
         wait_for(lambda: process.poll() is not None)
     assert process.returncode == (1 if is_alive else 0)

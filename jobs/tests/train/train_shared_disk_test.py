@@ -9,6 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import pytest
+
 from skewbench import paths
 from skewbench.analysis.runs import liveness
 from skewbench.analysis.tests.fixture import write_file
@@ -98,8 +100,9 @@ class SharedDisk(TrainTest):
             self.assertTrue(liveness.writer_may_live(running, "other", 1, ""))
 
 
-def test_writers_exclude_each_other_without_file_locks(tmp_path, monkeypatch):
-    monkeypatch.setattr(fcntl, "flock", mock.Mock(side_effect=OSError(errno.ENOLCK, "No locks available")))
+@pytest.mark.parametrize("error", [OSError(errno.ENOLCK, "No locks available"), None], ids=["missing", "local"])
+def test_writers_exclude_each_other_without_file_locks(tmp_path, monkeypatch, error):
+    monkeypatch.setattr(fcntl, "flock", mock.Mock(side_effect=error))
     counter = write_file(tmp_path / "counter", "0")
 
     def increment(_):
