@@ -11,6 +11,7 @@ import json
 import os
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from skewbench import paths, user_sources
@@ -32,7 +33,9 @@ class JobFiles:
         searched = {path for case in cases for of_role in case.search_folders.values() for path in of_role}
         if searched:
             versions = json.dumps(user_sources.snapshot(searched), indent=0, sort_keys=True)
-            self._variables[user_sources.SUBMITTED_FILE] = paths.relative(self._add("sources", ".json", versions))
+            # Each submission has its own file, whose modification time the jobs need.
+            snapshot = self._add(f"sources-{time.time_ns()}", ".json", versions)
+            self._variables[user_sources.SUBMITTED_FILE] = paths.relative(snapshot)
 
     def apply(self, case: Case) -> Case:
         """Returns a case that uses these files."""

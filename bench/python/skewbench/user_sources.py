@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import math
 import os
 import re
 import sys
@@ -119,7 +120,7 @@ def snapshot(folders: Iterable[str]) -> dict[str, str]:
 
     Nobody knows in advance which of them it needs. The run compares those that it does read.
     """
-    versions = {}
+    versions = {path: _version(path) for path in _own_modules()}
     for folder in folders:
         files = _nearest_files(folder)
         modules = [path for path in files if path.endswith((".py", ".so"))]
@@ -127,6 +128,12 @@ def snapshot(folders: Iterable[str]) -> dict[str, str]:
         for path in modules + data[:MOST_DATA_FILES]:
             versions[os.path.realpath(path)] = _version(path)
     return versions
+
+
+def _own_modules() -> list[str]:
+    """Lists the modules of this package that run beside the driver, and so must be of its version."""
+    package = Path(__file__).resolve().parent
+    return [str(path) for path in [*package.glob("*.py"), *package.glob("tasks/*.py")]]
 
 
 def _nearest_files(top: str) -> list[str]:
@@ -238,6 +245,7 @@ class Recorder:
         self._tasks: dict[str, str] = {}  # those of TASK and COMMON_TASK
         self._variables_at_start: dict[str, str] = {}
         self._submitted: dict[str, str] = {}  # the snapshot() from the submission of this job
+        self._submission_time = math.inf
         self._edited: list[str] = []  # the files that differed from it when they were read
         self._began = time.time()
 
@@ -248,6 +256,8 @@ class Recorder:
         self.ignore(file)
         if SUBMITTED_FILE in os.environ:
             self._submitted = json.loads(Path(os.environ[SUBMITTED_FILE]).read_text())
+            self._submission_time = os.path.getmtime(os.environ[SUBMITTED_FILE])
+            self._edited = [path for path in _own_modules() if self._changed_since_submission(path)]
         sys.addaudithook(self._hear)
         self._variables_at_start = dict(os.environ)
         _watch_variables(self._note_variable)
@@ -355,9 +365,15 @@ class Recorder:
         digits = checksum(path)
         if digits:
             self._checksums[path] = digits
-        submitted = self._submitted.get(os.path.realpath(path))
-        if submitted and submitted != _version(path):
+        if self._changed_since_submission(path):
             self._edited.append(path)
+
+    def _changed_since_submission(self, path: str) -> bool:
+        submitted = self._submitted.get(os.path.realpath(path))
+        if submitted:
+            return submitted != _version(path)
+        # The snapshot lacks the modules of a folder that the user's code adds to sys.path.
+        return path.endswith(".py") and is_users(path) and self._submission_time < os.path.getmtime(path) < self._began
 
     def _name(self, path: str) -> str:
         names = [os.path.relpath(path, folder) for folder in self.folders]

@@ -113,6 +113,25 @@ def test_a_job_rejects_only_a_changed_module_that_it_reads(project):
     assert code == 0, output
 
 
+@pytest.mark.parametrize("edited", ["library/outside.py", "skewbench/rank.py", "library/unused.py"])
+def test_a_job_notices_changes_outside_the_folder_of_its_task(tmp_path, edited):
+    shutil.copytree(os.path.dirname(user_sources.__file__), tmp_path / "skewbench")
+    os.utime(write_file(tmp_path / "library/outside.py", ""), (0, 0))
+
+    def run(script):
+        command = [sys.executable, "-c", f"import json, sys; from skewbench.user_sources import *; {script}"]
+        return capture(command, cwd=tmp_path, env=os.environ | {user_sources.SUBMITTED_FILE: "sources.json"})
+
+    _, snapshot = run("print(json.dumps(snapshot([])))")
+    os.utime(write_file(tmp_path / "sources.json", snapshot), (1, 1))
+    write_file(tmp_path / edited, "edited = True")
+    code, output = run("RECORDER.start('task', 'a.py'); sys.path.append('library'); import outside; RECORDER.words()")
+    if "unused" in edited:
+        assert code == 0, output
+    else:
+        assert f"{edited} has changed since this job was submitted" in output
+
+
 def test_ranks_compare_the_files_of_an_algorithm(project):
     for rank in "01":
         write_file(project / rank / "rule.py", "LEVEL = int(open('level').read())\ndef algorithm(w): w.x.fill_(LEVEL)")
