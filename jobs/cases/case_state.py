@@ -45,7 +45,7 @@ class Status(NamedTuple):
 
 
 class SlurmJob(NamedTuple):
-    id: str  # ARRAY_TASK
+    id: str  # ARRAY_TASK, or JOB at a site without arrays
     state: str  # as squeue prints it
 
 
@@ -91,8 +91,9 @@ def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
         job, state, script = line.split("|", 2)
         if Path(os.path.realpath(script)).parent != scripts:
             continue
+        job = job.removesuffix("_N/A")  # not an array
         failed = _text(scripts / f"{job}.failed").split()  # a job goes on after a failed case
-        task = job.rpartition("_")[2]
+        task = job.partition("_")[2] or "1"
         for number, stem in submitted(Path(script)).get(task, {}).items():
             if str(number) not in failed:
                 queue[stem] = SlurmJob(job, state)

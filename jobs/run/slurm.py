@@ -293,12 +293,12 @@ def _read_sbatch(process: subprocess.Popen) -> list[str]:
 
 
 def _longest_array(cluster: Cluster) -> int:
-    """Returns how many jobs an array may have at this site. Without an answer, it is Slurm's default."""
+    """Returns how many jobs an array may have at this site, or 0 if it has no arrays. Falls back to Slurm's default."""
     config = case_state.ask_slurm("scontrol", cluster.clusters, "show", "config") or ""
     stated = re.search(r"^MaxArraySize\s*= (\d+)", config, re.MULTILINE)
     size = int(stated[1]) if stated else DEFAULT_ARRAY_SIZE
     if size < 2:
-        raise Error(f"this site allows no job arrays (MaxArraySize={size}); start `skewbench sweep run` inside a job")
+        return 0
     tasks = re.search(r"max_array_tasks=([1-9]\d*)", config)
     return min(size - 1, int(tasks[1])) if tasks else size - 1
 
@@ -310,6 +310,7 @@ class JobArray:
     allocation: Allocation
     lines: list[str]
     body: Path  # the copy of slurm_job.sh
+    is_plain_job: bool = False  # for a site without job arrays
 
     @property
     def jobs(self) -> int:
@@ -329,9 +330,9 @@ class JobArray:
         if cluster.at_once:
             tasks += f"%{cluster.at_once // per_job}"
         options = [
-            f"--job-name={name} --array={tasks}",
+            f"--job-name={name}" if self.is_plain_job else f"--job-name={name} --array={tasks}",
             f"--requeue --open-mode=append --signal=B:USR1@{cluster.warning_seconds}",
-            output_option(path.parent, "%A_%a.out"),
+            output_option(path.parent, "%j.out" if self.is_plain_job else "%A_%a.out"),
         ]
         return (
             cluster.header(self.allocation, options, without_modules="modules_failed=yes")
@@ -395,7 +396,8 @@ def _job_arrays(
         lines = []
         for case, ranks in group:
             lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1))
-        arrays += JobArray(dataclasses.replace(full, cases=per_job), lines, files.body).split(longest)
+        array = JobArray(dataclasses.replace(full, cases=per_job), lines, files.body, is_plain_job=longest == 0)
+        arrays += array.split(max(longest, 1))
     return arrays
 
 
@@ -459,7 +461,10 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
     for program in sorted({case.train for case in due}):
         cluster.require(program, dry_run)
     if not now.knows_jobs and not dry_run:
-        raise Error("squeue does not answer, so cases might be submitted twice: is this a login node of the cluster?")
+        raise Error(
+            "squeue does not answer, so cases might be submitted twice. Is this a login node? If a script in "
+            f"{relative(folder)}/slurm names a cluster that no longer exists, delete that script."
+        )
     if cluster.fixed_amount():
         _note(f"{cluster.fixed_amount()} limits each job to one case; see jobs/slurm.md")
 

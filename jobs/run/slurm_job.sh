@@ -6,6 +6,7 @@
 # `sbatch N.sh` runs the cases as a job array. `bash N.sh [LINE...]` runs them here, one after the other.
 
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
+[[ -z $job && $0 == */slurm_script ]] && job=$SLURM_JOB_ID SLURM_ARRAY_TASK_ID=1  # a site without job arrays
 failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; jobs/cases/case_state.py reads them
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of analysis/runs/liveness.py
 count=$(wc -l <"$cases") status=0 warned='' terminated='' launcher='' confine=''

@@ -125,6 +125,22 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
     assert bits(folder / "submitted") == bits(folder / "local")
 
 
+def test_a_site_without_job_arrays_gets_plain_jobs(folder):
+    write_file(folder / "sweep.toml", SWEEP.replace("400", "2").replace(", 3, 4, 5", ""))
+    write_file(folder / "cluster.toml", 'time = "30:00"\nbinding = "none"\nsbatch = ["--hold"]\n')
+    submit = ("sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
+    cluster = LocalSlurm(folder, nodes=2)
+    with open(folder / "slurm.conf", "a") as settings:
+        settings.write("MaxArraySize=0\n")
+    with cluster:
+        skewbench(cluster, *submit)
+        assert "nothing to submit; 2 QUEUED" in skewbench(cluster, *submit)
+        cluster.ask("scontrol", "release", "1,2")
+        cluster.wait("an empty queue", lambda: not queue(cluster))
+    assert len(bits(folder / "submitted")) == 2
+    assert ", job 2: " in SubmittedCase(folder, 2).log()
+
+
 @pytest.mark.parametrize("grace_seconds", [0, 600])
 def test_a_preempted_job_on_two_nodes_saves_a_checkpoint_and_is_requeued(folder, grace_seconds):
     write_file(folder / "sweep.toml", SWEEP.replace("400", "1000000").replace(", 2, 3, 4, 5", ""))
