@@ -1,6 +1,6 @@
 """Saves what a queued job needs, so that later edits and builds do not change what it runs.
 
-The files are named by their content, so repeated submissions share them.
+The files are named by their content, so repeated submissions share the drivers and the script.
 """
 
 from __future__ import annotations

@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -255,13 +256,13 @@ def output_option(folder: Path, pattern: str) -> str:
     return f"--output={shlex.quote(relative(folder).replace('%', '%%'))}/{pattern}"
 
 
-def sbatch(script: Path, after: str = "") -> str:
-    """Submits a script, to start once the job `after` has ended. Returns the job's ID. Raises Error."""
+def sbatch(script: Path, after: Sequence[str] = ()) -> str:
+    """Submits a script, to start once the jobs `after` have ended. Returns the job's ID. Raises Error."""
     # SBATCH_ variables override a script's options, but not the command line.
     stated = re.findall(r"^#SBATCH (.*)", script.read_text(), re.MULTILINE)
     command = ["sbatch", "--parsable", *shlex.split("\n".join(stated), comments=True)]
     if after:
-        command.append(f"--dependency=afterany:{after}")
+        command.append(f"--dependency=afterany:{':'.join(after)}")
     environment = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)}
     try:
         process = subprocess.Popen(
@@ -485,26 +486,34 @@ def _next_script(folder: Path) -> Path:
 
 def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], now: case_state.Folder) -> None:
     """Submits as many jobs as the site accepts. An array that exceeds a limit is tried again in halves."""
-    # Each array waits for the one before, so that at-once covers earlier submissions too.
-    job = max((queued.id.partition("_")[0] for queued in now.queue.values()), key=int, default="")
+    # A wave of jobs runs at most at-once cases at a time, and waits for the wave before or for earlier submissions.
+    wave = sorted({queued.id.partition("_")[0] for queued in now.queue.values()}, key=int)
+    previous_wave: list[str] = []
+    room = 0
     waiting = list(arrays)
     while waiting:
         array = waiting.pop(0)
+        concurrent_cases = min(len(array.lines), cluster.at_once)  # 0 without a limit
+        if concurrent_cases > room:
+            previous_wave = wave[-cluster.at_once :]
+            wave = []
+            room = cluster.at_once
         try:
-            job = _submit_array(name, cluster, array, _next_script(now.folder), after=job if cluster.at_once else "")
+            wave.append(_submit_array(name, cluster, array, _next_script(now.folder), after=previous_wave))
+            room -= concurrent_cases
         except TooManyJobs as refusal:
             if array.jobs > 1:
                 waiting[:0] = array.split(math.ceil(array.jobs / 2))
                 continue
             left = _count(sum(len(each.lines) for each in [array, *waiting]), "case")
             message = f"{refusal}. Not submitted: {left}. Repeat this command when some jobs have ended."
-            if not job:  # none of this sweep is in the queue
+            if not wave and not previous_wave:  # none of this sweep is in the queue
                 raise Error(message) from None
             say(f"{name}: {message}")
             return
 
 
-def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: str) -> str:
+def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: Sequence[str]) -> str:
     cases = script.with_suffix(".txt")
     cases.write_text("".join(f"{line}\n" for line in array.lines))
     script.write_text(array.script(name, cluster, script))
@@ -527,7 +536,8 @@ def _print_job(name: str, cluster: Cluster, array: JobArray, script: Path) -> No
 
 
 def _print_summary(name: str, arrays: list[JobArray]) -> None:
-    print(f"\n# {name}: {_count(len(arrays), 'job array')}. The first script is shown above.")
+    kind = "job" if arrays[0].is_plain_job else "job array"
+    print(f"\n# {name}: {_count(len(arrays), kind)}. The first script is shown above.")
     for size in dict.fromkeys(array.allocation for array in arrays):
         alike = [array for array in arrays if array.allocation == size]
         cases = _count(sum(len(array.lines) for array in alike), "case")

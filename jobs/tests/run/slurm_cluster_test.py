@@ -129,7 +129,7 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
 
 def test_a_site_without_job_arrays_gets_plain_jobs(folder):
     write_file(folder / "sweep.toml", SWEEP.replace("400", "2").replace(", 3, 4, 5", ""))
-    write_file(folder / "cluster.toml", 'time = "30:00"\nbinding = "none"\nsbatch = ["--hold"]\n')
+    write_file(folder / "cluster.toml", 'time = "30:00"\nbinding = "none"\nat-once = 1\nsbatch = ["--hold"]\n')
     submit = ("sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
     cluster = LocalSlurm(folder, nodes=2)
     with open(folder / "slurm.conf", "a") as settings:
@@ -137,6 +137,7 @@ def test_a_site_without_job_arrays_gets_plain_jobs(folder):
     with cluster:
         skewbench(cluster, *submit)
         assert "nothing to submit; 2 QUEUED" in skewbench(cluster, *submit)
+        assert "Dependency=afterany:1" in cluster.ask("scontrol", "show", "job", "2")
         cluster.ask("scontrol", "release", "1,2")
         cluster.wait("an empty queue", lambda: not queue(cluster))
     assert len(bits(folder / "submitted")) == 2

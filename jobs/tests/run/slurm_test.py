@@ -162,6 +162,18 @@ def test_arrays_are_no_longer_than_the_site_allows(site, config):
     assert array_lengths(site) == [4, 4, 1]
 
 
+@pytest.mark.parametrize(
+    ("array_size", "at_once", "dependencies"),
+    [(0, 4, [""] * 4 + ["1:2:3:4"] * 4 + ["5:6:7:8"]), (5, 2, ["", "1", "2"]), (5, 8, ["", "", "1:2"])],
+)
+def test_at_once_is_reached_but_not_exceeded_across_jobs(site, array_size, at_once, dependencies):
+    write_file(site.bin / "scontrol", f"#!/bin/sh\necho 'MaxArraySize = {array_size}'\n", executable=True)
+    write_file(site.bin / "sbatch", '#!/bin/sh\necho "$*" >>"$0.seen"; wc -l <"$0.seen"\n', executable=True)
+    submit(site, f"at-once = {at_once}")
+    calls = (site.bin / "sbatch.seen").read_text().splitlines()
+    assert ["".join(re.findall(r"afterany:(\S+)", call)) for call in calls] == dependencies
+
+
 @pytest.mark.parametrize("refusal", ["QOSMaxSubmitJobPerUserLimit", "Slurm job queue full, sleeping and retrying"])
 def test_a_submission_stops_at_the_job_limit_and_the_next_adds_the_rest(site, refusal):
     site.environment |= {"REFUSAL": refusal, "JOB_LIMIT": "0"}
