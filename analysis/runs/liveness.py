@@ -7,6 +7,7 @@ import datetime
 import fcntl
 import os
 import re
+import sys
 import tempfile
 import threading
 import time
@@ -14,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
+MAX_CLOCK_SKEW = 900.0  # seconds, as in bench/train/results/result_lock.h
 
 
 def pid_space() -> str:
@@ -65,7 +67,8 @@ def exclusive_lock(path: Path) -> Iterator[None]:
             yield
         finally:
             released.set()
-            folder.rmdir()
+            with contextlib.suppress(FileNotFoundError):  # it has expired while this process was suspended
+                folder.rmdir()
 
 
 def _send_heartbeats(path: Path, stop: threading.Event) -> None:
@@ -75,13 +78,24 @@ def _send_heartbeats(path: Path, stop: threading.Event) -> None:
 
 
 def _create_when_free(folder: Path) -> None:
+    """Times the owner's silence on this host's clock: on Lustre, the folder gets the time of the owner's."""
+    heartbeat = None
+    last_change = time.monotonic()
+    is_announced = False
     while True:
         with contextlib.suppress(FileExistsError):
             folder.mkdir()
             return
         with contextlib.suppress(FileNotFoundError):
-            if file_age(folder) > SILENCE:
+            latest = folder.stat().st_mtime
+            if latest != heartbeat:
+                heartbeat, last_change = latest, time.monotonic()
+            silence = time.monotonic() - last_change
+            if silence > SILENCE or file_age(folder) > MAX_CLOCK_SKEW:
                 folder.rmdir()
+            elif silence > SILENCE / 20 and not is_announced:
+                is_announced = True
+                print(f"waiting for {folder.name}, which expires {SILENCE:g} s after its owner dies", file=sys.stderr)
         time.sleep(0.05)
 
 

@@ -107,7 +107,7 @@ void ResultFile::expire_lock() {
   heartbeat_ = {};
   struct stat file{};
   if (fstat(fileno(text_.get()), &file) != 0) return;
-  file.st_mtim.tv_sec -= static_cast<time_t>(2 * kSilenceSeconds);
+  file.st_mtim.tv_sec -= static_cast<time_t>(2 * kMaxClockSkewSeconds);
   const timespec times[] = {file.st_atim, file.st_mtim};
   futimens(fileno(text_.get()), times);  // if this fails, the lock expires later
 }

@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <cmath>
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
@@ -18,10 +20,7 @@
 namespace skewbench::train {
 namespace {
 
-// On Lustre, a file gets the time of its writer's clock. So a lock that seems to have expired recently is watched
-// for longer than one heartbeat. Slurm's authentication already fails if clocks differ by five minutes.
-constexpr double kMaxClockSkewSeconds = 900;
-constexpr double kMinWatchSeconds = 15;
+constexpr double kMinWatchSeconds = 15;  // longer than the interval between heartbeats
 
 /// True if `job` is this Slurm job before it was requeued. That attempt cannot still be running.
 bool is_earlier_attempt(const std::string& job) {
@@ -104,13 +103,13 @@ void wait_for_lock_of_job(const ResultPaths& paths) {
   Attributes owner = result_formats::read_header(file);
   const FileWriter process{owner["pid_space"], std::atoll(owner["pid"].c_str())};
   const std::string job = owner["job"];
-  if (!file.is_open() || is_earlier_attempt(job) || process.is_visible()) return;
+  if (process.pid <= 0 || is_earlier_attempt(job) || process.is_visible()) return;
   std::error_code ignored;  // the owner may finish, and remove the file
   const auto heartbeat = std::filesystem::last_write_time(paths.running, ignored);
   const double silence = seconds_of_silence(paths.running);
-  if (silence > kMaxClockSkewSeconds || (job.empty() && silence <= kSilenceSeconds)) return;
+  if (silence > kMaxClockSkewSeconds || (job.empty() && std::abs(silence) <= kSilenceSeconds)) return;
 
-  const double timeout = std::clamp(kSilenceSeconds + 1 - silence, kMinWatchSeconds, 2 * kSilenceSeconds);
+  const double timeout = std::clamp(kSilenceSeconds + 1 - silence, kMinWatchSeconds, kSilenceSeconds + 1);
   const std::string writer = job.empty() ? "host " + owner["host"] : "job " + job;
   fmt::print("waiting up to {:.0f} s for the lock of {} to expire\n", timeout, writer);
   std::fflush(stdout);
@@ -120,6 +119,9 @@ void wait_for_lock_of_job(const ResultPaths& paths) {
     if (latest < heartbeat) return;  // released or removed
     REQUIRE(latest == heartbeat, "{} is being written by {}", paths.running, writer);
   }
+  // The owner is dead. If its clock was ahead, the lock would still look fresh.
+  const std::chrono::seconds lead(std::lround(-silence));
+  if (silence < 0) std::filesystem::last_write_time(paths.running, heartbeat - lead, ignored);
 }
 
 void move_interrupted_aside(const ResultPaths& paths) {

@@ -6,6 +6,10 @@
 
 namespace skewbench::train {
 
+/// On Lustre, a file gets the time of its writer's clock, so only an older lock has certainly expired.
+/// Slurm's authentication already fails if clocks differ by five minutes.
+constexpr double kMaxClockSkewSeconds = 900;
+
 /// The files of the result `NAME.h5`.
 struct ResultPaths {
   explicit ResultPaths(const std::string& path);  ///< rejects names other than *.h5, and reserved names
@@ -21,7 +25,7 @@ struct ResultPaths {
 void require_startable(const ResultPaths& paths);
 
 /// Watches the lock of another host until it expires, and throws if it is renewed. Its Slurm job may have been killed
-/// just before the case was submitted again, or its clock may be behind.
+/// just before the case was submitted again, or its clock may differ from ours.
 void wait_for_lock_of_job(const ResultPaths& paths);
 
 /// Renames the text file of a dead process, if any, to FOLDER/NAME.interrupted-N.txt with the first free N >= 1.

@@ -9,6 +9,7 @@ import pytest
 
 from skewbench.analysis.runs import liveness
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
+from skewbench.jobs.dev.testing import IS_FULL
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import BITS, COMMAND, ENDLESS, SMALL, TRAIN, contents, words
 
@@ -101,6 +102,14 @@ def test_ctrl_c_saves_a_checkpoint_although_it_ends_the_reader_of_the_log(tmp_pa
 def test_a_stopped_run_releases_its_lock_for_other_hosts(tmp_path):
     train(tmp_path / "x.h5", {}, code=42)
     assert not liveness.writer_may_live(tmp_path / "x.running.txt", "another host", 1, "")
+    assert liveness.file_age(tmp_path / "x.running.txt") > liveness.MAX_CLOCK_SKEW, "another host would wait"
+
+
+@pytest.mark.skipif(not IS_FULL, reason="waits a minute for the lock")
+def test_the_lock_of_a_dead_host_expires_although_its_clock_was_ahead(tmp_path):
+    lock = write_file(tmp_path / "x.running.txt", "suite\tskewbench\npid\t1\npid_space\tother\n\n")
+    os.utime(lock, (0, lock.stat().st_mtime + 300))
+    train(tmp_path / "x.h5", {})
 
 
 @pytest.mark.parametrize("clock_lag", [0, 300])

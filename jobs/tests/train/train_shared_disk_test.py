@@ -124,3 +124,25 @@ def test_writers_exclude_each_other_without_file_locks(tmp_path, monkeypatch, er
         os.utime(abandoned, (0, 0))
         time.sleep(0.5)
         assert abandoned.stat().st_mtime > 0, "a living owner renews its lock"
+
+
+@pytest.mark.parametrize("clock_offset", [-300, 300])
+def test_a_lock_lasts_as_long_as_its_heartbeats_whatever_the_owners_clock(tmp_path, monkeypatch, capsys, clock_offset):
+    held = tmp_path / "lock.held"
+    held.mkdir()
+    owners_start = held.stat().st_mtime + clock_offset
+    os.utime(held, (0, owners_start))
+    lifetime = 100
+    seconds = 0
+
+    def pass_one_second(_):
+        nonlocal seconds
+        seconds += 1
+        assert seconds < lifetime + 2 * liveness.SILENCE
+        if seconds <= lifetime:
+            os.utime(held, (0, owners_start + seconds))
+
+    monkeypatch.setattr(liveness, "time", mock.Mock(sleep=pass_one_second, monotonic=lambda: seconds))
+    with liveness.exclusive_lock(tmp_path / "lock"):
+        assert seconds > lifetime + liveness.SILENCE
+    assert capsys.readouterr().err.count("waiting for lock.held") == 1
