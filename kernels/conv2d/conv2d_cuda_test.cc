@@ -98,6 +98,95 @@ TEST(Conv2dCuda, SplitsAreAddedInATree) {
   exact_on_integers(device::find_version(backward_filter_versions(), "async_copies"), deep);
 }
 
+/// Skips on a device that refuses v5.
+class Conv2dTf32 : public ::testing::Test {
+  void SetUp() override {
+    NEEDS_DEVICE();
+    float value = 0;
+    const Forward valid{{1, 1, 1, 1, 1, 1}, 1, &value, &value, nullptr, &value};
+    const std::string reason = device::find_version(forward_versions(), "tf32").why_not(valid);
+    if (!reason.empty()) GTEST_SKIP() << reason;
+  }
+};
+
+/// v5 with a fixed tile. Most problems that select the large tile are too slow for the emulator.
+template <class Arguments, int rows, int columns>
+Version<Arguments> tf32_with_tile() {
+  static constexpr gemm::TileSize kTile = gemm::tile_size(rows, columns);
+  Version<Arguments> version = device::find_version(versions_of(Arguments{}), "tf32");
+  version.workspace_bytes = [](const Arguments& a) {
+    const int64_t pixels = a.n * a.problem.p() * a.problem.q();
+    return plan(a, kTile).workspace_bytes() + device::column_sums_bytes(pixels, a.problem.k);
+  };
+  version.launch = [](const Arguments& a, void* workspace, device::Stream stream) {
+    ASSERT_TRUE(has_aligned_operands(a));
+    launch_aligned_tf32(a, plan(a, kTile), workspace, stream);
+  };
+  return version;
+}
+
+/// `split` is a case whose depth is split in this direction, and ends within a step.
+template <class Arguments, int rows, int columns>
+void check_tf32_tile(const Case& split) {
+  SCOPED_TRACE(fmt::format("tile {} x {}", rows, columns));
+  const Version<Arguments> version = tf32_with_tile<Arguments, rows, columns>();
+  constexpr int64_t kRagged = std::max(rows, columns) + 4;
+  const Case ragged{1, {1, kRagged + 1, kRagged, kRagged, 1, 1, 1, 0}};  // full and partial tiles; stages are reused
+  const Case padded_and_strided{2, {5, 6, 8, 12, 3, 2, 2, 1}};
+  const Case one_step{1, {2, 2, 4, 4, 1, 1, 2, 0}};  // three parts of the input gradient have no taps
+  exact_on_integers(version, std::vector{padded_and_strided, ragged, split, one_step});
+  within_bound_and_deterministic(version, std::vector{split});
+  for (const auto operand : {&Inputs::x, &Inputs::dy})
+    nan_propagates(version, Case{1, {1, 5, 4, 4, 1, 3, 1, 0}}, operand);
+}
+
+TEST_F(Conv2dTf32, EveryTileForward) {
+  const Case split{1, {3, 4, 36, 8, 3, 3, 1, 1}};
+  check_tf32_tile<Forward, 64, 16>(split);
+  check_tf32_tile<Forward, 64, 32>(split);
+  check_tf32_tile<Forward, 64, 64>(split);
+  check_tf32_tile<Forward, 128, 128>(split);
+}
+
+TEST_F(Conv2dTf32, EveryTileBackwardInput) {
+  const Case split{1, {3, 4, 8, 36, 3, 3, 1, 1}};
+  check_tf32_tile<BackwardInput, 64, 16>(split);
+  check_tf32_tile<BackwardInput, 64, 32>(split);
+  check_tf32_tile<BackwardInput, 64, 64>(split);
+  check_tf32_tile<BackwardInput, 128, 128>(split);
+}
+
+TEST_F(Conv2dTf32, EveryTileBackwardFilter) {
+  const Case split{9, {5, 6, 4, 8, 3, 3, 1, 1}};
+  check_tf32_tile<BackwardFilter, 16, 64>(split);
+  check_tf32_tile<BackwardFilter, 32, 64>(split);
+  check_tf32_tile<BackwardFilter, 64, 64>(split);
+  check_tf32_tile<BackwardFilter, 128, 128>(split);
+}
+
+TEST(Conv2dCuda, LargeTilesNeedAlignedWideAndLongProducts) {
+  alignas(16) const float x[2] = {};
+  const Problem wide{8, 8, 256, 256, 3, 3, 1, 1}, narrow{32, 32, 64, 64, 3, 3, 1, 1};
+  EXPECT_EQ(plan_of<5>(Forward{wide, 32, x, x, nullptr, nullptr}).tile.rows, 128);
+  EXPECT_EQ(plan_of<5>(BackwardInput{wide, 32, x, x, nullptr}).tile.rows, 128);
+  EXPECT_EQ(plan_of<5>(BackwardFilter{wide, 64, x, x, nullptr, nullptr}).tile.rows, 128);
+  EXPECT_EQ(plan_of<5>(Forward{wide, 8, x, x, nullptr, nullptr}).tile.rows, 64);
+  EXPECT_EQ(plan_of<5>(Forward{narrow, 64, x, x, nullptr, nullptr}).tile.rows, 64);
+  EXPECT_EQ(plan_of<5>(BackwardFilter{narrow, 64, x, x, nullptr, nullptr}).tile.rows, 64);
+  for (const auto& [a, b] : {std::pair{x + 1, x + 0}, std::pair{x + 0, x + 1}}) {
+    EXPECT_EQ(plan_of<5>(Forward{wide, 64, a, b, nullptr, nullptr}).tile.rows, 64);
+    EXPECT_EQ(plan_of<5>(BackwardInput{wide, 64, a, b, nullptr}).tile.rows, 64);
+    EXPECT_EQ(plan_of<5>(BackwardFilter{wide, 64, a, b, nullptr, nullptr}).tile.rows, 64);
+  }
+}
+
+// The 256 parts of stride 16 fill the grid, so the depth is not split. Only one of them has pixels.
+TEST_F(Conv2dTf32, LaunchesTheLargeTileThatItPlans) {
+  const Case at{70, {1, 1, 68, 260, 1, 1, 16, 0}};
+  ASSERT_EQ(plan_of<5>(BackwardInput{at.problem, at.n, nullptr, nullptr, nullptr}).tile.rows, 128);
+  exact_on_integers(device::find_version(backward_input_versions(), "tf32"), std::vector{at});
+}
+
 // The first case has pixels that no tap reaches. The second is split.
 TEST(Conv2dCuda, InputGradientAccumulates) {
   NEEDS_DEVICE();

@@ -14,8 +14,8 @@
 //                    The default, because it is expected to be faster than v1 to v3.
 // v5 tf32            v4 on tensor cores (kernels/products/tensor_cores.cuh), which truncate operands to 11 significant
 //                    bits. The error is up to 2^-9 x the sum of magnitudes, plus that of the float additions.
-//                    Loads and addresses take most of its issue slots (README.md), so it is not expected to reach the
-//                    tensor cores' peak. Selected by --precision tf32.
+//                    If both operands allow 16-byte loads, it runs the kernels of conv2d_tf32.cu, which issue fewer
+//                    instructions (README.md). Selected by --precision tf32.
 // v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product:
 //                    low x high, high x low, high x high. A product's relative error is at most 2^-21.
 //                    Tensor cores sum steps of 16 terms, which are accumulated in float with round-to-nearest.
@@ -77,6 +77,7 @@ auto kernel_of(const Arguments& a) {
 template <int version, class Arguments>
 void run(const Arguments& a, void* workspace, device::Stream stream) {
   const gemm::Plan cut = plan_of<version>(a);
+  if (version == 5 && has_aligned_operands(a)) return launch_aligned_tf32(a, cut, workspace, stream);
   auto kernel = kernel_of<version, 64>(a);
   if constexpr (version >= 4) {
     if (cut.tile.rows == 32 || cut.tile.columns == 32) kernel = kernel_of<version, 32>(a);

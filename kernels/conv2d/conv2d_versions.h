@@ -58,9 +58,36 @@ inline gemm::TileSize fitting_tile(const Forward& a) { return gemm::tile_size(64
 inline gemm::TileSize fitting_tile(const BackwardInput& a) { return gemm::tile_size(64, fitting_side(a.problem.c)); }
 inline gemm::TileSize fitting_tile(const BackwardFilter& a) { return gemm::tile_size(fitting_side(a.problem.k), 64); }
 
+/// Whether both operands of the product allow 16-byte copies.
+inline bool has_aligned_operands(const Forward& a) {
+  return gemm::by_four(a.x, a.problem.c) && gemm::by_four(a.filter, a.problem.c);
+}
+inline bool has_aligned_operands(const BackwardInput& a) {
+  return gemm::by_four(a.dy, a.problem.k) && gemm::by_four(a.filter, a.problem.c);
+}
+inline bool has_aligned_operands(const BackwardFilter& a) {
+  return gemm::by_four(a.dy, a.problem.k) && gemm::by_four(a.x, a.problem.c);
+}
+
+/// The plan of v5 for aligned operands. Large tiles halve the operand traffic, but need more splits to fill a GPU.
+/// They are used if both sides of the product exceed 64, and a block's sum stays long. No GPU has timed this rule.
+template <class Arguments>
+gemm::Plan aligned_tf32_plan(const Arguments& a) {
+  // At this depth, storing and loading a partial sum moves half as many bytes as loading its operands.
+  constexpr int64_t kShortDepth = 256;
+  const gemm::Plan fitting = plan(a, fitting_tile(a)), large = plan(a, gemm::kLargeTileSize);
+  const bool is_wide = fitting.row_tiles > 1 && fitting.column_tiles > 1;
+  return is_wide && large.split_depth > kShortDepth ? large : fitting;
+}
+
+/// Launches v5 in any direction, given has_aligned_operands(a). `cut` has a fitting tile or the large one.
+template <class Arguments>
+void launch_aligned_tf32(const Arguments& a, const gemm::Plan& cut, void* workspace, device::Stream stream);
+
 /// The plan of a tiled version, v2 to v6.
 template <int version, class Arguments>
 gemm::Plan plan_of(const Arguments& a) {
+  if (version == 5 && has_aligned_operands(a)) return aligned_tf32_plan(a);
   return plan(a, version == 2 ? gemm::kSmallTileSize : version == 3 ? gemm::kTileSize : fitting_tile(a));
 }
 

@@ -7,7 +7,13 @@
 
 namespace skewbench::conv2d {
 
+using gemm::opaque;
 using gemm::Source;
+
+/// The offset of a pixel in an image, modulo 2^32. A sum of such offsets is exact if it lies within the image.
+__device__ inline unsigned pixel_offset(unsigned row, unsigned column, unsigned width, unsigned channels) {
+  return (row * width + column) * channels;
+}
 
 /// Implicit im2col view of x. One index is an output pixel, counted over all images, and the other is a tap (r, s, c).
 class Patches {
@@ -45,6 +51,10 @@ class Patches {
     return {pixel.image + (row * shape_.w + column) * shape_.c + tap.channel,
             is_in_image && pixel.is_inside && tap.is_inside};
   }
+  __device__ const float* address(const Pixel& pixel, const Tap& tap) const {
+    const unsigned tap_offset = pixel_offset(tap.row, tap.column, shape_.w, shape_.c) + tap.channel;
+    return opaque(pixel.image) + (pixel_offset(pixel.top, pixel.left, shape_.w, shape_.c) + tap_offset);
+  }
 
  private:
   __device__ Tap tap_at(int index, bool is_inside) const {
@@ -81,6 +91,7 @@ class PatchColumns : public Patches {
   __device__ Row row_of_four(int i) const { return tap_of_four(i); }
   __device__ Line line(int k) const { return pixel(k); }
   __device__ Source at(const Row& row, const Line& line) const { return Patches::at(line, row); }
+  __device__ const float* address(const Row& row, const Line& line) const { return Patches::address(line, row); }
   bool by_four;
 };
 
@@ -186,6 +197,10 @@ class GradientRows {
                               static_cast<unsigned>(q) < static_cast<unsigned>(shape_.q);
     return {row.image + (p * shape_.q + q) * shape_.k + line.channel, is_in_output && row.is_inside && line.is_inside};
   }
+  __device__ const float* address(const Row& row, const Line& line) const {
+    const unsigned tap_offset = line.channel - pixel_offset(line.row, line.column, shape_.q, shape_.k);
+    return opaque(row.image) + (pixel_offset(row.p, row.q, shape_.q, shape_.k) + tap_offset);
+  }
   bool by_four;
 
  private:
@@ -223,6 +238,7 @@ class FilterColumns {
   __device__ Source at(Row row, Line line) const {
     return {filter_ + line.offset + row.channel, row.is_inside && line.is_inside};
   }
+  __device__ const float* address(Row row, Line line) const { return opaque(filter_ + row.channel) + line.offset; }
   bool by_four;
 
  private:

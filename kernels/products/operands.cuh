@@ -7,6 +7,7 @@
 //   row(i), line(k)  the row-dependent and k-dependent parts of an address, relative to the block's origin
 //   line_of_four(k)  the same for a group of four that starts at a multiple of 4; row_of_four(i) if rows are contiguous
 //   at(row, line)    the element's address and whether it is in bounds; elements out of bounds count as zero
+//   address(row, line)  the address of at(), arranged so that the terms of a row stay in registers; for Tf32Pipeline
 // An operand is constructed per block, and only its origin needs 64 bits.
 #pragma once
 
@@ -40,6 +41,17 @@ struct Source {
   bool is_inside;
 };
 
+/// Returns its argument, but hides how it was computed. The compiler would otherwise merge its terms with later
+/// offsets, and repeat their additions for every address.
+__device__ inline const float* opaque(const float* pointer) {
+  asm("" : "+l"(pointer));
+  return pointer;
+}
+__device__ inline int opaque(int index) {
+  asm("" : "+r"(index));
+  return index;
+}
+
 /// Element (row, k) at data[row * pitch + k].
 class RowMajor {
  public:
@@ -57,6 +69,7 @@ class RowMajor {
   __device__ Line line(int k) const { return {k, k < depth_}; }
   __device__ Line line_of_four(int k) const { return {k, k < depth_}; }  // both multiples of 4
   __device__ Source at(Row row, Line line) const { return {row.address + line.k, row.is_inside && line.is_inside}; }
+  __device__ const float* address(Row row, Line line) const { return opaque(row.address) + line.k; }
   bool by_four;
 
  private:
@@ -82,6 +95,7 @@ class ColumnMajor {
   __device__ Row row_of_four(int i) const { return {i, i < rows_}; }  // both multiples of 4
   __device__ Line line(int k) const { return {data_ + k * pitch_, k < depth_}; }
   __device__ Source at(Row row, Line line) const { return {line.address + row.i, row.is_inside && line.is_inside}; }
+  __device__ const float* address(Row row, Line line) const { return opaque(line.address) + row.i; }
   bool by_four;
 
  private:

@@ -15,12 +15,13 @@ inline constexpr int kStep = 16;  ///< depth of a tile: 64 contiguous bytes of g
 struct TileSize {
   int64_t rows, columns, threads;
 };
-/// One side is 64, and the other 16, 32 or 64.
+/// One side is 64, and the other 16, 32 or 64; or both are 128.
 constexpr TileSize tile_size(int64_t rows, int64_t columns) {
   return {rows, columns, rows == 16 || columns == 16 ? 64 : 128};
 }
-inline constexpr TileSize kSmallTileSize{16, 16, 256};    ///< for shared_tiles
-inline constexpr TileSize kTileSize = tile_size(64, 64);  ///< 32 multiply-adds per loaded float
+inline constexpr TileSize kSmallTileSize{16, 16, 256};           ///< for shared_tiles
+inline constexpr TileSize kTileSize = tile_size(64, 64);         ///< 32 multiply-adds per loaded float
+inline constexpr TileSize kLargeTileSize = tile_size(128, 128);  ///< for Tf32Pipeline
 
 /// The kernel's view of a Plan. In blockIdx.x, column tiles vary fastest, so adjacent blocks share rows of A,
 /// the larger operand. Then come row tiles, depth splits, and parts (subproblems of conv2d's input gradient).
