@@ -4,16 +4,25 @@ Each median has a 95 % confidence interval. That of B / A runs from B low / A hi
     SAME      it is entirely within 5 % of 1
     FASTER    it is entirely below 1, so B takes less time
     SLOWER    it is entirely above 1
-    UNCLEAR   it contains 1 and is wider (measure for longer), or there were more ranks than cores
+    UNCLEAR   it contains 1 and is wider (measure for longer), or a row is noisy
 The intervals reflect variation within a run, not between runs.
 """
 
 from __future__ import annotations
 
 import collections
+import math
 import re
 
-from skewbench.analysis.comm.comm_results import AXES, CommResult, median_text, size_text
+from skewbench.analysis.comm.comm_results import (
+    AXES,
+    CommResult,
+    axis_text,
+    has_times,
+    median_text,
+    noise_notes,
+    why_noisy,
+)
 from skewbench.analysis.report import layout
 
 SAME_WITHIN = 1.05
@@ -45,15 +54,14 @@ def comparison(a: CommResult, b: CommResult) -> str:
         return f"{heading}\n\nno case is in both files"
 
     varied = [axis for axis in AXES if len({left[axis] for left, _ in pairs}) > 1]
-    title = ", ".join(f"{axis} {_axis_text(axis, pairs[0][0])}" for axis in AXES if axis not in varied)
+    title = ", ".join(f"{axis} {axis_text(axis, pairs[0][0])}" for axis in AXES if axis not in varied)
     rows = []
     for left, right in pairs:
-        name = "/".join(_axis_text(axis, left) for axis in varied)  # one column, so that verdicts fit beside it
+        name = "/".join(axis_text(axis, left) for axis in varied)  # one column, so that verdicts fit beside it
         rows.append([name, *_cells(left, right)])
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
     notes.append("the intervals cover variation within a run, not between runs, so repeat a run to see its noise")
-    if any(left["oversubscribed"] or right["oversubscribed"] for left, right in pairs):
-        notes.append("*: more ranks than cores, so the row is UNCLEAR")
+    notes += noise_notes([row for pair in pairs for row in pair])
     if max(len(a.rows), len(b.rows)) > len(pairs):
         notes.append(f"cases in one file only: {len(a.rows) - len(pairs)} in A, {len(b.rows) - len(pairs)} in B")
     table = layout.Block(title, ["/".join(varied), "A", "B", "B / A", ""], rows, notes=notes)
@@ -63,18 +71,15 @@ def comparison(a: CommResult, b: CommResult) -> str:
     return "\n\n".join(filter(None, [heading, _differences(a, b), layout.as_text(table), f"B is {tally}"]))
 
 
-def _axis_text(axis: str, row: dict) -> str:
-    return size_text(row[axis]) if axis == "bytes" else str(row[axis])
-
-
 def _cells(a: dict, b: dict) -> list[str]:
     """Returns both times, their ratio and its word."""
-    faults = {a["verdict"], b["verdict"]} - {"PASSED"}
+    faults = {row["verdict"] for row in (a, b) if not has_times(row)}
     if faults:
         return ["", "", "", " | ".join(sorted(faults))]
     low, high = ratio_of(a, b)
-    word = "UNCLEAR" if a["oversubscribed"] or b["oversubscribed"] else word_for(low, high)
-    return [median_text(a), median_text(b), f"{low:.2f}-{high:.2f}", word]
+    word = "UNCLEAR" if why_noisy(a) or why_noisy(b) else word_for(low, high)
+    interval = "-" if math.isnan(low) else f"{low:.2f}-{high:.2f}"
+    return [median_text(a), median_text(b), interval, word]
 
 
 def _differences(a: CommResult, b: CommResult) -> str:

@@ -44,11 +44,16 @@ class Drawing:
 
 def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
     """Writes each figure that has data to FOLDER/NAME.svg, .pdf and .png, and returns them by name."""
+    return save_drawings(_drawings(grid), folder)
+
+
+def save_drawings(named: Iterator[tuple[str, Drawing | None]], folder: Path) -> dict[str, Drawing]:
+    """Runs a generator of drawings in the common style, and saves them in place of the folder's earlier figures."""
     folder.mkdir(parents=True, exist_ok=True)
     _remove_earlier_figures(folder)
     drawings = {}
     with plt.rc_context(figure_style.STYLE), open(folder / DRAWN, "w", buffering=1, encoding="utf-8") as drawn:
-        for name, drawing in _drawings(grid):
+        for name, drawing in named:
             if drawing is not None:
                 files = [folder / f"{name}.{kind}" for kind in ("svg", "pdf", "png")]
                 figure_style.save(drawing.figure, *files)

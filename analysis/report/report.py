@@ -21,8 +21,11 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
     """Writes figures/, evaluations.csv and report.html into `folder`. The first of `blocks` is the main table."""
     drawings = figures.draw_figures(grid, folder / "figures")
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
-    page = fill_template(
+    write_page(
         "report.html",
+        folder,
+        drawings,
+        title=sweep.name,
         sweep=sweep,
         findings=answer.findings(grid),
         cautions=answer.cautions(grid),
@@ -30,10 +33,14 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
         task=_task_text(grid),
         settings=[*table.heading(sweep, grid), table.clock_description(grid)],
         blocks=blocks,
-        drawings=drawings,
-        images={name: _inline_svg(folder / "figures" / f"{name}.svg") for name in drawings},
         facts=_facts,
     )
+
+
+def write_page(template: str, folder: Path, drawings: dict[str, figures.Drawing], **values: object) -> None:
+    """Writes FOLDER/report.html from a template that extends page.html. The drawings are read from FOLDER/figures."""
+    images = {name: _inline_svg(folder / "figures" / f"{name}.svg") for name in drawings}
+    page = fill_template(template, drawings=drawings, images=images, **values)
     (folder / "report.html").write_text(page, encoding="utf-8", errors="replace")
 
 

@@ -392,6 +392,8 @@ def _read_text(path: Path) -> Run:
 
 
 def _check_format(attributes: dict[str, str]) -> None:
+    if "latency_s" in attributes:
+        raise ValueError("it is a result of `bench comm`, which must be named on its own")
     if "schema" not in attributes or attributes.get("suite") != "skewbench":
         raise ValueError("it is not a skewbench result")
     if int(attributes["schema"]) != SCHEMA:

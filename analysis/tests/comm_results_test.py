@@ -1,12 +1,14 @@
 """Tests reading, comparing and plotting comm_bench results."""
 
-from pathlib import Path
+import itertools
+import math
 
 import h5py
-import numpy as np
+import pytest
 
+import skewbench
 from skewbench import Error
-from skewbench.analysis.comm import comm_figure, comm_results, compare_comm
+from skewbench.analysis.comm import codec_costs, comm_report, comm_results, compare_comm, host_links
 from skewbench.analysis.tests.fixture import FolderTest
 
 
@@ -108,21 +110,89 @@ class CommResultsTest(FolderTest):
             for operation in ("exchange", "overlap")
             for size in (10**4, 10**6)
         ]
-        exchange, overlap = comm_figure.draw(
-            comm_results.read(write(self.folder / "comm.h5", rows)), self.folder / "comm"
-        )
-        self.assertIn("shared (passes pointers)", Path(exchange).read_text())
-        self.assertIn("exchange hidden behind", Path(overlap).read_text())
+        comm_report.write(comm_results.read(write(self.folder / "comm.h5", rows)), self.folder)
+        figure = (self.folder / "figures/sizes1.svg").read_text()
+        self.assertIn("shared (passes pointers)", figure)
+        self.assertIn("exchange hidden", figure)
 
-    def test_a_figure_for_each_operation(self):
-        rows = [
-            row(1e-6 + size / speed, bytes=size, transport=transport, operation=operation)
-            for size in 4 ** np.arange(1, 14, 4)
-            for transport, speed in (("shared", 8e9), ("collective", 4e9))
-            for operation in ("gossip", "exchange")
-        ]
-        rows.append(row(operation="relay_sum"))
-        result = comm_results.read(write(self.folder / "comm.h5", rows))
-        drawn = comm_figure.draw(result, self.folder / "comm")
-        self.assertEqual([Path(name).name for name in drawn], ["comm_gossip.svg", "comm_exchange.svg"])
-        self.assertTrue((self.folder / "comm_gossip.png").stat().st_size > 10_000)
+
+def codec_rows(**given):
+    """Returns float32, and a codec that saves 1.5 MB for 3 ms more computation."""
+    plain = row(0.02, busiest_rank_bytes=2_000_000, encode_s=0, decode_s=0, mix_s=0.001, **given)
+    phases = {"encode_s": 0.001, "decode_s": 0.001, "mix_s": 0.002}
+    return [plain, row(0.008, operation="gossip:sign", busiest_rank_bytes=500_000, **phases, **given)]
+
+
+def costs_of(rows):
+    return codec_costs.costs_of(comm_results.CommResult(None, {}, rows))
+
+
+def test_a_codec_is_compared_with_float32_of_the_same_settings():
+    costs = costs_of([codec_rows(bytes=4)[0], *codec_rows(), codec_rows(transport="mpi")[1]])
+    assert codec_costs.table(costs).rows == [
+        ["gossip float32", "2 MB", "-", "20.0 ms", "-", "-"],
+        ["gossip:sign", "500 kB", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
+    ]
+    assert "gossip:sign, is 2.50x faster" in codec_costs.finding(costs)
+    assert costs_of(codec_rows(workers=3))[1].codec_seconds == pytest.approx(0.004)  # one rank has 2 of 3 workers
+    assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
+
+
+def test_a_noisy_float32_row_gives_no_winner():
+    plain, encoded = codec_rows()
+    costs = costs_of([plain | {"verdict": "NOISY", "reason": "busy"}, encoded])
+    assert "too uncertain" in codec_costs.finding(costs)
+    assert codec_costs.table(costs).rows[1][-2:] == ["2.50x*", "4 Gbit/s*"]
+
+
+def test_codec_times_on_a_gpu_come_from_one_rank_and_never_from_phases():
+    rows = codec_rows(memory="device")
+    assert math.isnan(costs_of(rows)[1].break_even)
+    alone = [each | {"ranks": 1, "t_p50_s": time} for each, time in zip(rows, (0.001, 0.003))]
+    _, cost = costs_of(rows + alone)
+    assert cost.break_even == pytest.approx(1.5e6 / 0.001)
+
+
+def write_with_links(folder, hosts, special):
+    lines = ["from,to,latency,bandwidth", "a,a,0.3us,90000Mbit/s"]
+    for first, second in itertools.combinations(hosts, 2):
+        lines.append(f"{first},{second},{special.get(first + second, '20us,100Mbit/s')}")
+    (folder / "comm.network.csv").write_text("\n".join([*lines, "# a remark"]))
+    return write(folder / "comm.h5", codec_rows(t_p99_s=1.0), network="comm.network.csv", ranks="2", placement="a: 0")
+
+
+@pytest.mark.parametrize(
+    "hosts, special, expected",
+    [
+        ("abcd", {"bd": "20us,10Mbit/s"}, "1 of 6 links is slow: b - d (10 Mbit/s, 20.0 us). A good link here has 100"),
+        ("abcd", {"ac": "90us,100Mbit/s"}, "1 of 6 links is slow: a - c"),
+        ("abcd", {"ac": "40us,60Mbit/s"}, "None of the 6 links"),
+        ("abcde", {"ac": "2us,900Mbit/s"}, "None of the 10 links"),
+        ("abc", {"ac": "20us,10Mbit/s", "bc": "20us,10Mbit/s"}, "All links of c are slow"),
+        ("ab", {}, "The only link is a - b"),
+        ("a", {}, "one host"),
+    ],
+)
+def test_outlying_links_are_named(tmp_path, hosts, special, expected):
+    result = comm_results.read(write_with_links(tmp_path, hosts, special))
+    assert expected in host_links.finding(result, host_links.read(result))
+
+
+def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
+    result = comm_results.read(write_with_links(tmp_path, "abcd", {"ac": "600us,100Mbit/s", "bd": "20us,10Mbit/s"}))
+    result.rows[0].update(verdict="NOISY", reason="busy")
+    assert [link.name for link in host_links.slow_links(host_links.read(result))] == ["b - d"]
+
+
+def test_report_and_read_open_a_result(cli, tmp_path):
+    path = write_with_links(tmp_path, "abcd", {"bd": "20us,10Mbit/s"})
+    output = cli("report", "comm.h5").stdout
+    assert max(map(len, output.splitlines())) <= 80
+    page = (tmp_path / "comm-report/report.html").read_text()
+    assert page.count("<svg") == 2
+    for text in ("4 Gbit/s", "b - d"):
+        assert text in output and text in page
+
+    frame = skewbench.read(tmp_path)
+    assert frame[["file", "t_p50_s"]].values.tolist() == [[str(path), 0.02], [str(path), 0.008]]
+    assert frame["t_p99_s"].isna().all()  # an older file does not say what its samples were

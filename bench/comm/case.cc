@@ -156,6 +156,70 @@ std::vector<Case> cases_of(const Axes& axes) {
   return cases;
 }
 
+std::vector<Case> survey_cases(int ranks, const std::string& memory) {
+  using Names = std::vector<std::string>;
+  // With a codec or on the complete graph, each rank's memory grows with the number of all workers.
+  constexpr int kMaxCostlyWorkers = 32;
+  const int workers = std::max(Case().workers, ranks);
+  const int capped_workers = std::min(workers, kMaxCostlyWorkers);
+  const bool on_device = memory == "device";
+  // CUDA-aware MPI may crash on device memory in neighbour collectives, so only `auto` uses those.
+  const Names transports = on_device ? Names{"mpi", "nccl"} : Names{"auto"};
+
+  std::vector<Case> cases;
+  const auto add = [&](Axes axes) {
+    axes.memory = {memory};
+    for (const Case& each : cases_of(axes))
+      if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
+  };
+  const auto axes_of = [&](const std::string& topology, int count, const Names& operations) {
+    return Axes{.topologies = {topology},
+                .workers = {count},
+                .ranks = {std::min(count, ranks)},
+                .transports = transports,
+                .operations = operations};
+  };
+
+  Axes by_size = axes_of("ring", workers, {"gossip", "all_reduce", "all_reduce_library"});
+  by_size.sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
+  add(by_size);
+  by_size.operations = {"gossip"};
+  by_size.transports = on_device ? Names{"auto"} : Names{"neighbours", "mpi", kBaseline};
+  add(by_size);
+
+  add(axes_of("ring", workers, {"exchange", "push_sum"}));
+  add(axes_of("social_network", *topology::fixed_size("social_network"), {"gossip"}));
+  add(axes_of("binary_tree", workers, {"gossip", "relay_sum"}));
+  add(axes_of("exponential", workers, {"gossip"}));
+  add(axes_of("complete", capped_workers, {"gossip"}));
+  if (!on_device) {
+    Axes overlap = axes_of("ring", workers, {"exchange", kOverlap});
+    overlap.transports = {"neighbours", "mpi"};
+    add(overlap);
+  }
+
+  const std::pair<const char*, const char*> schemes[] = {
+      {"ring", "gossip"}, {"binary_tree", "relay_sum"}, {"complete", "all_reduce"}};
+  for (const auto& [topology, operation] : schemes) {
+    const Names operations = with_codecs(operation);
+    if (operations.size() == 1) continue;
+    add(axes_of(topology, capped_workers, operations));
+    // One rank shows the computation alone. A device has no phase times, so its codec times come from these rows.
+    add({.topologies = {topology}, .operations = on_device ? operations : Names{operation}});
+  }
+
+  Names headings;  // in the order of their first rows
+  for (const Case& each : cases) headings.push_back(each.heading());
+  std::ranges::stable_sort(cases, {}, [&](const Case& each) { return std::ranges::find(headings, each.heading()); });
+  return cases;
+}
+
+std::vector<int> choose_ranks(int count, int launched, bool is_spread) {
+  std::vector<int> ranks;
+  for (int k = 0; k < count; ++k) ranks.push_back(is_spread ? static_cast<int>(int64_t{k} * launched / count) : k);
+  return ranks;
+}
+
 void require_possible(const Case& each, int launched) {
   REQUIRE(each.ranks >= 1 && each.ranks <= launched, "the case needs {} ranks, but {} were started", each.ranks,
           launched);

@@ -47,6 +47,13 @@ struct Axes {
 };
 std::vector<Case> cases_of(const Axes& axes);
 
+/// The default cases for `ranks` ranks with vectors in `memory`: sizes, transports, topologies, operations and codecs.
+/// On a device, they time both MPI and NCCL.
+std::vector<Case> survey_cases(int ranks, const std::string& memory);
+
+/// Returns `count` of the `launched` ranks in ascending order, from 0: evenly spaced if `is_spread`, else the first.
+std::vector<int> choose_ranks(int count, int launched, bool is_spread);
+
 /// Throws if the case is invalid with `launched` ranks. Does not communicate.
 void require_possible(const Case& each, int launched);
 

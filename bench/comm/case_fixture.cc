@@ -21,14 +21,14 @@ int slots_of(const Case& each) {
 
 }  // namespace
 
-CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory)
+CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory, bool may_batch)
     : config(given), topology(given.make_topology()),
       placement(given.workers, communicator.size(), communicator.rank()),
       arena(memory.on_device() || given.is_baseline() ? nullptr : exchange::make_arena(communicator, given.transport)),
       state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
       exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport),
                placement, topology, meter, state),
-      slots(slots_of(given)), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
+      slots(may_batch ? slots_of(given) : 1), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_),
       results_(state.memory(), slots * placement.local() * stride_) {
   for (int64_t k = 0; k < stride_ + kPeriod; ++k)

@@ -20,8 +20,8 @@ namespace skewbench::bench_comm {
 
 class CaseFixture {
  public:
-  /// Collective over the case's ranks. Allocates the vectors in `memory`.
-  CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory);
+  /// Collective over the case's ranks. Allocates the vectors in `memory`. Without `may_batch` there is one slot.
+  CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory, bool may_batch);
 
   const Case config;
   const topology::Topology topology;

@@ -14,6 +14,8 @@
 #include <omp.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <fstream>
 #include <map>
 #include <optional>
 
@@ -21,7 +23,6 @@
 #include "bench/comm/links.h"
 #include "bench/comm/measure.h"
 #include "bench/harness/environment.h"
-#include "comm/codec/codecs.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/version.h"
 #include "kernels/device/queue.h"
@@ -33,8 +34,9 @@ struct CommandLine {
   Axes axes;
   std::vector<std::string> cases;
   std::string out;
-  double seconds = 0.5, patience = exchange::kPatience;
-  bool has_axes = false;
+  Budget budget;
+  double patience = exchange::kPatience;
+  bool has_axes = false;     ///< other than --memory, which also applies to the survey
   bool has_started = false;  ///< until this is set, all ranks throw the same errors
 };
 
@@ -50,7 +52,6 @@ void add_options(CLI::App& app, CommandLine& line) {
   const auto axis = [&](const char* name, auto& values, const std::string& sentence) {
     return app.add_option(name, values, sentence)
         ->delimiter(',')
-        ->each([&](const std::string&) { line.has_axes = true; })
         ->default_str(fmt::format("{}", fmt::join(values, ",")));
   };
   axis("--topologies", line.axes.topologies,
@@ -65,9 +66,12 @@ void add_options(CLI::App& app, CommandLine& line) {
   axis("--memory", line.axes.memory, "Location of the vectors: host, device")->transform(place_name);
   app.add_option("--case", line.cases,
                  "Rerun a row by its name; may be repeated. The\noptions above add rows, and do not change it");
-  app.add_option("--seconds", line.seconds, "Time budget per row, including inputs and checks")
+  app.add_option("--seconds", line.budget.seconds, "Time budget per row, including inputs and checks")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
+  app.add_option("--iterations", line.budget.iterations,
+                 "Time this many single rounds per row, whatever\n--seconds says; p99 needs 100")
+      ->check(CLI::Range(1, 100'000'000).description("POSITIVE"));
   app.add_option("--out", line.out,
                  "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
   add_patience(app, line.patience);
@@ -108,30 +112,6 @@ void join_parameters(std::vector<std::string>& names) {
   names = joined;
 }
 
-/// The default sweep, a short survey of sizes, operations, topologies and rank counts.
-std::vector<Case> standard_cases(int ranks) {
-  std::vector<Axes> parts(7);
-  parts[2].sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
-  parts[0].sizes = parts[2].sizes;
-  parts[1].operations = {"exchange", "push_sum"};
-  for (const codec::Description& codec : codec::list_codecs())
-    if (codec.name != "none") parts[1].operations.push_back("gossip:" + codec.name);
-  parts[2].transports = {kBaseline};
-  parts[3].topologies = {"binary_tree"};
-  parts[3].operations = {"gossip", "relay_sum"};
-  parts[4].topologies = {"exponential", "complete"};
-  parts[5].operations = {"all_reduce", "all_reduce_library"};
-  parts[6].transports = {"neighbours", "mpi"};
-  parts[6].operations = {"exchange", kOverlap};
-  std::vector<Case> cases;
-  for (Axes& part : parts) {
-    part.ranks = {ranks};
-    for (const Case& each : cases_of(part)) cases.push_back(each);
-  }
-  if (ranks > 1) cases.push_back(Case{});
-  return cases;
-}
-
 /// Collective. Returns the attributes of the result file (results/schema.md).
 /// Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores,
@@ -154,8 +134,7 @@ void print_heading(const harness::Columns& facts) {
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
     fmt::print("# from the first rank to the last: latency {}, bandwidth {}\n", quantity_text(latency, kTimes),
                quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
-  if (known.contains("network") && !text("network").empty())
-    fmt::print("# links between the hosts: {}\n", text("network"));
+  if (!text("network").empty()) fmt::print("# links between the hosts: {}\n", text("network"));
 }
 
 /// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
@@ -180,12 +159,14 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
   return rows;
 }
 
-/// Collective over all ranks. Those that a case does not need sleep until the others are done.
-void run_row(Row& row, const exchange::Communicator& all, const std::vector<std::string>& hosts, Memory memory,
-             double seconds) {
-  const int group = all.rank() < row.config.ranks ? 0 : MPI_UNDEFINED;
+/// Collective over all ranks. Those that are not among `ranks` sleep until the others are done.
+void run_row(Row& row, const exchange::Communicator& all, const std::vector<int>& ranks,
+             const std::vector<std::string>& all_hosts, Memory memory, Budget budget) {
+  std::vector<std::string> hosts;
+  for (const int rank : ranks) hosts.push_back(all_hosts[static_cast<std::size_t>(rank)]);
+  const int group = std::ranges::binary_search(ranks, all.rank()) ? 0 : MPI_UNDEFINED;
   run_in_groups(all, group,
-                [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, seconds); });
+                [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, budget); });
 }
 
 /// Collective. Measures the links between the hosts and writes them beside the result.
@@ -200,17 +181,28 @@ std::string record_network(const exchange::Communicator& all, const harness::Cor
   return name;
 }
 
+/// Appends a warning to the network file `name` beside `stem`, if there is one and any row is NOISY.
+void mark_noisy_network(const std::string& stem, const std::string& name, const std::vector<Row>& rows) {
+  const auto noisy = std::ranges::find_if(rows, [](const Row& row) { return row.verdict == "NOISY"; });
+  if (name.empty() || noisy == rows.end()) return;
+  std::ofstream file(std::filesystem::path(stem).replace_filename(name), std::ios::app);
+  file << "# These figures are unreliable, because the run was disturbed: " << noisy->reason << ".\n";
+}
+
 /// Whether two cases differ only in their size.
 bool is_same_series(const Case& a, const Case& b) { return a.heading() == b.heading() && a.operation == b.operation; }
 
-/// Returns false on every rank if any row neither passed nor was skipped.
+/// Returns false on every rank if any row is INCORRECT, MISTRUSTED or FAILED.
 bool run(CommandLine& line, const exchange::Communicator& communicator, const std::string& argv) {
   join_parameters(line.axes.operations);
   std::vector<Case> cases;
   for (const std::string& name : line.cases) cases.push_back(parse_case(name));
   if (line.has_axes)
     for (const Case& each : cases_of(line.axes)) cases.push_back(each);
-  if (cases.empty()) cases = standard_cases(communicator.size());
+  const bool is_survey = cases.empty();
+  if (is_survey)
+    for (const std::string& memory : line.axes.memory)
+      for (const Case& each : survey_cases(communicator.size(), memory)) cases.push_back(each);
   std::vector<Row> rows = plan_rows(cases, communicator);
 
   std::unique_ptr<device::Queue> queue;
@@ -221,7 +213,8 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   }
   const harness::Cores cores = harness::count_cores(communicator.handle());
   harness::Columns facts = describe(communicator, cores, queue ? device::properties().name : "host", argv);
-  if (!line.out.empty()) facts.emplace_back("network", record_network(communicator, cores, line.out));
+  const std::string network = line.out.empty() ? "" : record_network(communicator, cores, line.out);
+  facts.emplace_back("network", network);
   std::optional<harness::Results> results;
   exchange::agree(communicator, [&] {
     if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, facts);
@@ -233,9 +226,13 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   auto series = rows.begin();  // the first row of the current one
   for (auto next = rows.begin(); next != rows.end();) {
     Row& row = *next++;
-    if (row.verdict == "PASSED")
-      run_row(row, communicator, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(), line.seconds);
-    is_wrong |= row.verdict != "PASSED" && row.verdict != "SKIPPED";
+    if (row.verdict == "PASSED") {
+      // On the first ranks of a large job, the survey's small cases would never leave the first host.
+      const std::vector<int> ranks = choose_ranks(row.config.ranks, communicator.size(), /*is_spread=*/is_survey);
+      run_row(row, communicator, ranks, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(),
+              line.budget);
+    }
+    is_wrong |= !row.has_times() && row.verdict != "SKIPPED";
     if (communicator.rank() != 0) continue;
     if (next == rows.end() || !is_same_series(row.config, next->config)) {
       row.fit = fit_of_series({series, next});
@@ -245,6 +242,7 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
     if (results) results->add(row.columns());
   }
   if (results) results->finish();
+  mark_noisy_network(line.out, network, rows);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &is_wrong, 1, MPI_INT, MPI_MAX, communicator.handle()));
   return !is_wrong;
 }
@@ -266,6 +264,8 @@ int main(int argc, char** argv) {
     bench_comm::add_options(app, line);
     try {
       app.parse(argc, argv);
+      for (const char* axis : {"--topologies", "--workers", "--ranks", "--sizes", "--transports", "--operations"})
+        line.has_axes |= app.count(axis) > 0;
       line.axes.has_default_workers = app.count("--workers") == 0;
       return bench_comm::run(line, communicator, fmt::format("{}", fmt::join(argv, argv + argc, " "))) ? 0 : 1;
     } catch (const CLI::ParseError& error) {

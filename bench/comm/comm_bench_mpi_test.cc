@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
+#include <map>
 #include <regex>
 #include <set>
 
@@ -21,12 +22,12 @@ Row row_of(const std::string& topology, const std::string& transport, const std:
   Case each{
       .topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
   require_possible(each, all().size());
-  return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(), 1e-6,
-                 make);
+  return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(),
+                 {.seconds = 1e-6}, make);
 }
 
 void expect_passed(const Row& row) {
-  EXPECT_EQ(row.verdict, "PASSED") << row.config.name() << ": " << row.reason;
+  EXPECT_TRUE(row.has_times()) << row.config.name() << ": " << row.reason;
   EXPECT_GT(row.seconds.minimum, 0);
   EXPECT_GT(row.load.payload, 0) << row.config.name();
   EXPECT_EQ(row.load.wire > 0, all().size() > 1) << row.config.name();
@@ -182,6 +183,60 @@ TEST(Measure, OverlapComputesDuringTheExchange) {
   EXPECT_GE(row.seconds.minimum, row.compute);
   EXPECT_TRUE(row.hidden_share >= 0 && row.hidden_share <= 1) << row.hidden_share;
   EXPECT_TRUE(std::isnan(row.bandwidth));
+}
+
+TEST(Survey, CoversEverySchemeOnAnyNumberOfRanks) {
+  if (all().size() != 1) return;
+  for (const int ranks : {1, 2, 12, 24, 128}) {
+    std::set<std::string> names, on_most_ranks;
+    const std::vector<Case> cases = survey_cases(ranks, "host");
+    for (const Case& each : cases) {
+      EXPECT_NO_THROW(require_possible(each, ranks)) << each.name();
+      EXPECT_TRUE(names.insert(each.name()).second) << each.name();
+      if (each.ranks >= std::min(ranks, 32)) on_most_ranks.insert(each.topology + "/" + each.operation);
+    }
+    for (const char* row :
+         {"ring/gossip", "social_network/gossip", "binary_tree/relay_sum", "complete/all_reduce", "ring/gossip:sign"})
+      EXPECT_TRUE(on_most_ranks.contains(row)) << row << " on " << ranks;
+    for (Case plain : cases) {  // each codec has a float32 row to compare with
+      plain.operation = split_argument(plain.operation).name;
+      EXPECT_TRUE(names.contains(plain.name())) << plain.name();
+    }
+  }
+}
+
+TEST(Survey, TimesMpiAndNcclOnAllGpus) {
+  std::map<std::string, std::set<std::string>> rows;  // [transport]
+  for (const Case& each : survey_cases(8, "device")) {
+    EXPECT_EQ(each.memory, "device");
+    if (each.ranks == 8) rows[each.transport].insert(each.topology + "/" + each.label());
+  }
+  EXPECT_TRUE(rows["nccl"].contains("complete/all_reduce_library/16MB"));
+  EXPECT_EQ(rows["nccl"], rows["mpi"]);
+}
+
+TEST(Survey, SpreadsSmallCasesOverAllHosts) {
+  EXPECT_EQ(choose_ranks(4, 10, /*is_spread=*/true), (std::vector{0, 2, 5, 7}));
+  EXPECT_EQ(choose_ranks(4, 10, /*is_spread=*/false), (std::vector{0, 1, 2, 3}));
+}
+
+TEST(Row, HasAP99OnlyOfAHundredSingleRounds) {
+  Row row{.config = {}, .seconds = {.p99 = 2, .samples = 100}, .rounds_per_sample = 1};
+  EXPECT_EQ(row.p99(), 2);
+  row.rounds_per_sample = 2;
+  EXPECT_TRUE(std::isnan(row.p99()));
+  row.rounds_per_sample = 1;
+  row.seconds.samples = 99;
+  EXPECT_TRUE(std::isnan(row.p99()));
+}
+
+TEST(Row, IsNoisyIfItsMedianIsDisturbed) {
+  Row row{.config = {}, .seconds = {.minimum = 1, .p50 = 1.5, .p99 = 100}, .cpu_share = 0.97};
+  EXPECT_EQ(why_noisy(row), "");
+  row.seconds.p50 = 68;
+  EXPECT_EQ(why_noisy(row), "the median is 68.0 times the minimum");
+  row.cpu_share = 0.5;
+  EXPECT_EQ(why_noisy(row), "a rank ran for only 50 % of the time");
 }
 
 TEST(Sizes, AreTakenAsOsuAndNcclTestsTakeThem) {

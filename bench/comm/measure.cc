@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ctime>
 #include <optional>
 #include <span>
 
@@ -15,6 +16,15 @@ constexpr int kMinSamples = 7, kMaxSamples = 500, kExtraLimitSamples = 50;
 /// Reading can be faster than copying, so a round may beat its limit.
 /// By more than this factor, one of the two times is wrong.
 constexpr double kMostLimitShare = 2;
+/// Waiting ranks spin, so a rank with a core of its own has a CPU share of 1, and one that shares it about 0.5.
+constexpr double kMinCpuShare = 0.75;
+constexpr double kMaxMedianOverMinimum = 3;
+
+double thread_cpu_seconds() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return static_cast<double>(time.tv_sec) + 1e-9 * static_cast<double>(time.tv_nsec);
+}
 
 template <class T>
 void reduce(std::vector<T>& values, MPI_Datatype type, MPI_Op operation, const exchange::Communicator& communicator) {
@@ -202,8 +212,7 @@ void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples,
   std::vector<double> first, alone, together;  // [sample]
   for (int k = 0; k < kMinSamples; ++k) first.push_back(sampler.sample());
   row.compute = of_slowest_rank(first, communicator).p50;
-  for (int k = 0; k < std::max(kMinSamples, samples / 3);
-       ++k) {  // a turn takes up to three times as long as an exchange
+  for (int k = 0; k < samples; ++k) {
     fixture.compute_seconds = 0;
     alone.push_back(sampler.sample());
     fixture.compute_seconds = row.compute;
@@ -241,17 +250,35 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
   row.seconds = of_slowest_rank(seconds, communicator);
   if (row.load.touched > 0) row.bandwidth = static_cast<double>(row.load.busiest_worker) / row.seconds.p50;
   row.limit_share = share_of_limit(limit, row.seconds.p50);
+  // Kernels run asynchronously, so on a device the phase timers see only their launches.
+  if (row.config.is_baseline() || fixture.memory().on_device()) return;
   double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
-  for (int k = 0; k < 4 && !row.config.is_baseline(); ++k) {
+  for (int k = 0; k < 4; ++k) {
     reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);
     *phases[k] = harness::summarise(phase_seconds[k]).p50 / (fixture.slots * communicator.size());
   }
 }
 
+/// `cost` is the seconds of one sample, with its inputs and checks.
+int sample_count(const Case& each, Budget budget, double cost) {
+  if (budget.iterations > 0) return budget.iterations;
+  int samples = static_cast<int>(std::min<double>(budget.seconds / cost, kMaxSamples));
+  if (each.operation == kOverlap) samples /= 3;  // a turn takes up to three times as long as an exchange
+  return std::max(samples, kMinSamples);
+}
+
 }  // namespace
 
+std::string why_noisy(const Row& row) {
+  if (row.is_oversubscribed) return "more ranks than cores";
+  if (row.cpu_share < kMinCpuShare) return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);
+  const double ratio = row.seconds.p50 / row.seconds.minimum;
+  if (ratio > kMaxMedianOverMinimum) return fmt::format("the median is {:.1f} times the minimum", ratio);
+  return "";
+}
+
 Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
-            Memory memory, double budget, const MakeOperation& make) {
+            Memory memory, Budget budget, const MakeOperation& make) {
   Row row{each};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
   row.reason = exceeded_limit(each, communicator, memory);
@@ -262,7 +289,7 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   std::unique_ptr<CaseFixture> fixture;
   std::unique_ptr<Operation> operation;
   try {
-    fixture = std::make_unique<CaseFixture>(each, communicator, memory);
+    fixture = std::make_unique<CaseFixture>(each, communicator, memory, /*may_batch=*/budget.iterations == 0);
     operation = make(*fixture);
   } catch (const Error& error) {  // set-up is collective, so every rank gets here
     row.verdict = "FAILED";
@@ -275,17 +302,21 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   sampler.sample();
   cost[0] = MPI_Wtime() - cost[0];
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
-  const int samples = static_cast<int>(std::clamp<double>(budget / cost[0], kMinSamples, kMaxSamples));
+  const int samples = sample_count(each, budget, cost[0]);
+  row.rounds_per_sample = fixture->slots;
   // The graphs of a period carry different loads.
   while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();
   row.load = load_of(*fixture, *operation, communicator, sampler.rounds());
 
+  const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
   if (each.operation == kOverlap) {
     time_overlap(row, *fixture, sampler, samples, communicator);
   } else {
     Limit limit(*fixture, sampler, *operation, row.load, communicator, hosts);
     time_rounds(row, *fixture, sampler, limit, samples, communicator);
   }
+  row.cpu_share = (thread_cpu_seconds() - cpu_start) / (MPI_Wtime() - start);
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.cpu_share, 1, MPI_DOUBLE, MPI_MIN, communicator.handle()));
   try {
     exchange::agree(communicator, [&] { REQUIRE(sampler.wrong().empty(), "{}", sampler.wrong()); });
   } catch (const Error& error) {
@@ -296,7 +327,12 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
   if (row.limit_share > kMostLimitShare)
     row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
-  if (!row.reason.empty()) row.verdict = "MISTRUSTED";
+  if (!row.reason.empty()) {
+    row.verdict = "MISTRUSTED";
+    return row;
+  }
+  row.reason = why_noisy(row);
+  if (!row.reason.empty()) row.verdict = "NOISY";
   return row;
 }
 

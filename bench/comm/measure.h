@@ -12,9 +12,17 @@ namespace skewbench::bench_comm {
 
 using MakeOperation = std::function<std::unique_ptr<Operation>(CaseFixture&)>;
 
+/// How long a case is sampled.
+struct Budget {
+  double seconds = 0.5;  ///< for all samples, including inputs and checks; at least 7 samples are taken
+  int iterations = 0;    ///< if positive, exactly this many samples instead, each of a single round
+};
+
+/// Returns why the times of a row are unreliable, or an empty string.
+std::string why_noisy(const Row& row);
+
 /// Collective over the case's ranks, which all get the row. `hosts` has the host name of each rank.
-/// `budget` is the time in seconds for all samples, including inputs and checks. At least 7 samples are taken.
 Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
-            Memory memory, double budget, const MakeOperation& make = make_operation);
+            Memory memory, Budget budget, const MakeOperation& make = make_operation);
 
 }  // namespace skewbench::bench_comm

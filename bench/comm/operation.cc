@@ -2,6 +2,7 @@
 
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/codec/codec.h"
+#include "comm/codec/codecs.h"
 #include "comm/compressed/compressed.h"
 #include "comm/relaysum/relaysum.h"
 #include "kernels/base/error.h"
@@ -251,6 +252,9 @@ const OperationEntry& find_operation(const std::string& operation) {
 /// Returns an empty string if the operation has no codec.
 std::string codec_of(const Case& each) { return split_argument(each.operation).argument; }
 
+/// Decides both which cases are valid and which codec rows the survey has.
+bool takes_codec(const std::string& operation, const codec::Choice&) { return operation == "gossip"; }
+
 }  // namespace
 
 std::vector<Named> list_operations() {
@@ -259,11 +263,19 @@ std::vector<Named> list_operations() {
   return list;
 }
 
+std::vector<std::string> with_codecs(const std::string& operation) {
+  std::vector<std::string> names = {operation};
+  for (const codec::Description& each : codec::list_codecs())
+    if (each.name != "none" && takes_codec(operation, codec::Choice(each.name)))
+      names.push_back(operation + ":" + each.name);
+  return names;
+}
+
 void require_compatible(const Case& each, const topology::Topology& topology) {
   const OperationEntry& entry = find_operation(each.operation);
   const bool has_codec = each.operation != entry.named.name;
-  REQUIRE(!has_codec || entry.named.name == "gossip", "{} does not take a codec: {}", entry.named.name, each.operation);
-  if (has_codec) codec::Choice(codec_of(each));
+  REQUIRE(!has_codec || takes_codec(entry.named.name, codec::Choice(codec_of(each))), "{} does not take the codec {}",
+          entry.named.name, codec_of(each));
   if (entry.needs_weights) topology.mixing(0);
   if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
   REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || has_codec),

@@ -70,6 +70,9 @@ inline constexpr const char* kOverlap = "overlap";
 
 std::vector<Named> list_operations();
 
+/// Returns `operation`, followed by OPERATION:CODEC for each codec that it takes.
+std::vector<std::string> with_codecs(const std::string& operation);
+
 /// Throws if the case's operation cannot run on this topology.
 void require_compatible(const Case& each, const topology::Topology& topology);
 

@@ -8,7 +8,15 @@
 namespace skewbench::bench_comm {
 namespace {
 
-constexpr std::size_t kIndent = 28;  // of the table
+constexpr std::size_t kIndent = 32;  // of the table's times
+constexpr int64_t kMinSamplesForP99 = 100, kMinSamplesForInterval = 6;
+
+constexpr const char* kLegend = R"(#
+# min, p50, p99: time per round; p99 needs 100 single rounds (--iterations 100)
+# busbw: bytes per second at the busiest worker; limit: share of a copy's speed
+# cod, exc, mix: % of the time in the codec, the exchange and the averaging
+# NOISY: the result is correct, but the timing was disturbed
+)";
 
 /// Three digits at any speed, such as 11.9MB/s.
 std::string text_of_speed(double bytes_per_second) {
@@ -26,7 +34,7 @@ std::string text_after_times(const Row& row) {
   std::string text = fmt::format("{:>9}{:>6}", bandwidth, limit);
   const double percent = (row.encode + row.exchange + row.decode + row.mix) / 100;
   if (percent > 0)
-    for (const double phase : {row.encode, row.exchange, row.decode, row.mix})
+    for (const double phase : {row.encode + row.decode, row.exchange, row.mix})
       text += fmt::format("{:>4.0f}", phase / percent);
   return text;
 }
@@ -42,7 +50,7 @@ void print_fit(const Fit& fit) {
 std::optional<Fit> fit_of_series(std::span<const Row> series) {
   std::vector<Timing> timings;
   for (const Row& row : series) {
-    if (row.verdict != "PASSED") continue;
+    if (!row.has_times()) continue;
     if (std::isnan(row.bandwidth)) return {};
     timings.push_back({static_cast<double>(row.load.busiest_worker), row.seconds.p50});
   }
@@ -57,10 +65,13 @@ std::optional<Fit> fit_of_series(std::span<const Row> series) {
   return fit;
 }
 
+double Row::p99() const { return rounds_per_sample == 1 && seconds.samples >= kMinSamplesForP99 ? seconds.p99 : kNone; }
+
 harness::Columns Row::columns() const {
   const Fit line = fit.value_or(Fit{kNone, kNone, kNone});
-  const auto timed = [&](double value) { return verdict == "PASSED" ? value : kNone; };
+  const auto timed = [&](double value) { return has_times() ? value : kNone; };
   const harness::Spread& t = seconds;
+  const bool has_interval = t.samples >= kMinSamplesForInterval;
   return {{"case", config.name()},
           {"verdict", verdict},
           {"reason", reason},
@@ -72,11 +83,13 @@ harness::Columns Row::columns() const {
           {"operation", config.operation},
           {"memory", config.memory},
           {"samples", t.samples},
+          {"rounds_per_sample", int64_t{rounds_per_sample}},
+          {"cpu_share", timed(cpu_share)},
           {"t_min_s", timed(t.minimum)},
           {"t_p50_s", timed(t.p50)},
-          {"t_p99_s", timed(t.p99)},
-          {"t_low_s", timed(t.low)},
-          {"t_high_s", timed(t.high)},
+          {"t_p99_s", timed(p99())},
+          {"t_low_s", timed(has_interval ? t.low : kNone)},
+          {"t_high_s", timed(has_interval ? t.high : kNone)},
           {"bandwidth", timed(bandwidth)},
           {"limit_share", timed(limit_share)},
           {"encode_s", timed(encode)},
@@ -98,18 +111,25 @@ harness::Columns Row::columns() const {
 
 void Table::print(const Row& row) {
   using harness::text_of_seconds;
+  if (heading_.empty()) fmt::print("{}", kLegend);
   if (row.config.heading() != heading_) {
     heading_ = row.config.heading();
     fmt::print("\n# {}{}\n", heading_, row.is_oversubscribed ? "   MORE RANKS THAN CORES: unreliable" : "");
-    fmt::print("#{:27}{:>7}{:>7}{:>7}{:>9}{:>6} enc exc dec mix\n", "", "min", "p50", "p99", "busbw", "limit");
+    fmt::print("#{:>31}{:>7}{:>7}{:>7}{:>9}{:>6} cod exc mix\n", "samples", "min", "p50", "p99", "busbw", "limit");
   }
-  const std::string what = row.config.label(), next_line = "\n" + std::string(kIndent, ' ');
-  if (row.verdict != "PASSED") {
+  const std::string what = row.config.label();
+  if (!row.has_times()) {
     fmt::print("{} {}\n{}", row.verdict, what, two_columns("", row.reason, kIndent));
   } else {
-    fmt::print("{} {:<20}{}{:>7}{:>7}{:>7}{}\n", row.verdict, what, what.size() > 20 ? next_line : " ",
-               text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50), text_of_seconds(row.seconds.p99),
-               text_after_times(row));
+    std::string label = fmt::format("{:<6} {}", row.verdict, what);
+    const std::string samples = fmt::format(" {}", row.seconds.samples);
+    if (label.size() + samples.size() > kIndent) {
+      fmt::print("{}\n", label);
+      label.clear();
+    }
+    const std::string p99 = std::isnan(row.p99()) ? "-" : text_of_seconds(row.p99());
+    fmt::print("{}{:>{}}{:>7}{:>7}{:>7}{}\n", label, samples, kIndent - label.size(),
+               text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50), p99, text_after_times(row));
   }
   if (row.fit) print_fit(*row.fit);
   std::fflush(stdout);

@@ -24,23 +24,27 @@ struct Load {
 struct Row {
   static constexpr double kNone = std::numeric_limits<double>::quiet_NaN();
   Case config;
-  /// PASSED, INCORRECT, MISTRUSTED, FAILED, SKIPPED; only the first has times.
+  /// PASSED, NOISY (correct, but its timing was disturbed), INCORRECT, MISTRUSTED, FAILED or SKIPPED.
   std::string verdict = "PASSED", reason{};
   harness::Spread seconds{};   ///< time per round on the slowest rank
   double bandwidth = kNone;    ///< at the busiest worker's links, bytes per second; none if only pointers are passed
   double limit_share = kNone;  ///< the time for the bytes that a round must touch, divided by the median
-  /// Seconds per round, averaged over ranks. The baseline does not report them.
+  /// Seconds per round, averaged over ranks. The baseline and devices have none.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
   /// Of `overlap`: seconds of computation, and the share of the exchange behind it.
   double compute = kNone, hidden_share = kNone;
   std::optional<Fit> fit{};  ///< in the last row of a series of sizes
   Load load{};
   bool is_oversubscribed = false;  ///< more ranks than cores, so times are unreliable
+  int rounds_per_sample = 0;
+  double cpu_share = kNone;  ///< CPU time over wall time while sampling, on the rank where it is lowest
 
+  bool has_times() const { return verdict == "PASSED" || verdict == "NOISY"; }
+  double p99() const;  ///< NaN unless at least 100 single rounds were timed
   harness::Columns columns() const;
 };
 
-/// Fits the median times of the rows that passed to the busiest worker's bytes. Returns nothing for fewer than three
+/// Fits the median times of the rows that have times to the busiest worker's bytes. Returns nothing for fewer than three
 /// such rows, or if one has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
 std::optional<Fit> fit_of_series(std::span<const Row> series);
 

@@ -47,23 +47,18 @@ def command() -> None:
 @click.option("--quick", is_flag=True, help="Only a few rows, in a few seconds.")
 @click.option("--ranks", metavar="N[,N...]", help="MPI processes. [one per core or GPU, at least 2]")
 @click.option("--nodes", type=POSITIVE, metavar="N", help="With --cluster. [from the cluster file]")
-@click.option("--draw", type=Path, metavar="FILE.h5", help="Only draw the figures of an earlier result.")
 @benchmark
-def bench_comm(
-    target: Target, quick: bool, ranks: str | None, nodes: int | None, draw: Path | None, options: tuple[str, ...]
-) -> int:
-    """Time gossip, all-reduce and codecs, and draw the figures.
+def bench_comm(target: Target, quick: bool, ranks: str | None, nodes: int | None, options: tuple[str, ...]) -> int:
+    """Time gossip, RelaySum, all-reduce, codecs and links.
 
     \b
         skewbench bench comm --transports neighbours,mpi --sizes 4:16M:4
         skewbench bench comm --cluster jobs/clusters/cpu.toml --nodes 4
 
-    Without options that choose rows, it surveys sizes, operations and graphs. There are 16 workers, or one per rank
-    if that is more.
+    Without options that choose rows, it surveys sizes, operations, topologies and codecs. There are 16 workers, or one
+    per rank if that is more. If the cluster file reserves GPUs, it times MPI and NCCL on them. `skewbench report` opens
+    the result again.
     """
-    if draw:
-        comm.draw(draw)
-        return 0
     if nodes and not target.cluster:
         raise click.UsageError("--nodes needs --cluster FILE.")
     if ranks and not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", ranks):

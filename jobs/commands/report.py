@@ -9,12 +9,14 @@ import click
 
 from skewbench import Error, paths
 from skewbench.analysis import names
+from skewbench.analysis.comm import comm_report, comm_results
 from skewbench.analysis.report import answer, layout, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
 from skewbench.analysis.runs.outcome import SweepResults
 from skewbench.analysis.runs.results_file import METRIC_PREFIX
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import sweep_cases
+from skewbench.jobs.measure import comm
 
 MOST_LINES = 80  # of tables in the terminal
 
@@ -30,9 +32,10 @@ MOST_LINES = 80  # of tables in the terminal
 @click.option(
     "--table",
     "table_name",
-    type=click.Choice(["accuracy", "loss", "cost", "traffic", "speed-up"]),
+    type=click.Choice(["accuracy", "loss", "cost", "traffic", "speed-up", "codecs", "links", "rows"]),
     metavar="NAME",
-    help="Print only this table, and write nothing: accuracy, loss, cost, traffic or speed-up.",
+    help="Print only this table, and write nothing: accuracy, loss, cost, traffic or speed-up. "
+    "Of `bench comm`: codecs, links or rows.",
 )
 @click.option(
     "--metric",
@@ -71,12 +74,20 @@ def command(
     """Make the tables, figures and HTML page of results.
 
     Give one sweep file, or any result files, folders and CSVs of stored runs. A sweep may be unfinished.
+    Or give one result of `bench comm`.
 
     \b
         skewbench report jobs/sweeps/first.toml
         skewbench report ring.h5 chain.h5 --out ring-or-chain
         skewbench report results/stored/scaling.csv --brief --format latex
     """
+    benchmarks = comm_results.find(map(paths.find, sources))
+    if benchmarks:
+        if brief or metric != "mean" or clock or target is not None:
+            raise Error("--brief, --metric, --clock and --target apply to training runs, not to `bench comm`")
+        _report_benchmark(benchmarks, table_name, format, out)
+        return
+
     metric = names.spelling(metric, [*METRICS, "accuracy"])
     with Waiting("Reading the runs"):
         sweep = load(sources)
@@ -119,6 +130,23 @@ def command(
     if tuning:
         layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")
     write(sweep, grid, tables, out or sweep.folder)
+
+
+def _report_benchmark(files: list[Path], table_name: str | None, format: str | None, out: Path | None) -> None:
+    if len(files) > 1:
+        raise Error(
+            f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
+            "or give two to `skewbench bench compare`"
+        )
+    result = comm_results.read(files[0])
+    if not table_name and not format:
+        comm.report(result, out)
+        return
+    blocks = comm_report.tables(result)
+    table_name = table_name or ("codecs" if "codecs" in blocks else "rows")
+    if table_name not in blocks:
+        raise Error(f"this result has no table '{table_name}', only {', '.join(blocks)}")
+    layout.show(blocks[table_name], format=format or "text")
 
 
 def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> Sequence[layout.Block | str]:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import csv
-import math
 import typing
 from pathlib import Path
 
 import click
 
+from skewbench.analysis.comm import codec_costs
 from skewbench.analysis.comm.comm_figure import label_log_axis
 from skewbench.analysis.comm.comm_results import size_text
 from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt, save
@@ -77,9 +77,7 @@ def break_even(plain: Timing, coded: Timing) -> float:
     Both rows come from one rank, so their times are computation alone. A codec that costs no time pays at any speed.
     """
     extra_seconds = (coded.seconds - plain.seconds) / coded.workers
-    if extra_seconds <= 0:
-        return math.inf
-    return (plain.payload_bytes - coded.payload_bytes) / extra_seconds
+    return codec_costs.break_even(plain.payload_bytes - coded.payload_bytes, extra_seconds)
 
 
 def transports_table(rows: list[Timing]) -> layout.Block:

@@ -54,7 +54,7 @@ def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) 
         result = comm_results.read(Path(folder, "rows.h5"))
     timings = []
     for row in result.rows:
-        if row["verdict"] != "PASSED":
+        if not comm_results.has_times(row):  # emulated hosts share cores, so their rows are NOISY
             raise Error(f"{row['case']} is {row['verdict']}: {row['reason']}")
         timing = Timing(
             part=part,

@@ -20,6 +20,7 @@ import numpy
 import pandas
 
 from skewbench import Error
+from skewbench.analysis.comm import comm_results
 from skewbench.analysis.report import evaluations
 from skewbench.analysis.runs import results_file, user_code
 from skewbench.analysis.runs.outcome import Outcome
@@ -214,6 +215,8 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
             "OUTDATED" if a module or data file of yours that the run has read is different now.
         sources: only if runs have read different versions of such a file. It tells them apart.
 
+        Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of results/schema.md.
+
     Raises:
         Error: if a path matches nothing, if no file can be read, or if no run has values `by` class or worker.
     """
@@ -222,6 +225,13 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     if isinstance(paths, (str, os.PathLike)):
         paths = [paths]
     files = [file for path in paths for file in _expand(path)]
+    benchmarks = comm_results.find(files)
+    if benchmarks:
+        if by:
+            raise Error(f"results of `bench comm` have no values by {by}")
+        return pandas.DataFrame(
+            {**row, "file": str(file)} for file in benchmarks for row in comm_results.read(file).rows
+        )
     results = sweep_cases.load_runs(files, "")
     if not results.cases and results.notes:
         raise Error(results.notes[0].removeprefix("not read: "))

@@ -61,7 +61,8 @@ class BenchCommTest(FolderTest):
         facts, *rows = map(json.loads, Path(f"{out}.jsonl").read_text().splitlines())
         self.assertGreater(facts["latency_s"], 0)
         self.assertRegex(facts["placement"], ": 0-1$")
-        self.assertEqual([row["verdict"] for row in rows], 2 * (4 * ["PASSED"] + 2 * ["SKIPPED"]), output)
+        verdicts = [row["verdict"].replace("NOISY", "PASSED") for row in rows]  # the machine may be busy
+        self.assertEqual(verdicts, 2 * (4 * ["PASSED"] + 2 * ["SKIPPED"]), output)
         self.assertIn("needs a tree", rows[4]["reason"])
         name = "ring/n4/r2/host/auto/gossip:qsgd:levels=3,norm=two/64KB"
         self.assertEqual(rows[9]["case"], name)
@@ -73,7 +74,7 @@ class BenchCommTest(FolderTest):
         codes, output, errors = self.run_on(2, "--case", name, *SHORT)
         self.assertEqual(codes, [0, 0], errors)
         heading = next(line for line in output.splitlines() if line.startswith("# ring"))
-        row = next(line for line in output.splitlines() if line.startswith("PASSED"))
+        row = next(line for line in output.splitlines() if line.startswith(("PASSED", "NOISY")))
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
 
     def test_a_range_of_sizes_is_fitted_unless_only_pointers_are_passed(self):
@@ -100,8 +101,16 @@ class BenchCommTest(FolderTest):
         )
         self.assertEqual(output.count("# fit: latency"), 1)
         self.assertEqual(["hidden_share" in row for row in rows], 2 * (4 * [False] + 4 * [True]))
-        self.assertRegex(output, r"PASSED overlap/1MiB .* \d+% of \S+ hidden")
-        self.assertRegex(output.partition("/shared")[2], r"PASSED exchange/1MiB( +\S+){3} +- +- ")
+        self.assertRegex(output, r"(PASSED|NOISY ) overlap/1MiB .* \d+% of \S+ hidden")
+        self.assertRegex(output.partition("/shared")[2], r"(PASSED|NOISY ) exchange/1MiB( +\S+){4} +- +- ")
+
+    def test_iterations_are_single_rounds_and_a_hundred_give_a_p99(self):
+        codes, output, errors = self.run_on(1, "--sizes", "4", "--iterations", "100", "--out", "rows")
+        self.assertEqual(codes, [0], errors)
+        _, row = map(json.loads, (self.folder / "rows.jsonl").read_text().splitlines())
+        self.assertEqual((row["samples"], row["rounds_per_sample"]), (100, 1))
+        self.assertGreaterEqual(row["t_p99_s"], row["t_p50_s"])
+        self.assertRegex(output, r"gossip/4B +100( +[\d.]+[um]?s){3} ")
 
     def test_known_limits_are_skipped(self):
         for transport, size, reason in (

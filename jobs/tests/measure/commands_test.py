@@ -4,11 +4,13 @@ import os
 import re
 import shlex
 
+import h5py
 import pytest
 
-from skewbench.analysis.comm import comm_results
+from skewbench.analysis.comm import codec_costs, comm_results
 from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.measure import compute, pytorch
+from skewbench.jobs.run import launch
 from skewbench.paths import BUILD
 
 ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
@@ -25,7 +27,9 @@ def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
     output = cli("bench", "comm", "--quick", "--seconds", "0.001", **ONE_CORE).stdout
     assert "16 workers on 2 MPI ranks" in output
     assert re.search(r"neighbour collectives( +[\d.]+ [um]?s\*){2}\n", output), output
-    assert "oversubscribed" in output
+    assert "more ranks than cores" in output
+    assert "--network" not in output
+    assert "the run was disturbed" in (tmp_path / "results/bench/comm-quick.network.csv").read_text()
     assert max(map(len, output.splitlines())) <= 80
     assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 10
 
@@ -33,7 +37,7 @@ def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
 def test_a_result_is_drawn_and_can_be_compared(cli):
     output = cli("bench", "comm", "--workers", "2", "--ranks", "1,2", "--sizes", "4,4KB", "--seconds", "0.001").stdout
     result = re.search(r"^result: (results/bench/comm-\S+)\.h5$", output, re.MULTILINE)[1]
-    assert re.findall(r"figure: (.*)", output) == [f"{result}_gossip_ranks{ranks}.svg" for ranks in (1, 2)]
+    assert f"report: {result}-report/report.html" in output
     comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
     assert len(re.findall(r"^[12]/4 k?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
 
@@ -42,7 +46,11 @@ def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_i
     older = tmp_path / "my rows.network.csv"
     older.write_text("older")
     rows = ("--workers", "2", "--sizes", "4", "--seconds", "0.001", "--out", "my rows")
-    output = cli("bench", "comm", "--ranks", "2", *rows).stdout
+    cli("bench", "comm", "--ranks", "2", *rows)
+    with h5py.File(tmp_path / "my rows.h5", "r+") as file:  # as on an idle machine
+        file["rows/verdict"][0] = "PASSED"
+        file["rows/oversubscribed"][0] = 0
+    output = cli("report", "my rows.h5").stdout
     assert older.read_text() == "older"
     assert re.match(r"from,to,latency,bandwidth\n(.+),\1,", (tmp_path / "my rows.network-2.csv").read_text())
     program, *words = shlex.split(output.rpartition(":\n")[2].replace("\\\n", ""))
@@ -80,7 +88,7 @@ def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where)
 @pytest.mark.parametrize(
     "options, allocation, line",
     [
-        ("", "--nodes=1 --ntasks-per-node=32", "--ntasks=32 .* --workers=32 --transports"),
+        ("", "--nodes=1 --ntasks-per-node=32", "--ntasks=32 .*comm_bench --out"),
         ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .* --workers=128 --out"),
         ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
         ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
@@ -92,6 +100,42 @@ def test_a_job_has_the_ranks_and_enough_workers(cli, tmp_path, options, allocati
     script = cli("bench", "comm", "--cluster", "cluster.toml", "--dry-run", *options.split()).stdout
     assert f"#SBATCH {allocation} " in script
     assert re.search(f"^srun {line}", script, re.MULTILINE), script
+
+
+@pytest.mark.parametrize(
+    "options, line",
+    [
+        ("", "comm_bench --memory=device --out"),
+        ("--sizes 1MB", "--memory=device --transports=mpi,nccl --out"),
+        ("--transports staged", "staged --memory=device --out"),
+        ("--quick", "r8/device/mpi/gossip/1MB .*r8/device/nccl/gossip/1MB"),
+        ("--transports shared", "shared --memory=host --out"),
+        ("--memory host", "comm_bench --memory host --out"),
+    ],
+)
+def test_a_job_uses_all_reserved_gpus_or_warns(cli, tmp_path, options, line):
+    write_file(
+        tmp_path / "gpu.toml", 'time = "9"\nnodes = 2\nranks-per-node = 2\ngpus-per-rank = 2\nlauncher = "srun"\n'
+    )
+    done = cli("bench", "comm", "--cluster", "gpu.toml", "--dry-run", *options.split())
+    assert "#SBATCH --gres=gpu:4" in done.stdout
+    assert re.search(f"^srun --ntasks=8 .*{line}", done.stdout, re.MULTILINE), done.stdout
+    assert ("reserves GPUs" in done.stderr) == ("host" in line)
+
+
+@pytest.mark.cuda
+def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
+    program = str(BUILD / "cuda_on_cpu/bin/comm_bench")
+    options = (
+        "--memory device --transports mpi,nccl --topologies chain --workers 4 --ranks 1,2 --sizes 1KB --iterations 1"
+    )
+    operations = "--operations=gossip,gossip:sign,relay_sum,all_reduce,all_reduce_library"
+    command = [program, *options.split(), operations, f"--out={tmp_path}/rows"]
+    assert launch.run(launch.find_launcher(program).start(command, 2, bind=False)) == 0
+    result = comm_results.read(tmp_path / "rows.h5")
+    assert [comm_results.has_times(row) for row in result.rows] == 20 * [True]
+    labels = [cost.label for cost in codec_costs.costs_of(result) if cost.break_even > 0]
+    assert labels == ["gossip:sign mpi", "gossip:sign nccl"]
 
 
 def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():

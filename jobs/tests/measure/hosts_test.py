@@ -208,7 +208,7 @@ class Benchmark(HostsTest):
         options = ["--topologies", f"file:{edges}", "--workers", "6", "--sizes", "256K", "--seconds", "0.1"]
         code, output = capture(launcher.start([str(BUILD / "bin/comm_bench"), *options], 6), env=launch.environment())
         self.assertEqual(code, 0, output)
-        self.assertIn("PASSED gossip", output)
+        self.assertRegex(output, "(PASSED|NOISY ) gossip")
 
 
 class PlayedNetwork(HostsTest):

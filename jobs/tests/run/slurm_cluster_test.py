@@ -193,9 +193,9 @@ def test_one_job_times_gossip_on_two_nodes_and_draws_it(folder):
         states = cluster.ask("squeue", "--noheader", "--states=all", "--format=%T")
     log = folder / "submitted" / output.split()[-1]
     assert states == "COMPLETED\n", log.read_text()
-    assert log.read_text().count("PASSED gossip") == 2
+    assert log.read_text().count(" gossip/4") == 2
     result = comm_results.read(log.with_suffix(".h5"))
     assert (result.facts["ranks"], result.facts["node_list"]) == ("2", "n[1-2]")
-    assert log.with_name(f"{log.stem}_gossip.svg").exists()
+    assert log.with_name(f"{log.stem}-report").joinpath("figures/sizes1.svg").exists()
     assert log.with_suffix(".network.csv").exists()
-    assert log.read_text().endswith(f"{log.stem}.network.csv\n")
+    assert f"{log.stem}-report/report.html" in log.read_text()
