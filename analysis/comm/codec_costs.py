@@ -19,7 +19,7 @@ class Cost:
 
     row: dict
     plain: dict
-    codec_seconds: float  # a rank's computation in a round beyond that of float32; NaN if unknown
+    codec_seconds: float  # the slowest rank's computation in a round beyond that of float32; NaN if unknown
     sources: list[dict]  # the rows from which its times come
     label: str = ""
 
@@ -32,8 +32,8 @@ class Cost:
         return any(map(why_noisy, self.sources))
 
     @property
-    def sent_bytes(self) -> int:
-        return self.row["busiest_rank_bytes"]
+    def link_bytes(self) -> int:
+        return self.row["busiest_link_bytes"]
 
     @property
     def speed_up(self) -> float:
@@ -41,10 +41,13 @@ class Cost:
 
     @property
     def break_even(self) -> float:
-        """In bytes per second of a rank's link. NaN for float32, and on one rank."""
+        """In bytes per second of a rank's link. NaN for float32, on one rank, and if unknown."""
         if not self.has_codec or self.row["ranks"] == 1:
             return math.nan
-        return break_even(self.plain["busiest_rank_bytes"] - self.sent_bytes, self.codec_seconds)
+        bandwidth = break_even(self.plain["busiest_link_bytes"] - self.link_bytes, self.codec_seconds)
+        if bandwidth == math.inf and self.speed_up <= 1:  # the round contradicts it
+            return math.nan
+        return bandwidth
 
 
 def break_even(saved_bytes: float, extra_seconds: float) -> float:
@@ -58,7 +61,7 @@ def break_even(saved_bytes: float, extra_seconds: float) -> float:
 
 def costs_of(result: CommResult) -> list[Cost]:
     """Returns each float32 row that has codec rows with the same settings, followed by those."""
-    timed = [row for row in result.rows if comm_results.has_times(row) and "busiest_rank_bytes" in row]
+    timed = [row for row in result.rows if comm_results.has_times(row) and "busiest_link_bytes" in row]
     costs = []
     for rows in grouped(timed, *SETTINGS):
         for plain in rows:
@@ -80,21 +83,19 @@ def _varied_settings(costs: list[Cost]) -> list[str]:
 
 
 def _cost(row: dict, plain: dict, timed: list[dict]) -> Cost:
-    seconds, source = _compute_seconds_per_worker(row, timed)
-    plain_seconds, plain_source = _compute_seconds_per_worker(plain, timed)
-    workers_of_busiest_rank = math.ceil(row["workers"] / row["ranks"])
-    return Cost(row, plain, workers_of_busiest_rank * (seconds - plain_seconds), [row, plain, source, plain_source])
+    seconds, source = _processing_seconds(row, timed)
+    plain_seconds, plain_source = _processing_seconds(plain, timed)
+    return Cost(row, plain, seconds - plain_seconds, [row, plain, source, plain_source])
 
 
-def _compute_seconds_per_worker(row: dict, timed: list[dict]) -> tuple[float, dict]:
+def _processing_seconds(row: dict, timed: list[dict]) -> tuple[float, dict]:
     """Also returns the row that measured them. A device has no phase times, and needs the same round on one rank."""
     if row["memory"] == "host":
-        seconds_per_rank = row["encode_s"] + row["decode_s"] + row["mix_s"]
-        return seconds_per_rank * row["ranks"] / row["workers"], row
-    for other in sorted(timed, key=lambda other: abs(other["workers"] - row["workers"])):
-        is_same_round = all(other[axis] == row[axis] for axis in ("topology", "operation", "memory", "bytes"))
-        if is_same_round and other["ranks"] == 1:
-            return other["t_p50_s"] / other["workers"], other
+        return row["processing_s"], row
+    share_of_workers = math.ceil(row["workers"] / row["ranks"]) / row["workers"]
+    for other in timed:
+        if other["ranks"] == 1 and all(other[axis] == row[axis] for axis in AXES if axis not in ("ranks", "transport")):
+            return share_of_workers * other["t_p50_s"], other
     return math.nan, row
 
 
@@ -102,7 +103,9 @@ def finding(costs: list[Cost]) -> str:
     """Says whether a codec was faster than float32, by the confidence intervals of rows that are not noisy."""
     encoded = [cost for cost in costs if cost.has_codec]
     if not encoded:
-        return "No codec was timed beside float32, as by `--operations gossip,gossip:sign`."
+        return "This result has no codec costs. `--operations gossip,gossip:sign` measures some."
+    if all(cost.row["ranks"] == 1 for cost in encoded):
+        return "One rank sends nothing, so it cannot show whether compression pays."
     reliable = [cost for cost in encoded if not cost.is_noisy]
     words = [compare_comm.word_for(*compare_comm.ratio_of(cost.plain, cost.row)) for cost in reliable]
     faster = [cost for cost, word in zip(reliable, words) if word == "FASTER"]
@@ -132,7 +135,7 @@ def table(costs: list[Cost]) -> Block:
         if not math.isnan(cost.break_even):
             bandwidth = break_even_text(cost.break_even) + star
         rows.append(
-            [cost.label, bytes_text(cost.sent_bytes), codec, comm_results.median_text(cost.row), speed_up, bandwidth]
+            [cost.label, bytes_text(cost.link_bytes), codec, comm_results.median_text(cost.row), speed_up, bandwidth]
         )
 
     settings = []
@@ -141,9 +144,10 @@ def table(costs: list[Cost]) -> Block:
         settings.append(f"{'vector' if axis == 'bytes' else axis} {' or '.join(values)}")
     notes = [
         ", ".join(settings),
-        "sent: by the busiest rank to other ranks; codec: its computation beyond that of float32; round: median time",
+        "bytes: the most that a rank sends or receives; "
+        "codec: the slowest rank's computation beyond that of float32; round: median time",
         "break-even = bytes saved / codec time: the codec saves time if a rank's link is slower. "
-        "Fewer workers per rank raise it. Accuracy is not considered.",
+        "It holds for these workers per rank, and ignores latency and accuracy.",
     ]
     if any(cost.row["memory"] == "device" for cost in costs):
         notes.append(
@@ -151,14 +155,14 @@ def table(costs: list[Cost]) -> Block:
             "That decodes each message only once, so the break-even is optimistic."
         )
     notes += comm_results.noise_notes([row for cost in costs for row in cost.sources])
-    header = ["operation", "sent", "codec", "round", "speed-up", "break-even"]
+    header = ["operation", "bytes", "codec", "round", "speed-up", "break-even"]
     return Block("Codecs beside float32, per round", header, rows, notes=notes)
 
 
 def break_even_text(bytes_per_second: float) -> str:
     """Formats a result of break_even()."""
     if bytes_per_second == 0:
-        return "never pays"
+        return "no saving"
     if bytes_per_second == math.inf:
         return "always pays"
     return comm_results.bandwidth_text(bytes_per_second)

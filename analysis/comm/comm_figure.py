@@ -55,7 +55,7 @@ def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
 
 def _codecs(costs: list[codec_costs.Cost], links: list[host_links.Link]) -> Drawing:
     columns: list[tuple[str, list[float], Callable[[float], str]]] = [
-        ("sent by a rank", [cost.sent_bytes for cost in costs], bytes_text),
+        ("bytes at a rank", [cost.link_bytes for cost in costs], bytes_text),
         ("codec time", [max(cost.codec_seconds, 0) if cost.has_codec else math.nan for cost in costs], time_text),
         ("round time", [cost.row["t_p50_s"] for cost in costs], time_text),
         ("break-even bandwidth", [cost.break_even for cost in costs], codec_costs.break_even_text),

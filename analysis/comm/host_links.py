@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import collections
-import statistics
+from statistics import median_high, median_low
 from typing import NamedTuple
 
 from skewbench import Error
@@ -68,13 +68,13 @@ def by_host(links: list[Link]) -> dict[str, list[Link]]:
 
 
 def reference(links: list[Link]) -> Link:
-    """Returns the median over the hosts of their best latency and bandwidth.
+    """Returns the typical link: the median over the hosts of their median links. Ties go to the better value.
 
-    The median over all links would hide one slow host among three, which has most of the links.
+    The median over all links would hide one slow host among three. The best links would blame all those between racks.
     """
     groups = by_host(links).values()
-    latency = statistics.median_low(min(link.latency for link in group) for group in groups)
-    bandwidth = statistics.median_high(max(link.bandwidth for link in group) for group in groups)
+    latency = median_low(median_low(link.latency for link in group) for group in groups)
+    bandwidth = median_high(median_high(link.bandwidth for link in group) for group in groups)
     return Link((), latency, bandwidth)
 
 
@@ -82,13 +82,13 @@ def slow_links(links: list[Link]) -> list[Link]:
     """Returns the outliers, the worst first."""
     if not links:
         return []
-    good = reference(links)
+    typical = reference(links)
 
     def excess(link: Link) -> float:
-        by_bandwidth = good.bandwidth / link.bandwidth / BANDWIDTH_FACTOR
+        by_bandwidth = typical.bandwidth / link.bandwidth / BANDWIDTH_FACTOR
         if link.is_noisy:  # waiting for a core can multiply the latency of a healthy link by ten
             return by_bandwidth
-        return max(by_bandwidth, link.latency / good.latency / LATENCY_FACTOR)
+        return max(by_bandwidth, link.latency / typical.latency / LATENCY_FACTOR)
 
     return sorted((link for link in links if excess(link) > 1), key=excess, reverse=True)
 
@@ -104,17 +104,35 @@ def finding(result: CommResult, links: list[Link]) -> str:
     if len(links) == 1:
         return f"The only link is {links[0].name} ({links[0].description})."
     slow = slow_links(links)
-    good = f"A good link here has {reference(links).description}."
-    if result.is_noisy:
-        good += " The run was disturbed, so latencies were not compared."
+    typical = _describe_spread(links)
     if not slow:
-        return f"None of the {len(links)} links between hosts is an outlier. {good}"
+        return f"None of the {len(links)} links between hosts is a clear outlier. {typical}"
     names = [f"{link.name} ({link.description})" for link in slow]
-    text = f"{len(slow)} of {len(links)} links {'is' if len(slow) == 1 else 'are'} slow: {_first_few(names)}. {good}"
+    text = f"{len(slow)} of {len(links)} links {'is' if len(slow) == 1 else 'are'} slow: {_first_few(names)}. {typical}"
     other_hosts = len(by_host(links)) - 1
     slow_hosts = [host for host, own in by_host(slow).items() if len(own) == other_hosts]
     if slow_hosts:
         text += f" All links of {_first_few(slow_hosts)} are slow."
+    return text
+
+
+def _describe_spread(links: list[Link]) -> str:
+    """Describes the typical link, and the large differences from it that slow_links() leaves out."""
+    typical = reference(links)
+    text = f"A typical link here has {typical.description}."
+
+    def advantage(link: Link) -> float:
+        by_bandwidth = link.bandwidth / typical.bandwidth / BANDWIDTH_FACTOR
+        return max(by_bandwidth, typical.latency / link.latency / LATENCY_FACTOR)
+
+    best = max(links, key=advantage)
+    if advantage(best) > 1:
+        text += f" That is much slower than {best.name} ({best.description})."
+    farthest = max(links, key=lambda link: link.latency)
+    if farthest.is_noisy and farthest.latency > LATENCY_FACTOR * typical.latency:
+        text += (
+            f" {farthest.name} has a latency of {time_text(farthest.latency)}, but the run was disturbed: repeat it."
+        )
     return text
 
 
@@ -128,10 +146,10 @@ def table(links: list[Link]) -> Block:
     slow = slow_links(links)
     rows = []
     for link in [*slow[:MAX_LISTED], reference(links)]:
-        rows.append([link.name or "a good link", bandwidth_text(link.bandwidth), time_text(link.latency)])
+        rows.append([link.name or "a typical link", bandwidth_text(link.bandwidth), time_text(link.latency)])
     notes = [
-        "a good link: the median over the hosts of their best links",
-        f"slow: under 1/{BANDWIDTH_FACTOR} of its bandwidth, or over {LATENCY_FACTOR} times its latency",
+        "a typical link: the median over the hosts of their median links",
+        f"slow: under 1/{BANDWIDTH_FACTOR} of its bandwidth, or over {LATENCY_FACTOR} times its latency in a quiet run",
     ]
     if len(slow) > MAX_LISTED:
         notes.append(f"the worst {MAX_LISTED} of {len(slow)}; the network file has all links")

@@ -118,9 +118,8 @@ class CommResultsTest(FolderTest):
 
 def codec_rows(**given):
     """Returns float32, and a codec that saves 1.5 MB for 3 ms more computation."""
-    plain = row(0.02, busiest_rank_bytes=2_000_000, encode_s=0, decode_s=0, mix_s=0.001, **given)
-    phases = {"encode_s": 0.001, "decode_s": 0.001, "mix_s": 0.002}
-    return [plain, row(0.008, operation="gossip:sign", busiest_rank_bytes=500_000, **phases, **given)]
+    plain = row(0.02, busiest_link_bytes=2_000_000, processing_s=0.001, **given)
+    return [plain, row(0.008, operation="gossip:sign", busiest_link_bytes=500_000, processing_s=0.004, **given)]
 
 
 def costs_of(rows):
@@ -134,8 +133,15 @@ def test_a_codec_is_compared_with_float32_of_the_same_settings():
         ["gossip:sign", "500 kB", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
     ]
     assert "gossip:sign, is 2.50x faster" in codec_costs.finding(costs)
-    assert costs_of(codec_rows(workers=3))[1].codec_seconds == pytest.approx(0.004)  # one rank has 2 of 3 workers
     assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
+
+
+def test_compression_does_not_pay_on_one_rank_or_always_if_it_was_slower():
+    assert "One rank sends nothing" in codec_costs.finding(costs_of(codec_rows(ranks=1)))
+    plain, encoded = codec_rows()
+    free = encoded | {"processing_s": 0.0009}
+    assert costs_of([plain, free])[1].break_even == math.inf
+    assert math.isnan(costs_of([plain, free | {"t_p50_s": 0.03}])[1].break_even)
 
 
 def test_a_noisy_float32_row_gives_no_winner():
@@ -151,6 +157,7 @@ def test_codec_times_on_a_gpu_come_from_one_rank_and_never_from_phases():
     alone = [each | {"ranks": 1, "t_p50_s": time} for each, time in zip(rows, (0.001, 0.003))]
     _, cost = costs_of(rows + alone)
     assert cost.break_even == pytest.approx(1.5e6 / 0.001)
+    assert math.isnan(costs_of(rows + [each | {"workers": 4} for each in alone])[1].break_even)
 
 
 def write_with_links(folder, hosts, special):
@@ -164,10 +171,13 @@ def write_with_links(folder, hosts, special):
 @pytest.mark.parametrize(
     "hosts, special, expected",
     [
-        ("abcd", {"bd": "20us,10Mbit/s"}, "1 of 6 links is slow: b - d (10 Mbit/s, 20.0 us). A good link here has 100"),
+        ("abcd", {"bd": "20us,10Mbit/s"}, "1 of 6 links is slow: b - d (10 Mbit/s, 20.0 us). A typical link"),
         ("abcd", {"ac": "90us,100Mbit/s"}, "1 of 6 links is slow: a - c"),
         ("abcd", {"ac": "40us,60Mbit/s"}, "None of the 6 links"),
-        ("abcde", {"ac": "2us,900Mbit/s"}, "None of the 10 links"),
+        ("abcd", {"ac": "2us,900Mbit/s"}, "None of the 6 links"),
+        ("abcde", {"ac": "20us,900Mbit/s"}, "much slower than a - c"),
+        ("abcdef", dict.fromkeys(["ab", "cd", "ef"], "2us,900Mbit/s") | {"af": "20us,9Mbit/s"}, "1 of 15 links"),
+        ("abcde", dict.fromkeys(["ab", "ac", "bc"], "20us,900Mbit/s"), "All links of d, e are slow"),
         ("abc", {"ac": "20us,10Mbit/s", "bc": "20us,10Mbit/s"}, "All links of c are slow"),
         ("ab", {}, "The only link is a - b"),
         ("a", {}, "one host"),
@@ -182,6 +192,7 @@ def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
     result = comm_results.read(write_with_links(tmp_path, "abcd", {"ac": "600us,100Mbit/s", "bd": "20us,10Mbit/s"}))
     result.rows[0].update(verdict="NOISY", reason="busy")
     assert [link.name for link in host_links.slow_links(host_links.read(result))] == ["b - d"]
+    assert "a - c has a latency of 600 us" in host_links.finding(result, host_links.read(result))
 
 
 def test_report_and_read_open_a_result(cli, tmp_path):

@@ -205,7 +205,9 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory) {
     if (operations.size() == 1) continue;
     add(axes_of(topology, capped_workers, operations));
     // One rank shows the computation alone. A device has no phase times, so its codec times come from these rows.
-    add({.topologies = {topology}, .operations = on_device ? operations : Names{operation}});
+    add({.topologies = {topology},
+         .workers = {capped_workers},
+         .operations = on_device ? operations : Names{operation}});
   }
 
   Names headings;  // in the order of their first rows
@@ -231,7 +233,11 @@ void require_possible(const Case& each, int launched) {
     REQUIRE(each.memory == "host", "the baseline needs vectors on the host");
   else
     exchange::require_transport(each.transport, each.memory == "device");
-  require_compatible(each, each.make_topology());
+  const topology::Topology topology = each.make_topology();
+  require_compatible(each, topology);
+  REQUIRE(each.count() >= topology.lanes || is_all_reduce(each.operation),
+          "{} splits a vector over {} graphs, so it needs at least {} B, not {} B", topology.name, topology.lanes,
+          4 * topology.lanes, each.bytes);
 }
 
 std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory) {

@@ -43,7 +43,12 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
              int64_t rounds) {
   const exchange::ByteLedger& ledger = fixture.meter.ledger;
   std::vector<int64_t> received(static_cast<std::size_t>(fixture.config.workers));
-  for (const auto& [edge, bytes] : ledger.edges()) received[static_cast<std::size_t>(edge.to)] += bytes.payload;
+  std::vector<int64_t> received_by_rank(static_cast<std::size_t>(communicator.size()));
+  for (const auto& [edge, bytes] : ledger.edges()) {
+    received[static_cast<std::size_t>(edge.to)] += bytes.payload;
+    received_by_rank[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] += bytes.wire;
+  }
+  reduce(received_by_rank, MPI_INT64_T, MPI_SUM, communicator);
   reduce(received, MPI_INT64_T, MPI_SUM, communicator);
 
   int64_t payload = 0, wire = 0, busiest_worker = std::ranges::max(received);
@@ -57,10 +62,12 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &value, 1, MPI_INT64_T, how, communicator.handle()));
     return value;
   };
+  const int64_t most_sent = over_ranks(wire, MPI_MAX);
   return {.payload = over_ranks(payload, MPI_SUM) / rounds,
           .wire = over_ranks(wire, MPI_SUM) / rounds,
           .busiest_worker = over_ranks(busiest_worker, MPI_MAX) / rounds,
-          .busiest_rank = over_ranks(wire, MPI_MAX) / rounds,
+          .busiest_rank = most_sent / rounds,
+          .busiest_link = std::max(most_sent, std::ranges::max(received_by_rank)) / rounds,
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
@@ -237,7 +244,7 @@ double share_of_limit(Limit& limit, double median) {
 /// Collective. Fills in the times of a round and its phases, the bandwidth and the share of the limit.
 void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples,
                  const exchange::Communicator& communicator) {
-  std::vector<double> seconds, phase_seconds[4];  // [sample]
+  std::vector<double> seconds, processing, phase_seconds[4];  // [sample]
   for (int k = 0; k < samples; ++k) {
     const exchange::PhaseSeconds then = fixture.meter.seconds, &now = fixture.meter.seconds;
     seconds.push_back(sampler.sample());
@@ -245,6 +252,7 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
     phase_seconds[1].push_back(now.exchange + now.wait - then.exchange - then.wait);
     phase_seconds[2].push_back(now.decode - then.decode);
     phase_seconds[3].push_back(now.mix - then.mix);
+    processing.push_back(phase_seconds[0].back() + phase_seconds[2].back() + phase_seconds[3].back());
     limit.sample();
   }
   row.seconds = of_slowest_rank(seconds, communicator);
@@ -252,6 +260,7 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
   row.limit_share = share_of_limit(limit, row.seconds.p50);
   // Kernels run asynchronously, so on a device the phase timers see only their launches.
   if (row.config.is_baseline() || fixture.memory().on_device()) return;
+  row.processing = of_slowest_rank(processing, communicator).p50 / fixture.slots;
   double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
   for (int k = 0; k < 4; ++k) {
     reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);

@@ -96,6 +96,7 @@ harness::Columns Row::columns() const {
           {"exchange_s", timed(exchange)},
           {"decode_s", timed(decode)},
           {"mix_s", timed(mix)},
+          {"processing_s", timed(processing)},
           {"compute_s", timed(compute)},
           {"hidden_share", timed(hidden_share)},
           {"fit_latency_s", line.latency},
@@ -105,6 +106,7 @@ harness::Columns Row::columns() const {
           {"wire_bytes", load.wire},
           {"busiest_worker_bytes", load.busiest_worker},
           {"busiest_rank_bytes", load.busiest_rank},
+          {"busiest_link_bytes", load.busiest_link},
           {"touched_bytes", load.touched},
           {"oversubscribed", int64_t{is_oversubscribed}}};
 }

@@ -18,6 +18,7 @@ struct Load {
   int64_t payload = 0, wire = 0;  ///< summed over workers
   int64_t busiest_worker = 0;     ///< the most payload that a worker sends or receives
   int64_t busiest_rank = 0;       ///< the most wire bytes that a rank sends
+  int64_t busiest_link = 0;       ///< the most wire bytes that a rank sends or receives
   int64_t touched = 0;            ///< Operation::touched_bytes(), summed over ranks
 };
 
@@ -31,6 +32,7 @@ struct Row {
   double limit_share = kNone;  ///< the time for the bytes that a round must touch, divided by the median
   /// Seconds per round, averaged over ranks. The baseline and devices have none.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
+  double processing = kNone;  ///< encode + decode + mix, on the rank where that takes longest
   /// Of `overlap`: seconds of computation, and the share of the exchange behind it.
   double compute = kNone, hidden_share = kNone;
   std::optional<Fit> fit{};  ///< in the last row of a series of sizes

@@ -112,6 +112,21 @@ class BenchCommTest(FolderTest):
         self.assertGreaterEqual(row["t_p99_s"], row["t_p50_s"])
         self.assertRegex(output, r"gossip/4B +100( +[\d.]+[um]?s){3} ")
 
+    def rows_of(self, ranks, options):
+        codes, _, errors = self.run_on(ranks, *options.split(), "--iterations=1", "--out=rows")
+        self.assertEqual(codes, ranks * [0], errors)
+        return [json.loads(line) for line in (self.folder / "rows.jsonl").read_text().splitlines()[1:]]
+
+    def test_a_vector_that_is_too_short_for_two_trees_is_skipped(self):
+        rows = self.rows_of(1, "--topologies double_binary_trees --sizes 4,8 --operations gossip,relay_sum")
+        self.assertEqual([row["verdict"] == "SKIPPED" for row in rows], [True, False, True, False])
+        self.assertIn("at least 8 B, not 4 B", rows[0]["reason"])
+
+    def test_the_cost_of_a_star_is_that_of_its_hub(self):
+        (row,) = self.rows_of(3, "--topologies star --workers 12 --sizes 1KB --transports mpi")
+        self.assertEqual((row["busiest_rank_bytes"], row["busiest_link_bytes"]), (4000, 8000))
+        self.assertGreater(row["processing_s"], row["mix_s"])  # the maximum and the mean of one sample
+
     def test_known_limits_are_skipped(self):
         for transport, size, reason in (
             ("baseline", "2.2GB", "below 2 GiB"),

@@ -1,5 +1,6 @@
 """Tests `skewbench bench`: its ranks, files and figures, dry runs, and job scripts."""
 
+import math
 import os
 import re
 import shlex
@@ -134,7 +135,9 @@ def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
     assert launch.run(launch.find_launcher(program).start(command, 2, bind=False)) == 0
     result = comm_results.read(tmp_path / "rows.h5")
     assert [comm_results.has_times(row) for row in result.rows] == 20 * [True]
-    labels = [cost.label for cost in codec_costs.costs_of(result) if cost.break_even > 0]
+    labels = [
+        cost.label for cost in codec_costs.costs_of(result) if cost.has_codec and math.isfinite(cost.codec_seconds)
+    ]
     assert labels == ["gossip:sign mpi", "gossip:sign nccl"]
 
 
