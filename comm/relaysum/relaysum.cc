@@ -47,9 +47,14 @@ RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count) : exchange_(e
                                           .element_bytes = sizeof(int64_t),
                                           .bound = 1,
                                           .location = Location::host}),
-          .messages = state.declare_edges("relaysum.message" + suffix, scalar_type<T>(), lane.length, edges),
           .counts = state.declare_edges("relaysum.count" + suffix, ScalarType::i64, 1, edges, Location::host)};
     }
+    const auto declare_messages = [&](const char* name, Keep keep) {
+      return state.declare_edges(fmt::format("relaysum.{}.lane{}", name, id), scalar_type<T>(), lane.length, edges,
+                                 Location::compute, keep);
+    };
+    lane.last_messages = declare_messages("last_message", Keep::kept);
+    lane.new_messages = declare_messages("new_message", Keep::scratch);
     lanes_.push_back(lane);
   }
 }
@@ -68,9 +73,10 @@ void RelaySum<T>::post(int64_t round) {
   StateTable& state = exchange_.state();
   for (const Lane& lane : lanes_) {
     const Generation& now = lane.generations[round % 2];
+    const int messages = round < rounds() ? lane.last_messages : lane.new_messages;
     for (const auto& [i, j] : lane.tree->edges()) {
       if (!exchange_.placement().hosts(i)) continue;
-      exchange_.post(now.message_channel, i, j, {state.edge<T>(now.messages, i, j).data(), lane.length});
+      exchange_.post(now.message_channel, i, j, {state.edge<T>(messages, i, j).data(), lane.length});
       exchange_.post(now.count_channel, i, j, {state.edge<int64_t>(now.counts, i, j).data(), 1});
     }
   }
@@ -132,7 +138,7 @@ void RelaySum<T>::add_messages(bool to_other_ranks, int64_t begin, int64_t end) 
         const exchange::Slice message = exchange_.received(generation(id, round - 1).message_channel, k, i);
         if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, T(1)});
       }
-      T* const out = exchange_.state().template edge<T>(generation(id, round).messages, i, j).data();
+      T* const out = exchange_.state().template edge<T>(lane.new_messages, i, j).data();
       sums_.add({inputs, length, out + begin, 1}, /*is_read_again=*/!to_other_ranks);
     }
   }
@@ -159,6 +165,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
   // The next round reads these messages again, but releasing them is safe.
   // Their senders overwrite this generation only two rounds later, after they have received this rank's next messages.
   exchange_.release();
+  for (const Lane& lane : lanes_) exchange_.state().swap(lane.last_messages, lane.new_messages);
   ++exchange_.state().template global<int64_t>(rounds_)[0];
 }
 

@@ -28,7 +28,7 @@ class RelaySum {
  public:
   /// Averages the first `count` elements, with one tree per lane. Declares two generations of messages
   /// per lane and edge in the exchange's state, because neighbours read one while the next is formed.
-  /// That state is sufficient to resume a run.
+  /// Checkpoints hold only the last one, which is sufficient to resume a run.
   RelaySum(exchange::Exchange& exchange, int64_t count);
 
   /// Runs one round. source(i) is v_i. destination(i) receives x_i and must not overlap any source.
@@ -49,12 +49,13 @@ class RelaySum {
   /// Channels alternate as well, because a round reads the messages of the previous one.
   struct Generation {
     int message_channel, count_channel;
-    int messages, counts;  // state handles
+    int counts;  // state handle
   };
   struct Lane {
     const topology::Graph* tree;
     int64_t length;  // elements of the lane
     Generation generations[2];
+    int last_messages, new_messages;  // state handles; their memory is swapped after each round
   };
 
   int64_t rounds() const { return exchange_.state().template global<int64_t>(rounds_)[0]; }

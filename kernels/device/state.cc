@@ -43,10 +43,19 @@ int StateTable::declare_global(std::string name, ScalarType type, int64_t length
 }
 
 int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
-                              Location location) {
+                              Location location, Keep keep) {
   std::erase_if(edges, [this](const Owner& edge) { return edge.first < first_ || edge.first >= last_; });
   std::sort(edges.begin(), edges.end());
-  return add({std::move(name), Scope::edge, type, length, std::move(edges), location, Keep::kept, {}});
+  return add({std::move(name), Scope::edge, type, length, std::move(edges), location, keep, {}});
+}
+
+void StateTable::swap(int handle, int other_handle) {
+  Array& one = arrays_[static_cast<std::size_t>(handle)];
+  Array& other = arrays_[static_cast<std::size_t>(other_handle)];
+  REQUIRE(one.type == other.type && one.length == other.length && one.owners == other.owners &&
+              one.location == other.location,
+          "state {} cannot be swapped with {}, which is declared differently", one.name, other.name);
+  one.memory.swap(other.memory);
 }
 
 std::size_t StateTable::edge_position(int handle, int from, int to) const {

@@ -58,7 +58,13 @@ class StateTable {
   int declare_global(std::string name, ScalarType type, int64_t length, Location location = Location::compute);
   /// `edges` lists (from, to) for the whole topology. Only edges whose sender is on this rank are allocated.
   int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
-                    Location location = Location::compute);
+                    Location location = Location::compute, Keep keep = Keep::kept);
+
+  /// Leaves an array out of checkpoints, because it can be recomputed from other state.
+  void mark_as_scratch(int handle) { arrays_[static_cast<std::size_t>(handle)].keep = Keep::scratch; }
+  /// Exchanges the memory of two arrays without copying, so a double buffer needs only one kept array.
+  /// Throws unless they have the same type, length, owners and location.
+  void swap(int handle, int other_handle);
 
   /// State that grows during a run and so has no fixed length. Callbacks save and restore it per worker.
   struct Growing {

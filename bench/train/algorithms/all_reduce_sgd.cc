@@ -1,6 +1,6 @@
 // SGD with the exact mean gradient, the reference without decentralization:
 //   g   = 1/n sum_i g_i(x_i)       in worker order (comm/all_reduce)
-//   x_i = sgd_step(x_i, g)         identical on all workers, so models and momenta stay equal
+//   x_i = sgd_step(x_i, g)         identical on all workers, so each rank computes it once
 //
 // With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed).
 // The residual excludes the learning rate, as in epfml/powersgd.
@@ -17,19 +17,41 @@ namespace skewbench::train {
 
 template <class T>
 struct AllReduceSgd : Algorithm {
-  explicit AllReduceSgd(Context<T>& c) : ctx(c) {}
+  explicit AllReduceSgd(Context<T>& c) : ctx(c) {
+    if (has_local_statistics) return;
+    ctx.copy(ctx.initial(), model);
+    ctx.x.mark_as_scratch();
+    ctx.complete_models = [this] { ctx.for_each_worker([&](int i) { ctx.copy(model, ctx.x(i)); }); };
+  }
   Context<T>& ctx;
-  LocalStep<T> local{ctx};
   MeanOfAll<T> mean{ctx};
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
+  /// If so, each worker needs a vector of its own. Otherwise all train on `model`.
+  const bool has_local_statistics = ctx.exchanged() < ctx.layout().size();
+  T* const model = has_local_statistics ? ctx.x(ctx.first()) : ctx.shared_vector("model");
+  T* const momentum = ctx.hyper().momentum != 0 || ctx.hyper().is_adam ? ctx.shared_vector("momentum") : nullptr;
+  T* const second_moment = ctx.hyper().is_adam ? ctx.shared_vector("second_moment") : nullptr;
 
   void step() override {
-    ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
+    ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, has_local_statistics ? ctx.x(i) : model, gradient(i)); });
     const T* average = mean.of(gradient);
-    ctx.for_each_worker([&](int i) {
-      ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
-      local.update(i, gradient(i), ctx.x(i));
-    });
+    if (!has_local_statistics) return update_model(average);
+
+    ctx.copy(average, gradient(ctx.first()), ctx.exchanged());  // keeps that worker's batch statistics
+    update_model(gradient(ctx.first()));
+    for (int i = ctx.first() + 1; i < ctx.last(); ++i) {
+      ctx.copy(model, ctx.x(i), ctx.exchanged());
+      if (!ctx.hyper().freeze_statistics) update_statistics(ctx.x(i), gradient(i));
+    }
+  }
+
+  void update_model(const T* g) { ctx.step_of(ctx.optimizer(), model, g, model, {momentum}, {second_moment}); }
+
+  /// The optimiser's rule for running statistics, with the same roundings (kernels/sgd/sgd.h). Overwrites `batch`.
+  void update_statistics(T* x, T* batch) {
+    const int64_t begin = ctx.layout().statistics_begin(), end = ctx.layout().size();
+    ctx.combine_range({{1, batch}, {-1, x}}, batch, begin, end);
+    ctx.combine_range({{1, x}, {ctx.optimizer().statistic_momentum, batch}}, x, begin, end);
   }
 };
 

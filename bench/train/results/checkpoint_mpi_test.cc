@@ -83,6 +83,8 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
 
         auto &one = first.context(), &other = second.context();
         EXPECT_EQ(one.take_losses(), other.take_losses());
+        one.complete_models();
+        other.complete_models();
         const auto size = static_cast<std::size_t>(one.layout().size());
         for (int i = std::max(one.first(), other.first()); i < std::min(one.last(), other.last()); ++i) {
           const Comparison same =
@@ -91,6 +93,25 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
           EXPECT_EQ(other.meter().ledger.sent_by(i).payload, one.meter().ledger.sent_by(i).payload);
         }
       }
+    }
+  }
+}
+
+TEST_F(CheckpointTest, HoldsNoRedundantVectors) {
+  const std::pair<const char*, int> cases[] = {
+      {"complete/n16/iid/all_reduce_sgd", 2},          // one model and its momentum
+      {"binary_tree/n16/iid/relaysgd", 16 + 16 + 30},  // models, momenta, and a message per directed edge
+      {"double_binary_trees/n16/iid/relaysgd", 16 + 16 + 30}};
+  for (const auto& [scheme, vectors] : cases) {
+    const Settings settings =
+        parse_case(fmt::format("train:synthetic:32x32x1,10,64,10/logistic/none/{}/seed1/batch=2", scheme));
+    const CaseData data = load_case(settings);
+    Trainer<float> trainer(settings, data.dataset, data.partition, world_);
+    const auto vector_bytes = static_cast<std::size_t>(trainer.context().layout().size()) * sizeof(float);
+    for (const int step : {1, 2}) {
+      trainer.step(0);
+      EXPECT_EQ(checkpoints(world_).write(trainer.context().state(), past_at(step)), "");
+      EXPECT_EQ(fs::file_size(file(step)) / vector_bytes, vectors) << scheme;
     }
   }
 }

@@ -64,6 +64,7 @@ int64_t bytes_in_checkpoint(const StateTable& state) {
   int64_t bytes = 0;
   for (const StateTable::Array& array : state.arrays()) {
     if (array.keep == Keep::scratch) continue;
+    if (array.scope == Scope::global && state.first() > 0) continue;  // rank 0 saves it
     for (const Block& block : array.memory) bytes += block.bytes();
   }
   return bytes;

@@ -65,6 +65,7 @@ class Vectors {
     REQUIRE(handle_ < std::ssize(state.arrays()), "no vectors named {} have been declared", name);
   }
   T* operator()(int worker) const { return state_->worker<T>(handle_, worker).data(); }
+  void mark_as_scratch() const { state_->mark_as_scratch(handle_); }  ///< leaves them out of checkpoints
 
  private:
   StateTable* state_;
