@@ -1,11 +1,11 @@
 // Describes the machine and software of a run for the `environment` group of a result file (results/schema.md).
 #pragma once
 
-#include <mpi.h>
-
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "comm/exchange/mpi_support.h"
 
 namespace skewbench::harness {
 
@@ -23,12 +23,16 @@ struct Cores {
 /// A CPU quota and a Slurm allocation cap the count.
 Cores count_cores(MPI_Comm communicator, int threads = 1);
 
+/// The two halves of count_cores(), for a caller that gathers further properties in the same collective.
+/// The first is collective on `host`.
+exchange::Properties core_properties(const exchange::Communicator& host, int threads);
+Cores cores_from(const exchange::PropertiesByRank& properties);
+
 /// The host of each rank as "n1: 0-3 8-11, n2: 4-7 12-15"; every second rank from 0 to 6 is 0-6:2.
 std::string placement_text(const std::vector<std::string>& hosts);
 
-/// Collective. Returns `own` if all ranks pass the same text, and otherwise each text with its ranks:
-/// "AVX-512: 0 2, AVX2: 1". Texts are cut at 255 characters.
-std::string text_of_ranks(MPI_Comm communicator, const std::string& own);
+/// Returns the text if all ranks have the same, and otherwise each text with its ranks: "AVX-512: 0 2, AVX2: 1".
+std::string text_of_ranks(const std::vector<std::string>& texts);
 
 /// The name and version of the compiler that built this program.
 std::string compiler();

@@ -16,6 +16,7 @@
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
+#include "kernels/base/compare.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
@@ -47,16 +48,31 @@ bool is_rank_zero() {
   return true;
 }
 
+uint64_t hash_of_edges(const topology::Topology& topology) {
+  uint64_t hash = 0;
+  for (const topology::Graph& graph : topology.graphs) {
+    hash = hash * 31 + static_cast<uint64_t>(graph.edge_count());
+    if (!graph.is_complete()) hash += fingerprint(std::as_bytes(std::span(graph.edges())));
+  }
+  return hash;
+}
+
 /// Collective. Every rank checks the options, because the files they refer to may differ between hosts.
 Settings agree_on_settings(const CommandLine& line, const exchange::Communicator& communicator) {
   std::optional<Settings> settings;
-  exchange::agree(communicator, [&] { settings = check_options(line.options, line.data); });
-  std::string first = settings->case_string;
-  exchange::broadcast(communicator, first, /*root=*/0);
-  exchange::agree(communicator, [&] {
-    REQUIRE(settings->case_string == first, "rank {} on {} has different files from rank 0: its case is {}, not {}",
-            communicator.rank(), host_name(), settings->case_string, first);
+  const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
+    settings = check_options(line.options, line.data);
+    return exchange::Properties{{"case", settings->case_string},
+                                {"edges", std::to_string(hash_of_edges(settings->topology))},
+                                {"host", host_name()}};
   });
+  const std::vector<std::string>& cases = all.at("case");
+  const std::vector<std::string>& edges = all.at("edges");
+  for (std::size_t rank = 1; rank < cases.size(); ++rank) {
+    REQUIRE(cases[rank] == cases[0], "rank {} on {} has different files from rank 0: its case is {}, not {}", rank,
+            all.at("host")[rank], cases[rank], cases[0]);
+    REQUIRE(edges[rank] == edges[0], "the ranks disagree about the edges of topology {}", settings->topology.name);
+  }
   return *settings;
 }
 
@@ -89,7 +105,7 @@ int run(int argc, char** argv) {
 
   listen_for_requests();
   const exchange::MpiSession session(&argc, &argv, line.patience);
-  const exchange::Communicator communicator;
+  const exchange::Communicator& communicator = session.world();
   try {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });

@@ -7,7 +7,6 @@
 
 #include "comm/exchange/phase_timer.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/compare.h"
 #include "kernels/base/random.h"
 
 namespace skewbench::exchange {
@@ -40,15 +39,7 @@ Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placem
       host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), transport_->transport_for_host())
                                            : nullptr),
       placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter),
-      state_(state), rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
-  uint64_t hash = 0;
-  for (const topology::Graph& graph : topology.graphs) {
-    hash = hash * 31 + static_cast<uint64_t>(graph.edge_count());
-    if (!graph.is_complete()) hash += fingerprint(std::as_bytes(std::span(graph.edges())));
-  }
-  REQUIRE(is_same_on_all_ranks(communicator(), hash), "the ranks disagree about the edges of topology {}",
-          topology.name);
-}
+      state_(state), rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {}
 
 int Exchange::open(Channel channel) {
   REQUIRE(channel.lane >= 0 && channel.lane < topology_.lanes, "channel {} is on lane {} of {}", channel.name,

@@ -55,7 +55,7 @@ struct Slice {
 
 class Exchange {
  public:
-  /// Collective. Throws if the ranks disagree about the topology. The references must outlive the exchange.
+  /// Collective. All ranks must pass the same topology. The references must outlive the exchange.
   /// Vectors must be in the transport's memory. Declares the round counter in `state`.
   Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology,
            Meter& meter, StateTable& state);

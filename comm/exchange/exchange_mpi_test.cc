@@ -13,6 +13,7 @@
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/exchange_cases.h"
 #include "kernels/base/compare.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::exchange::exchange_mpi_test {
 
@@ -297,12 +298,6 @@ TEST(Exchange, RejectsMisuse) {
   EXPECT_THROW(world.exchange.open({.name = "lane", .lane = 1, .bound = 1}), Error);
 }
 
-TEST(Exchange, RanksThatDisagreeAboutTheGraphAreRejected) {
-  if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank cannot disagree";
-  const auto topology = topology::make_topology(test_communicator()->rank() == 0 ? "ring" : "chain", 8);
-  EXPECT_THROW(TestWorld{topology}, Error);
-}
-
 TEST(Agree, TheErrorOfOneRankReachesAll) {
   const int last = test_communicator()->size() - 1;
   try {
@@ -314,6 +309,27 @@ TEST(Agree, TheErrorOfOneRankReachesAll) {
     EXPECT_EQ(std::string(error.what()), "rank " + std::to_string(last) + " cannot");
   }
   agree(*test_communicator(), [] {});
+}
+
+TEST(GatherProperties, CarriesValuesOfAnyLength) {
+  const Communicator& world = *test_communicator();
+  for (const int length : {0, 501, 502, 503, 5000}) {  // around the most that one collective carries
+    const auto value_of = [&](int rank) {
+      return std::string(rank == 0 ? length : rank, static_cast<char>('a' + rank));
+    };
+    const PropertiesByRank all = gather_properties(world, [&] { return Properties{{"text", value_of(world.rank())}}; });
+    for (int rank = 0; rank < world.size(); ++rank) EXPECT_EQ(all.at("text").at(rank), value_of(rank));
+  }
+}
+
+TEST(GatherProperties, TheErrorOfTheLowestRankReachesAll) {
+  const Communicator& world = *test_communicator();
+  const int lowest = world.size() / 2;
+  const auto action = [&] {
+    REQUIRE(world.rank() < lowest, "rank {} failed", world.rank());
+    return Properties();
+  };
+  EXPECT_EQ(refusal([&] { gather_properties(world, action); }), fmt::format("rank {} failed", lowest));
 }
 
 TEST(Placement, EveryWorkerIsOnOneRankAndTheInverseAgrees) {

@@ -11,6 +11,8 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <optional>
+#include <sstream>
 #include <string_view>
 #include <thread>
 
@@ -24,16 +26,51 @@ extern "C" [[gnu::weak]] bool opal_cuda_support;
 namespace skewbench::exchange {
 namespace {
 
-/// Collective. One rank that is told so switches the heartbeats off for all,
-/// since launchers do not pass every variable to other hosts.
-bool wants_heartbeats(const Communicator& communicator) {
-  const char* const given = std::getenv("SKEWBENCH_HEARTBEATS");
-  const std::string_view value = given && *given ? given : "on";
-  agree(communicator,
-        [&] { REQUIRE(value == "on" || value == "off", "SKEWBENCH_HEARTBEATS must be on or off, not {}", value); });
-  int is_on = value == "on";
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &is_on, 1, MPI_INT, MPI_MIN, communicator.handle()));
-  return is_on != 0;
+/// Runs `action`, and returns the message of its exception, if any.
+std::optional<std::string> error_of(const std::function<void()>& action) {
+  try {
+    action();
+  } catch (const std::exception& error) {
+    return error.what();
+  }
+  return std::nullopt;
+}
+
+/// Collective. Throws the error of `rank` on all ranks.
+[[noreturn]] void throw_error_of(int rank, const Communicator& communicator, std::string own_error) {
+  broadcast(communicator, own_error, rank);
+  throw Error(own_error);
+}
+
+/// Collective. Like agree(), and returns the text that `action` has returned on each rank.
+std::vector<std::string> gather_texts(const Communicator& communicator, const std::function<std::string()>& action) {
+  struct Head {
+    int length;  // of the whole text; negative after an error
+    char text[508];
+  };
+  std::string text;
+  const std::optional<std::string> error = error_of([&] { text = action(); });
+  Head own{error ? -1 : static_cast<int>(text.size()), {}};
+  text.copy(own.text, sizeof own.text);
+  std::vector<Head> heads(static_cast<std::size_t>(communicator.size()));
+  MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, heads.data(), sizeof own, MPI_BYTE, communicator.handle()));
+  int longest = 0;
+  for (int rank = 0; rank < communicator.size(); ++rank) {
+    if (heads[rank].length < 0) throw_error_of(rank, communicator, error.value_or(""));
+    longest = std::max(longest, heads[rank].length);
+  }
+
+  std::vector<std::string> texts;
+  if (longest <= std::ssize(own.text)) {
+    for (const Head& head : heads) texts.emplace_back(head.text, head.length);
+    return texts;
+  }
+  text.resize(static_cast<std::size_t>(longest));
+  std::string all(text.size() * heads.size(), '\0');
+  MPI_CALL(MPI_Allgather(text.data(), longest, MPI_BYTE, all.data(), longest, MPI_BYTE, communicator.handle()));
+  for (std::size_t rank = 0; rank < heads.size(); ++rank)
+    texts.push_back(all.substr(rank * text.size(), heads[rank].length));
+  return texts;
 }
 
 /// Over TCP, Open MPI asks the receiver before it sends more than 64 kB. That costs a round trip, and the answer queues
@@ -92,15 +129,18 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
         "was built with; use that MPI's own mpirun",
         launched, name);
   }
-  const int ranks_here = Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size();
+  world_.reset(new Communicator(rank, size));
+  const int ranks_here = world_->host().size();
   const char* const yield_when_idle = std::getenv("OMPI_MCA_mpi_yield_when_idle");
   const bool is_told_to_yield = yield_when_idle && std::atoi(yield_when_idle) == 1;
   if (ranks_here <= sysconf(_SC_NPROCESSORS_ONLN) && !is_told_to_yield) polls_before_yielding = 1 << 14;
   try {
-    if (!wants_heartbeats(Communicator()) || size == 1) return;
+    const bool wants_heartbeats = find_hosts_and_heartbeat_setting();
+    if (!wants_heartbeats || size == 1) return;
   } catch (const Error&) {
     // The launcher sends SIGTERM when the first rank exits, and rank 0 has yet to print the error.
     std::signal(SIGTERM, SIG_IGN);
+    world_.reset();
     MPI_Finalize();
     if (rank != 0) throw Error("");
     throw;
@@ -113,7 +153,22 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   watchdog_.connect(std::move(beacon));
 }
 
+/// Collective. Fills in world().hosts(), and returns whether heartbeats are on. One rank can switch them off for all,
+/// since launchers do not pass every variable to other hosts.
+bool MpiSession::find_hosts_and_heartbeat_setting() {
+  const int lowest = world_->lowest_rank_on_host();
+  const PropertiesByRank all = gather_properties(*world_, [&] {
+    const char* const given = std::getenv("SKEWBENCH_HEARTBEATS");
+    const std::string value = given && *given ? given : "on";
+    REQUIRE(value == "on" || value == "off", "SKEWBENCH_HEARTBEATS must be on or off, not {}", value);
+    return Properties{{"heartbeats", value}, {"host", std::to_string(lowest)}};
+  });
+  for (const std::string& host : all.at("host")) world_->hosts_.push_back(std::stoi(host));
+  return std::ranges::count(all.at("heartbeats"), "off") == 0;
+}
+
 MpiSession::~MpiSession() {
+  world_.reset();
   int finalized = 0;
   MPI_Finalized(&finalized);
   const InMpi call("MPI_Finalize");  // a rank hangs here if its neighbours exited abnormally
@@ -153,14 +208,31 @@ Communicator::Communicator(MPI_Comm parent, Ranks ranks) {
 }
 
 Communicator::~Communicator() {
-  if (handle_ != MPI_COMM_NULL) MPI_Comm_free(&handle_);
+  if (handle_ != MPI_COMM_NULL && handle_ != MPI_COMM_WORLD) MPI_Comm_free(&handle_);
+}
+
+const Communicator& Communicator::host() const {
+  if (!host_) host_ = std::make_unique<Communicator>(handle_, Ranks::of_this_host);
+  return *host_;
+}
+
+/// Collective on host().
+int Communicator::lowest_rank_on_host() const {
+  const MPI_Comm on_host = host().handle();
+  int lowest = rank_;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &lowest, 1, MPI_INT, MPI_MIN, on_host));
+  return lowest;
+}
+
+int Communicator::new_tag() const {
+  constexpr int kMaxTag = 32767;  // the least that MPI guarantees
+  last_tag_ = last_tag_ % kMaxTag + 1;
+  return last_tag_;
 }
 
 const std::vector<int>& Communicator::hosts() const {
   if (!hosts_.empty()) return hosts_;
-  const Communicator host(handle_, Ranks::of_this_host);
-  int lowest = rank_;
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &lowest, 1, MPI_INT, MPI_MIN, host.handle()));
+  const int lowest = lowest_rank_on_host();
   hosts_.resize(static_cast<std::size_t>(size_));
   MPI_CALL(MPI_Allgather(&lowest, 1, MPI_INT, hosts_.data(), 1, MPI_INT, handle_));
   return hosts_;
@@ -183,19 +255,40 @@ void broadcast(const Communicator& communicator, std::string& text, int root) {
 }
 
 void agree(const Communicator& communicator, const std::function<void()>& action) {
-  std::string sentence;
-  bool threw = false;
-  try {
-    action();
-  } catch (const std::exception& error) {
-    threw = true;
-    sentence = error.what();
-  }
-  int culprit = threw ? communicator.rank() : communicator.size(), lowest = 0;
+  const std::optional<std::string> error = error_of(action);
+  int culprit = error ? communicator.rank() : communicator.size(), lowest = 0;
   MPI_CALL(MPI_Allreduce(&culprit, &lowest, 1, MPI_INT, MPI_MIN, communicator.handle()));
-  if (lowest == communicator.size()) return;
-  broadcast(communicator, sentence, lowest);
-  throw Error(sentence);
+  if (lowest < communicator.size()) throw_error_of(lowest, communicator, error.value_or(""));
+}
+
+PropertiesByRank gather_properties(const Communicator& communicator, const std::function<Properties()>& action) {
+  const std::vector<std::string> texts = gather_texts(communicator, [&] {
+    std::string text;
+    for (const auto& [name, value] : action()) text += name + '\0' + value + '\0';
+    return text;
+  });
+  PropertiesByRank all;
+  for (std::size_t rank = 0; rank < texts.size(); ++rank) {
+    std::istringstream fields(texts[rank]);
+    for (std::string name; std::getline(fields, name, '\0');) {
+      std::vector<std::string>& values = all[name];
+      values.resize(texts.size());
+      std::getline(fields, values[rank], '\0');
+    }
+  }
+  return all;
+}
+
+void merge_ranks(const Communicator& communicator, const std::vector<std::span<std::byte>>& arrays) {
+  std::vector<std::byte> all;
+  for (const std::span<std::byte> array : arrays) all.insert(all.end(), array.begin(), array.end());
+  MPI_CALL(
+      MPI_Allreduce(MPI_IN_PLACE, all.data(), static_cast<int>(all.size()), MPI_BYTE, MPI_BOR, communicator.handle()));
+  const std::byte* next = all.data();
+  for (const std::span<std::byte> array : arrays) {
+    std::copy_n(next, array.size(), array.begin());
+    next += array.size();
+  }
 }
 
 }  // namespace skewbench::exchange

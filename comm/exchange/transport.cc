@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <map>
+#include <set>
 
 #include "kernels/device/device.h"
 
@@ -51,7 +52,7 @@ std::unique_ptr<Transport> make_staged(const Communicator& communicator, Memory 
 
 std::unique_ptr<Transport> make_shared_memory(const Communicator& communicator, Memory memory) {
   if (!memory.arena() || communicator.size() == 1) return make_mpi(communicator, memory);
-  return make_shared_transport(communicator, memory, Communicator(communicator.handle(), Ranks::of_this_host));
+  return make_shared_transport(communicator, memory, communicator.host());
 }
 
 std::unique_ptr<Transport> make_auto(const Communicator& communicator, Memory memory) {
@@ -127,7 +128,9 @@ bool uses_arena(const std::string& name) { return find_transport(name).arena != 
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name) {
   const ArenaUse use = find_transport(name).arena;
   if (communicator.size() == 1 || use == ArenaUse::none) return nullptr;
-  const int ranks = Communicator(communicator.handle(), Ranks::of_this_host).size();  // each rank maps all their arenas
+  const std::set<int> hosts(communicator.hosts().begin(), communicator.hosts().end());
+  if (use == ArenaUse::optional && std::ssize(hosts) == communicator.size()) return nullptr;
+  const int ranks = communicator.host().size();  // each rank maps all their arenas
   std::unique_ptr<Arena> arena;
   try {
     agree(communicator,

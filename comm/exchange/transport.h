@@ -109,7 +109,7 @@ std::string why_unavailable(const Communicator& communicator, Memory memory, con
 bool uses_arena(const std::string& name);
 
 /// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks,
-/// otherwise null.
+/// otherwise null. "auto" uses none if every rank is alone on its host.
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
 
 /// Collective. Throws on every rank if the transport cannot be used. The communicator must outlive the transport.

@@ -94,7 +94,7 @@ class MpiTransport : public Transport {
   };
 
   MpiTransport(const Communicator& communicator, Memory memory, Options options)
-      : Transport(communicator, memory), options_(std::move(options)), own_(communicator.handle()),
+      : Transport(communicator, memory), options_(std::move(options)), tag_(communicator.new_tag()),
         exceptions_(std::uncaught_exceptions()) {
     if (options_.is_staged) staging_.emplace(memory.queue());
     if (memory.on_device()) ready_.emplace();
@@ -185,7 +185,7 @@ class MpiTransport : public Transport {
   /// Collective if a plan is new.
   void take_routes(const std::vector<Route>& routes) {
     routes_ = routes;
-    for (const Route& route : routes) graphs_.try_emplace(route.plan, own_, *route.plan, options_.left_out);
+    for (const Route& route : routes) graphs_.try_emplace(route.plan, communicator(), *route.plan, options_.left_out);
   }
 
   /// Adds a request. Once all earlier ones are complete, `readable` leading bytes of every message have arrived.
@@ -217,13 +217,15 @@ class MpiTransport : public Transport {
   void start(const std::vector<Message>& sends, const std::vector<Message>& receives) {
     for_each_piece(receives, [&](int64_t offset, const Message& piece) {
       MPI_Request& request = add_request(routes_.empty() ? offset : 0);  // the collectives come later
-      MPI_CALL(MPI_Irecv(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, 0, own_.handle(), &request));
+      MPI_CALL(MPI_Irecv(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, tag_, communicator().handle(),
+                         &request));
       add_piece(piece, /*is_sent=*/false, /*is_certain=*/true);
     });
     start_collectives(sends, receives);
     for_each_piece(sends, [&](int64_t, const Message& piece) {
       MPI_Request& request = add_request(0);  // pending sends need further polling
-      MPI_CALL(MPI_Isend(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, 0, own_.handle(), &request));
+      MPI_CALL(MPI_Isend(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, tag_, communicator().handle(),
+                         &request));
       add_piece(piece, /*is_sent=*/true, /*is_certain=*/true);
     });
   }
@@ -252,8 +254,8 @@ class MpiTransport : public Transport {
   }
 
   const Options options_;
-  const Communicator own_;  // private, so that unrelated messages cannot match
-  int exceptions_;          // uncaught exceptions at construction
+  const int tag_;   // its own, so that unrelated messages cannot match
+  int exceptions_;  // uncaught exceptions at construction
   std::optional<Staging> staging_;
   std::optional<device::Event> ready_;  // on a device: MPI may use the buffers of deferred_
   std::optional<Round> deferred_;

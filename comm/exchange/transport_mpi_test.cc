@@ -39,6 +39,24 @@ TEST_P(HostTransport, AnActiveRoundCannotBeRestarted) {
   EXPECT_EQ(theirs, 1);
 }
 
+TEST(Transport, TwoOnOneCommunicatorKeepTheirMessagesApart) {
+  const Communicator& world = *test_communicator();
+  const int me = world.rank(), other = me ^ 1;
+  const std::unique_ptr<Transport> transports[] = {make_transport(world, Memory(), "mpi"),
+                                                   make_transport(world, Memory(), "mpi")};
+  if (other >= world.size()) return;
+  int32_t sent[] = {10, 11}, received[] = {0, 0};
+  std::vector<Message> receives[2];
+  for (const int k : {me % 2, other % 2}) {  // the two ranks start in opposite orders
+    receives[k] = {{other, &received[k], 4, {other, me}}};
+    transports[k]->begin({{other, &sent[k], 4, {me, other}}}, receives[k]);
+  }
+  for (const int k : {0, 1}) {
+    transports[k]->await();
+    EXPECT_EQ(received[k], sent[k]);
+  }
+}
+
 /// Simulates a cluster with two ranks per host.
 TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
   MPI_Comm pair = MPI_COMM_NULL;

@@ -88,9 +88,19 @@ void fit_ranks(EvaluationRow& row, int ranks) {
 
 }  // namespace
 
+std::vector<fs::directory_entry> checkpoint_files(const std::string& out) {
+  const ResultPaths paths(out);
+  std::vector<fs::directory_entry> files;
+  for (const auto& entry : fs::directory_iterator(paths.folder)) {
+    const std::string name = entry.path().filename();
+    if (name.starts_with(paths.name + ".step-") || name == paths.name + kPartial) files.push_back(entry);
+  }
+  return files;
+}
+
 Checkpoints::Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
                          const exchange::Communicator& communicator)
-    : out_(out), identity_(std::move(identity)), rules_(rules), communicator_(communicator.handle()) {}
+    : out_(out), identity_(std::move(identity)), rules_(rules), communicator_(communicator) {}
 
 std::vector<Checkpoints::Found> Checkpoints::find() const {
   std::vector<Found> found;

@@ -4,6 +4,7 @@
 // in case one is damaged. checkpoint_file.h has their layout, and how the ranks share the work.
 #pragma once
 
+#include <filesystem>
 #include <functional>
 #include <optional>
 #include <string>
@@ -30,6 +31,9 @@ struct Past {
   std::string history;              ///< rank count, host and last step of each earlier attempt
 };
 
+/// Returns the checkpoints that earlier attempts have left beside the result `out`, complete or not.
+std::vector<std::filesystem::directory_entry> checkpoint_files(const std::string& out);
+
 class Checkpoints {
  public:
   /// The inputs that must match for a resumed run to equal an uninterrupted one.
@@ -41,6 +45,7 @@ class Checkpoints {
     /// Returns whether the first `steps` steps of another case are also those of this one. May throw to say why not.
     std::function<bool(const std::string& other_case, int64_t steps)> continues = nullptr;
   };
+  /// The communicator must outlive this object.
   Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules,
               const exchange::Communicator& communicator);
 
@@ -82,8 +87,8 @@ class Checkpoints {
   const std::string out_;
   const Identity identity_;
   const CheckpointRules rules_;
-  const exchange::Communicator communicator_;  // a duplicate, because the run may have messages in flight
-  std::string data_;                           // cached hash
+  const exchange::Communicator& communicator_;
+  std::string data_;  // cached hash
   std::vector<std::string> warnings_;
   int ranks_through_rank_0_ = 0;
 };

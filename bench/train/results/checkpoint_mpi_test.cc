@@ -82,7 +82,7 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
         }
 
         auto &one = first.context(), &other = second.context();
-        EXPECT_EQ(one.take_losses(), other.take_losses());
+        EXPECT_EQ(take_losses(one), take_losses(other));
         one.complete_models();
         other.complete_models();
         const auto size = static_cast<std::size_t>(one.layout().size());

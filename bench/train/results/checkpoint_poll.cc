@@ -15,8 +15,7 @@ constexpr double kSecondsBetweenVotesOnOneHost = 0.25;
 
 /// Collective.
 double usual_seconds_between_votes(const exchange::Communicator& communicator) {
-  const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
-  return host.size() == communicator.size() ? kSecondsBetweenVotesOnOneHost : kUsualSecondsBetweenVotes;
+  return communicator.host().size() == communicator.size() ? kSecondsBetweenVotesOnOneHost : kUsualSecondsBetweenVotes;
 }
 
 bool is_requested() {

@@ -1,11 +1,11 @@
 #include "bench/train/results/user_sources.h"
 
-#include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <iterator>
 #include <map>
-#include <numeric>
 #include <set>
 #include <sstream>
 
@@ -25,21 +25,17 @@ std::set<std::string> source_words(const std::string& text) {
 
 std::string gather_user_sources(const exchange::Communicator& communicator,
                                 const std::vector<PythonProcess*>& processes, const std::string& earlier) {
-  std::string mine;
-  exchange::agree(communicator, [&] {
+  if (std::ranges::count(processes, nullptr) == std::ssize(processes)) return "";
+  const exchange::PropertiesByRank gathered = exchange::gather_properties(communicator, [&] {
+    std::string mine;
     for (PythonProcess* process : processes) {
       std::string words;
       if (process) std::getline(process->call("sources" + earlier, /*answer=*/nullptr), words);
       mine += " " + words;
     }
+    return exchange::Properties{{"sources", mine}};
   });
-  const int length = static_cast<int>(mine.size());
-  std::vector<int> lengths(static_cast<std::size_t>(communicator.size())), offsets(lengths.size());
-  MPI_CALL(MPI_Allgather(&length, 1, MPI_INT, lengths.data(), 1, MPI_INT, communicator.handle()));
-  std::exclusive_scan(lengths.begin(), lengths.end(), offsets.begin(), 0);
-  std::string all(static_cast<std::size_t>(offsets.back() + lengths.back()), ' ');
-  MPI_CALL(MPI_Allgatherv(mine.data(), length, MPI_CHAR, all.data(), lengths.data(), offsets.data(), MPI_CHAR,
-                          communicator.handle()));
+  const std::string all = fmt::format("{}", fmt::join(gathered.at("sources"), " "));
   std::string text;
   for (const std::string& word : source_words(all)) text += " " + word;
   return text;

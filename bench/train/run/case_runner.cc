@@ -47,10 +47,14 @@ class TypedCaseRunner : public CaseRunner {
                   const exchange::Communicator& communicator, const CheckpointRules& rules, Progress& progress)
       : settings_(settings), progress_(progress), run_(settings, out, communicator),
         timers_(run_.ctx.meter().seconds, communicator), measurements_(run_, timers_),
-        restarts_(out, identity_of(run_), rules, run_.ctx.state(), communicator),
-        result_(run_, measurements_.evaluator(), command_line, restarts_.past()), step_(restarts_.past().costs.step),
-        steps_(run_.trainer.planned_steps()) {
-    if (step_ == 0) restarts_.remove_checkpoints();  // discarded by --if-changed restart
+        restarts_(out, run_.has_checkpoints, identity_of(run_), rules, run_.ctx.state(), communicator), result_(run_),
+        step_(restarts_.past().costs.step), steps_(run_.trainer.planned_steps()) {
+    const std::string sources = run_.user_sources();
+    exchange::agree(communicator, [&] {
+      measurements_.prepare(run_.data);
+      if (communicator.rank() == 0) result_.create(measurements_.evaluator(), command_line, restarts_.past(), sources);
+    });
+    if (step_ == 0 && run_.has_checkpoints) restarts_.remove_checkpoints();  // discarded by --if-changed restart
   }
 
   void start() {

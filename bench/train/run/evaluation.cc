@@ -29,12 +29,6 @@ std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
   return chosen;
 }
 
-/// Merges the entries of all ranks bit for bit. Each entry must be non-zero on at most one rank.
-void join_ranks(const exchange::Communicator& communicator, std::vector<Evaluation>& entries) {
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, entries.data(), static_cast<int>(entries.size() * sizeof(Evaluation)), MPI_BYTE,
-                         MPI_BOR, communicator.handle()));
-}
-
 /// Divides each class's hits by its samples. All are NaN unless the hits add up to `correct`,
 /// which shows that the task has counted them.
 std::vector<double> accuracy_by_class(std::vector<double> hits, const Batch& samples, double correct) {
@@ -177,18 +171,22 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const int n = ctx_.workers();
   const T* const mean = at_start ? ctx_.initial() : mean_of(x);
 
+  std::vector<double> squares =
+      ctx_.local_entries([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); });
+  std::vector<Evaluation> of_workers = evaluate_workers(x, samples, full);
+  BlockScores of_mean = evaluate_in_blocks(mean, samples);
+  using exchange::writable_bytes;
+  exchange::merge_ranks(ctx_.exchange().communicator(), {writable_bytes(squares), writable_bytes(of_workers),
+                                                         writable_bytes(of_mean.blocks), writable_bytes(of_mean.hits)});
+
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
-  double squares = 0;
-  for (const double term :
-       ctx_.collect([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); }))
-    squares += term;
-  numbers.consensus_distance = std::sqrt(squares / n);
+  numbers.consensus_distance = std::sqrt(std::accumulate(squares.begin(), squares.end(), 0.0) / n);
 
   const auto if_classes = [&](double accuracy) {
     return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN();
   };
-  for (const Evaluation& evaluation : evaluate_workers(x, samples, full)) {
+  for (const Evaluation& evaluation : of_workers) {
     if (evaluation.is_at_chance) numbers.workers_at_chance.push_back(evaluated_[numbers.loss.size()]);
     numbers.loss.push_back(evaluation.loss());
     numbers.accuracy.push_back(if_classes(evaluation.accuracy()));
@@ -196,7 +194,11 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
     numbers.metrics.push_back(evaluation.metrics);
   }
   std::vector<double> correct_by_class(static_cast<std::size_t>(classes()));
-  const Evaluation average = evaluate_in_blocks(mean, samples, correct_by_class);
+  // These are whole numbers, so their sums do not depend on the rank count.
+  for (std::size_t k = 0; k < of_mean.hits.size(); ++k)
+    correct_by_class[k % correct_by_class.size()] += of_mean.hits[k];
+  Evaluation average = of_mean.blocks.front();
+  for (std::size_t block = 1; block < of_mean.blocks.size(); ++block) average.add(of_mean.blocks[block]);
   if (average.loss_weight == 0)
     throw AgreedError(
         fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
@@ -231,7 +233,8 @@ std::vector<int64_t> Evaluator<T>::samples_for(int worker, int64_t count, bool f
   return own.empty() ? all : own;
 }
 
-/// Evaluates each worker on its own rank. Consecutive equal models, as after an all-reduce, are evaluated once.
+/// Evaluates the local workers, and leaves the other entries zero.
+/// Consecutive equal models, as after an all-reduce, are evaluated once.
 template <class T>
 std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full) {
   std::vector<Evaluation> all(evaluated_.size());
@@ -255,30 +258,25 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
     last = i;
     all[k] = evaluation;
   }
-  join_ranks(ctx_.exchange().communicator(), all);
   return all;
 }
 
+/// Evaluates this rank's blocks, and leaves the other entries zero.
 template <class T>
-Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples,
-                                            std::span<double> correct_by_class) {
+auto Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples) -> BlockScores {
   const auto& communicator = ctx_.exchange().communicator();
   const int64_t length = ctx_.task().evaluations_add_up() ? kBlock : samples.count;
   const int64_t blocks = (samples.count + length - 1) / length;
-  std::vector<Evaluation> parts(static_cast<std::size_t>(blocks));
+  BlockScores scores;
+  scores.blocks.resize(static_cast<std::size_t>(blocks));
+  scores.hits.resize(static_cast<std::size_t>(std::min<int64_t>(blocks, communicator.size()) * classes()));
   for (int64_t block = communicator.rank(); block < blocks; block += communicator.size()) {
     const int64_t first = block * length, count = std::min(length, samples.count - first);
     Batch part{count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first};
-    part.correct_by_class = correct_by_class;
-    parts[static_cast<std::size_t>(block)] = ctx_.task().evaluate(parameters, part);
+    part.correct_by_class = std::span(scores.hits).subspan(communicator.rank() * classes(), classes());
+    scores.blocks[static_cast<std::size_t>(block)] = ctx_.task().evaluate(parameters, part);
   }
-  join_ranks(communicator, parts);
-  if (!correct_by_class.empty())  // whole numbers, so the order of the sum does not matter
-    MPI_CALL(
-        MPI_Allreduce(MPI_IN_PLACE, correct_by_class.data(), classes(), MPI_DOUBLE, MPI_SUM, communicator.handle()));
-  Evaluation sum = parts.front();
-  for (std::size_t block = 1; block < parts.size(); ++block) sum.add(parts[block]);
-  return sum;
+  return scores;
 }
 
 template class Evaluator<float>;

@@ -74,12 +74,18 @@ class Evaluator {
   }
 
  private:
+  /// The scores of one model, on blocks of samples that the ranks share.
+  struct BlockScores {
+    std::vector<Evaluation> blocks;
+    std::vector<double> hits;  // [rank that has a block][class]
+  };
+
   void record_metrics();
   EvaluationNumbers evaluate_models(const Vectors<T>& x, bool full, bool at_start);
   const T* mean_of(const Vectors<T>& x);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
   std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
-  Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples, std::span<double> correct_by_class);
+  BlockScores evaluate_in_blocks(const T* parameters, const Batch& samples);
 
   Context<T>& ctx_;
   const partitions::Dataset& dataset_;

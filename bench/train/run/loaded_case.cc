@@ -2,12 +2,16 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
+
 #include "bench/train/results/build_hash.h"
+#include "bench/train/results/checkpoint.h"
 #include "bench/train/results/topology_facts.h"
 #include "bench/train/results/user_sources.h"
 #include "bench/train/run/host_images.h"
 #include "bench/train/tasks/python_task.h"
 #include "kernels/device/device.h"
+#include "kernels/products/dnnl_version.h"
 #include "partitions/data_warnings.h"
 
 namespace skewbench::train {
@@ -31,41 +35,46 @@ std::shared_ptr<Task<T>> task_of(const CaseData& data) {
     return nullptr;
 }
 
-/// Collective. Each rank calls the user's task() by itself, so their results may differ.
-void require_same_task(const Settings& settings, const exchange::Communicator& communicator, uint64_t checksum,
-                       const char* what) {
-  REQUIRE(exchange::is_same_on_all_ranks(communicator, checksum),
+/// Each rank calls the user's task() by itself, so their results may differ.
+void require_same_task(const Settings& settings, const std::vector<std::string>& checksums, const char* what) {
+  REQUIRE(std::ranges::count(checksums, checksums.front()) == std::ssize(checksums),
           "{} gives the ranks different {}; derive all randomness from data.seed", settings.task->file, what);
 }
 
 /// Collective.
 CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
                            const exchange::Communicator& communicator) {
-  exchange::agree(communicator, [&] {
-    exchange::Placement(settings.workers, communicator.size(), communicator.rank());
-    if (communicator.rank() != 0) return;
-    wait_for_lock_of_job(ResultPaths(out));
-    require_startable(ResultPaths(out));
-  });
-  const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
+  const exchange::Communicator& host = communicator.host();
   CaseData data;
-  exchange::agree(communicator, [&] { data = load_case(settings, host.rank(), images_of_host(settings, host)); });
-  if (data.python)
-    require_same_task(settings, communicator, std::hash<std::string>()(data_digits(data)), "modules or data");
+  const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
+    exchange::agree(host, [&] {  // the ranks of a host load together
+      exchange::Placement(settings.workers, communicator.size(), communicator.rank());
+      if (communicator.rank() != 0) return;
+      wait_for_lock_of_job(ResultPaths(out));
+      require_startable(ResultPaths(out));
+    });
+    data = load_case(settings, host.rank(), images_of_host(settings, host));
+    return exchange::Properties{{"task", data.python ? data_digits(data) : ""}};
+  });
+  if (data.python) require_same_task(settings, all.at("task"), "modules or data");
   return data;
 }
 
-/// Collective.
+/// Returns this rank's values of Platform::facts.
 template <class T>
-Platform find_platform(const LoadedCase<T>& run) {
+TextPairs own_platform(const LoadedCase<T>& run) {
   const std::string device = run.trainer.queue() ? device::properties().name : "host";
-  TextPairs own = {{"device", device}, {"build", run.build}};
+  TextPairs own = {{"compiler", harness::compiler()},
+                   {"onednn", dnnl_support::onednn_version()},
+                   {"instruction_set", dnnl_support::instruction_set()},
+                   {"device", device},
+                   {"build", run.build}};
   const PythonProcess* python = run.data.python ? &run.data.python->process() : run.trainer.algorithm().python();
   if (python) {
     own.emplace_back("python", python->python_version);
     own.emplace_back("pytorch", python->pytorch_version);
   }
-  return compare_platforms(run.communicator, own);
+  return own;
 }
 
 /// Throws if one step draws more samples than the data or the whole run has. The default batch cannot give way to a
@@ -96,20 +105,29 @@ std::string data_digits(const CaseData& data) {
 template <class T>
 LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_path, const exchange::Communicator& ranks)
     : settings(checked), communicator(ranks), out(result_path), data(load_on_all_ranks(settings, out, communicator)),
-      cores(harness::count_cores(communicator.handle(), settings.threads)),
       build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
       trainer(settings, data.dataset, data.partition, communicator, task_of<T>(data)) {
-  platform = find_platform(*this);
+  const TextPairs own = own_platform(*this);
+  const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
+    exchange::Properties properties = harness::core_properties(communicator.host(), settings.threads);
+    properties.insert(own.begin(), own.end());
+    if (data.python) properties["initial"] = std::to_string(data.python->initial_checksum());
+    note = check_size_of_step(*this);
+    if (communicator.rank() == 0) {
+      topology_texts = describe_topology(settings.topology);
+      if (!checkpoint_files(out).empty()) properties["checkpoints"] = "yes";
+    }
+    return properties;
+  });
+  cores = harness::cores_from(all);
+  platform = compare_platforms(own, all);
+  has_checkpoints = all.contains("checkpoints");
   warning = joined_warnings(settings, data, platform);
-  if (data.python) require_same_task(settings, communicator, data.python->initial_checksum(), "initial parameters");
+  if (data.python) require_same_task(settings, all.at("initial"), "initial parameters");
   if (settings.preflight) {
     const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));
     preflight_report = preflight(settings, data.dataset, platform, out, ctx.exchange(), message_bytes);
   }
-  exchange::agree(communicator, [&] {
-    note = check_size_of_step(*this);
-    if (communicator.rank() == 0) topology_texts = describe_topology(settings.topology);
-  });
   exchange::activity.can_checkpoint = !settings.trajectory;  // up to here, SIGTERM has no work to save
 }
 

@@ -23,13 +23,14 @@ struct LoadedCase {
   const exchange::Communicator& communicator;
   const std::string out;  ///< NAME.h5
   const CaseData data;
-  const harness::Cores cores;
   const std::string build;  ///< the hash of the program's sources
   Trainer<T> trainer;
   Context<T>& ctx = trainer.context();
+  harness::Cores cores;
   Platform platform;
-  std::string warning;  ///< about the data, the options and the platform, in one line
-  std::string note;     ///< about a batch that is large for the data; usually empty
+  bool has_checkpoints = false;  ///< rank 0 has found checkpoint_files()
+  std::string warning;           ///< about the data, the options and the platform, in one line
+  std::string note;              ///< about a batch that is large for the data; usually empty
   std::string preflight_report;
   TextPairs topology_texts;  ///< on rank 0
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <numeric>
 
 namespace skewbench::train {
 namespace {
@@ -17,17 +18,18 @@ int64_t check_after(int64_t last_check) { return last_check + std::clamp<int64_t
 template <class T>
 Measurements<T>::Measurements(const LoadedCase<T>& run, const Timers& timers)
     : settings_(run.settings), communicator_(run.communicator), ctx_(run.ctx), timers_(timers),
-      divergence_(communicator_) {
-  exchange::agree(communicator_, [&] {
-    evaluator_ = std::make_unique<Evaluator<T>>(ctx_, run.data.dataset, settings_.eval_samples, settings_.eval_workers,
-                                                settings_.evaluated);
-    evaluator_->check_sample_counts(/*full=*/false);
-    if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
-    if (settings_.eval_own) own_scores_.emplace(settings_, run.data, ctx_);
-    if (settings_.eval_gossip > 0) add_gossip_column();
-    REQUIRE(!settings_.stop_at_accuracy || ctx_.task().has_classes(), "--stop-at {} is an accuracy, but {} has none",
-            settings_.options.text("stop-at"), settings_.options.text("model"));
-  });
+      training_columns_(ctx_.recorded().size()), divergence_(communicator_) {}
+
+template <class T>
+void Measurements<T>::prepare(const CaseData& data) {
+  evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data.dataset, settings_.eval_samples, settings_.eval_workers,
+                                              settings_.evaluated);
+  evaluator_->check_sample_counts(/*full=*/false);
+  if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
+  if (settings_.eval_own) own_scores_.emplace(settings_, data, ctx_);
+  if (settings_.eval_gossip > 0) add_gossip_column();
+  REQUIRE(!settings_.stop_at_accuracy || ctx_.task().has_classes(), "--stop-at {} is an accuracy, but {} has none",
+          settings_.options.text("stop-at"), settings_.options.text("model"));
 }
 
 template <class T>
@@ -45,21 +47,18 @@ EvaluationRow Measurements<T>::take_row(int64_t step, bool full, bool is_last) {
   row.step = step;
   row.epoch = ctx_.samples().epoch_after(step);
   row.full = full;
-  row.train_loss = mean_training_loss();
-  row.samples = ctx_.feed().samples_drawn();
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.samples, 1, MPI_INT64_T, MPI_SUM, communicator_.handle()));
   score_models(row);
   if (is_last && settings_.eval_gossip > 0)
     after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
-  count_costs(row);
-  for (const auto& recorded : ctx_.recorded()) row.recorded.push_back(ctx_.collect(recorded.of));
+  gather_counters(row);
+  add_score_columns(row);
   return row;
 }
 
 template <class T>
 void Measurements<T>::skip_row(bool full, bool is_last) {
-  mean_training_loss();                     // starts the next row's sums
-  if (is_last) evaluator_->evaluate(full);  // a row does not say who is at chance level
+  ctx_.for_each_worker([&](int i) { ctx_.take_loss(i); });  // starts the next row's sums
+  if (is_last) evaluator_->evaluate(full);                  // a row does not say who is at chance level
 }
 
 template <class T>
@@ -80,19 +79,37 @@ void Measurements<T>::score_models(EvaluationRow& row) {
   further_scores_ += own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models());
 }
 
+/// One collective. Fills in what the ranks have counted during training: losses, samples, bytes, seconds and columns.
 template <class T>
-void Measurements<T>::count_costs(EvaluationRow& row) {
-  row.payload_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
-  row.wire_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
-  timers_.gather_into(row);
+void Measurements<T>::gather_counters(EvaluationRow& row) {
+  using exchange::writable_bytes;
+  auto losses = ctx_.local_entries([&](int i) { return ctx_.take_loss(i); });
+  std::vector<int64_t> samples = ctx_.local_entries([&](int i) { return ctx_.feed().samples_drawn(i); });
+  row.payload_bytes = ctx_.local_entries([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
+  row.wire_bytes = ctx_.local_entries([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
+  for (std::size_t k = 0; k < training_columns_; ++k) row.recorded.push_back(ctx_.local_entries(ctx_.recorded()[k].of));
+
+  std::vector arrays = {writable_bytes(losses), writable_bytes(samples), writable_bytes(row.payload_bytes),
+                        writable_bytes(row.wire_bytes)};
+  for (std::vector<double>& column : row.recorded) arrays.push_back(writable_bytes(column));
+  timers_.gather_into(row, arrays);
+
+  row.samples = std::accumulate(samples.begin(), samples.end(), int64_t{0});
+  double sum = 0, count = 0;
+  for (const auto& [loss, batches] : losses) {
+    sum += loss;
+    count += batches;
+  }
+  row.train_loss = count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
 }
 
+/// The columns of prepare() hold scores, which every rank already has for all workers.
 template <class T>
-double Measurements<T>::mean_training_loss() {
-  double sum = 0, count = 0;
-  for (const double loss : ctx_.take_losses()) sum += loss;
-  for (const double batches : ctx_.take_counted_batches()) count += batches;
-  return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
+void Measurements<T>::add_score_columns(EvaluationRow& row) const {
+  for (std::size_t k = training_columns_; k < ctx_.recorded().size(); ++k) {
+    std::vector<double>& column = row.recorded.emplace_back();
+    for (int i = 0; i < ctx_.workers(); ++i) column.push_back(ctx_.recorded()[k].of(i));
+  }
 }
 
 /// Returns a code for the step and the worker of this rank's first non-finite loss. Earlier ones have higher codes.

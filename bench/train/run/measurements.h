@@ -16,9 +16,12 @@ namespace skewbench::train {
 template <class T>
 class Measurements {
  public:
-  /// Collective. If the case cannot be evaluated, all ranks throw. The references must outlive this object.
+  /// The references must outlive this object.
   Measurements(const LoadedCase<T>& run, const Timers& timers);
   Measurements(const Measurements&) = delete;  // a recorded column refers to it
+
+  /// Call it first, with the run's data. Throws on this rank alone if the case cannot be evaluated.
+  void prepare(const CaseData& data);
 
   /// Collective. Evaluates the models after `step`, on the whole test set if `full`.
   EvaluationRow take_row(int64_t step, bool full, bool is_last);
@@ -43,8 +46,8 @@ class Measurements {
  private:
   void add_gossip_column();
   void score_models(EvaluationRow& row);
-  void count_costs(EvaluationRow& row);
-  double mean_training_loss();
+  void gather_counters(EvaluationRow& row);
+  void add_score_columns(EvaluationRow& row) const;
   int64_t own_divergence() const;
   std::string describe_divergence(int64_t code) const;
 
@@ -52,6 +55,7 @@ class Measurements {
   const exchange::Communicator& communicator_;
   Context<T>& ctx_;
   const Timers& timers_;
+  const std::size_t training_columns_;  // the recorded columns that precede those of prepare()
   std::unique_ptr<Evaluator<T>> evaluator_;
   std::optional<OwnScores<T>> own_scores_;
   std::vector<double> after_gossip_;  // [worker]; empty before the last step

@@ -9,15 +9,15 @@
 #include <cstring>
 #include <filesystem>
 #include <numeric>
+#include <set>
 #include <span>
 
 #include "bench/harness/environment.h"
 #include "bench/train/results/build_hash.h"
-#include "bench/train/results/result_lock.h"
+#include "bench/train/results/checkpoint.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
-#include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {
 namespace {
@@ -71,13 +71,10 @@ int64_t bytes_in_checkpoint(const StateTable& state) {
 }
 
 /// Returns the bytes of the checkpoints that earlier attempts of this run have left, finished or not.
-int64_t bytes_of_own_checkpoints(const ResultPaths& paths) {
+int64_t bytes_of_own_checkpoints(const std::string& out) {
   int64_t bytes = 0;
-  for (const auto& entry : std::filesystem::directory_iterator(paths.folder)) {
-    const std::string name = entry.path().filename();
-    if (name.starts_with(paths.name + ".step-") || name == paths.name + ".checkpoint.partial")
-      bytes += entry.is_regular_file() ? static_cast<int64_t>(entry.file_size()) : 0;
-  }
+  for (const auto& entry : checkpoint_files(out))
+    if (entry.is_regular_file()) bytes += static_cast<int64_t>(entry.file_size());
   return bytes;
 }
 
@@ -91,7 +88,7 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
     if (communicator.rank() != 0) return;
     const std::filesystem::path folder = std::filesystem::absolute(out).parent_path();
     free = static_cast<int64_t>(std::filesystem::space(folder).available);
-    const int64_t own = bytes_of_own_checkpoints(ResultPaths(out));
+    const int64_t own = bytes_of_own_checkpoints(out);
     const int64_t needed = kResult + (own > 0 ? 2 : 3) * all - own;
     REQUIRE(free >= needed, "{} has {} free; the result and {} take {}", folder.string(),
             quantity_text(static_cast<double>(free), kSizes), own > 0 ? "further checkpoints" : "three checkpoints",
@@ -148,15 +145,13 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
 
 }  // namespace
 
-Platform compare_platforms(const Communicator& communicator, std::vector<std::pair<std::string, std::string>> more) {
+Platform compare_platforms(std::vector<std::pair<std::string, std::string>> own,
+                           const exchange::PropertiesByRank& all) {
   Platform platform;
-  platform.facts = {{"compiler", harness::compiler()},
-                    {"onednn", dnnl_support::onednn_version()},
-                    {"instruction_set", dnnl_support::instruction_set()}};
-  platform.facts.insert(platform.facts.end(), more.begin(), more.end());
+  platform.facts = std::move(own);
   std::vector<std::string> differences;
   for (auto& [name, value] : platform.facts) {
-    const std::string of_all = harness::text_of_ranks(communicator.handle(), value);
+    const std::string of_all = harness::text_of_ranks(all.at(name));
     if (of_all != value) differences.push_back(fmt::format("{} ({})", name, of_all));
     value = of_all;
   }
@@ -169,8 +164,7 @@ Platform compare_platforms(const Communicator& communicator, std::vector<std::pa
 std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform,
                       const std::string& out, exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
-  int hosts = Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() == 0;
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &hosts, 1, MPI_INT, MPI_SUM, communicator.handle()));
+  const std::size_t hosts = std::set(communicator.hosts().begin(), communicator.hosts().end()).size();
   require_same_origin(settings, dataset, communicator);
   REQUIRE(platform.warning.empty(),
           "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);

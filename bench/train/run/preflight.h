@@ -19,10 +19,8 @@ struct Platform {
   std::string warning;  ///< a sentence that names the differences, or empty
 };
 
-/// Collective. Compares the compiler, oneDNN, its instruction set, and the (name, value) pairs of `more`,
-/// which have the same names on all ranks.
-Platform compare_platforms(const exchange::Communicator& communicator,
-                           std::vector<std::pair<std::string, std::string>> more);
+/// Compares the gathered properties that are named in `own`, which has the same names on all ranks.
+Platform compare_platforms(std::vector<std::pair<std::string, std::string>> own, const exchange::PropertiesByRank& all);
 
 /// Collective; takes one to two seconds. Throws on every rank if a rank's program,
 /// data or platform differs from rank 0's, if ranks share a GPU under NCCL,

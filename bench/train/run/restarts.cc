@@ -14,10 +14,10 @@ constexpr std::string_view kToStep = " to step ";
 
 }  // namespace
 
-Restarts::Restarts(const std::string& out, Checkpoints::Identity identity, const CheckpointRules& rules,
-                   const StateTable& state, const exchange::Communicator& communicator)
+Restarts::Restarts(const std::string& out, bool has_checkpoints, Checkpoints::Identity identity,
+                   const CheckpointRules& rules, const StateTable& state, const exchange::Communicator& communicator)
     : state_(state), communicator_(communicator), checkpoints_(out, std::move(identity), rules, communicator),
-      past_(checkpoints_.read(state)), poll_(rules.seconds, communicator) {}
+      past_(has_checkpoints ? checkpoints_.read(state) : Past()), poll_(rules.seconds, communicator) {}
 
 const EvaluationRow* Restarts::row_of(int64_t step) const {
   const auto row = std::ranges::find(past_.rows, step, &EvaluationRow::step);

@@ -10,9 +10,9 @@ namespace skewbench::train {
 
 class Restarts {
  public:
-  /// Collective. Loads the latest checkpoint of `out` into `state`, if there is one. All of the state must be declared
-  /// by now. The state and the communicator must outlive this object.
-  Restarts(const std::string& out, Checkpoints::Identity identity, const CheckpointRules& rules,
+  /// Collective. Loads the latest checkpoint of `out` into `state`, if `has_checkpoints`. All of the state must be
+  /// declared by now. The state and the communicator must outlive this object.
+  Restarts(const std::string& out, bool has_checkpoints, Checkpoints::Identity identity, const CheckpointRules& rules,
            const StateTable& state, const exchange::Communicator& communicator);
 
   /// Returns where this attempt began, and the rows of all attempts up to now.

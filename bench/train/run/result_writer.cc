@@ -88,22 +88,21 @@ std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::
 }  // namespace
 
 template <class T>
-ResultWriter<T>::ResultWriter(const LoadedCase<T>& run, const Evaluator<T>& evaluator, const std::string& command_line,
-                              const Past& past)
-    : run_(run) {
-  const std::string sources = run.user_sources();
-  exchange::agree(run.communicator, [&] {
-    if (run.communicator.rank() != 0) return;
-    require_same_sources(sources);
-    RunDescription description = description_of(run, evaluator);
-    description.environment = environment_of(run, command_line, past.history, sources);
-    file_ = std::make_unique<ResultFile>(run.out, description, past.rows);
-  });
+void ResultWriter<T>::create(const Evaluator<T>& evaluator, const std::string& command_line, const Past& past,
+                             const std::string& sources) {
+  require_same_sources(sources);
+  RunDescription description = description_of(run_, evaluator);
+  description.environment = environment_of(run_, command_line, past.history, sources);
+  file_ = std::make_unique<ResultFile>(run_.out, description, past.rows);
 }
 
 template <class T>
 void ResultWriter<T>::append(const EvaluationRow& row) {
-  write([&](ResultFile& file) { file.append(row); });
+  const bool is_single_host = run_.communicator.host().size() == run_.communicator.size();
+  if (is_single_host)
+    write([&](ResultFile& file) { file.append(row); });
+  else if (file_)
+    file_->append(row);
 }
 
 template <class T>

@@ -11,18 +11,22 @@
 
 namespace skewbench::train {
 
-/// All functions but file() are collective. A full disk or a deleted file makes every rank throw the same error.
 template <class T>
 class ResultWriter {
  public:
-  /// Creates the file, with the rows of earlier attempts. `run` must outlive this object.
-  ResultWriter(const LoadedCase<T>& run, const Evaluator<T>& evaluator, const std::string& command_line,
-               const Past& past);
+  /// `run` must outlive this object.
+  explicit ResultWriter(const LoadedCase<T>& run) : run_(run) {}
 
+  /// Call on rank 0. Creates the file, with the rows of earlier attempts. `sources` are the run's user_sources().
+  void create(const Evaluator<T>& evaluator, const std::string& command_line, const Past& past,
+              const std::string& sources);
+
+  /// Collective. On a single host, a full disk or a deleted file makes every rank throw. Between hosts that would cost
+  /// a slow collective, so only rank 0 throws, and its error aborts the others.
   void append(const EvaluationRow& row);
-  /// Appends the trainable parameters of all workers as float64, without the gaps of the flat vector.
+  /// Collective. Appends the trainable parameters of all workers as float64, without the gaps of the flat vector.
   void append_trajectory();
-  /// Completes the file. See ResultFile::finish().
+  /// Collective. Completes the file, or throws on all ranks. See ResultFile::finish().
   void finish(const std::string& verdict, const std::string& reason, const std::string& warning);
 
   ResultFile* file() const { return file_.get(); }  ///< null except on rank 0

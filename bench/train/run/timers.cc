@@ -13,12 +13,13 @@ constexpr std::pair<double exchange::PhaseSeconds::*, std::vector<double> Evalua
 
 }  // namespace
 
-void Timers::gather_into(EvaluationRow& row) const {
+void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays) const {
   for (const auto& [phase, column] : kPhases) {
-    (row.*column).resize(static_cast<std::size_t>(communicator_.size()));
-    MPI_CALL(
-        MPI_Allgather(&(seconds_.*phase), 1, MPI_DOUBLE, (row.*column).data(), 1, MPI_DOUBLE, communicator_.handle()));
+    (row.*column).assign(static_cast<std::size_t>(communicator_.size()), 0);
+    (row.*column)[static_cast<std::size_t>(communicator_.rank())] = seconds_.*phase;
+    arrays.push_back(exchange::writable_bytes(row.*column));
   }
+  exchange::merge_ranks(communicator_, arrays);
   row.seconds_total = MPI_Wtime() - start_;
 }
 

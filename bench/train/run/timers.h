@@ -13,8 +13,9 @@ class Timers {
       : seconds_(seconds), communicator_(communicator) {}
 
   void start() { start_ = MPI_Wtime(); }
-  void gather_into(EvaluationRow& row) const;  ///< Collective. Fills in the row's seconds.
-  void restore(const EvaluationRow& row);      ///< Goes on from the row's seconds.
+  /// Collective. Fills in the row's seconds. The same call of exchange::merge_ranks() also merges `arrays`.
+  void gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays = {}) const;
+  void restore(const EvaluationRow& row);  ///< Goes on from the row's seconds.
 
  private:
   exchange::PhaseSeconds& seconds_;

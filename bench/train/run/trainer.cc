@@ -22,7 +22,7 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
   if (!settings.on_device) return nullptr;
   error_context() =
       fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
-  const int local = exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank();
+  const int local = communicator.host().rank();
   std::unique_ptr<device::Queue> queue;
   exchange::agree(communicator, [&] {
     const std::string reason = device::why_unusable();
@@ -75,8 +75,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   declare_timetable();
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
-  const int ranks_on_host =
-      queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
+  const int ranks_on_host = queue_ ? communicator.host().size() : 0;
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());

@@ -203,6 +203,7 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
       steps.push_back(1e3 * measured.step);
       own.push_back(1e3 * (measured.phases[kUpdate] + measured.phases[kMix] + measured.phases[kRest]));
     }
+    workers.context().complete_models();
     const bool is_right = on_all_ranks(communicator, is_finite(workers.context()));
     all_right &= is_right;
     if (communicator.rank() != 0) continue;

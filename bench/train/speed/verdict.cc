@@ -52,7 +52,6 @@ Verdict check_gradient(Context<float>& ctx, Settings settings) {
 }
 
 bool is_finite(Context<float>& ctx) {
-  ctx.complete_models();
   bool finite = !ctx.diverged();
   ctx.for_each_worker([&](int i) {
     finite &= std::all_of(ctx.x(i), ctx.x(i) + ctx.layout().size(), [](float value) { return std::isfinite(value); });

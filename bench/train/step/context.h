@@ -377,6 +377,13 @@ class Context {
     exchange::Meter uncounted;
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
   }
+  /// Returns of(i) at each local worker and zero at the others, for exchange::merge_ranks().
+  template <class Function>
+  auto local_entries(Function of) {
+    std::vector<decltype(of(0))> entries(static_cast<std::size_t>(workers()));
+    for_each_worker([&](int i) { entries[static_cast<std::size_t>(i)] = of(i); });
+    return entries;
+  }
   const std::vector<Recorded>& recorded() const { return recorded_; }
   void set_step(int64_t step, double epoch, double lr) {
     step_ = step;
@@ -393,13 +400,14 @@ class Context {
     settle();
     return diverged_;
   }
-  std::vector<double> take_losses() {  ///< Collective. Returns every worker's sum of losses since the last call.
-    settle();
-    return collect([&](int i) { return std::exchange(state_.worker<double>(loss_sum_, i)[0], 0.0); });
-  }
-  std::vector<double> take_counted_batches() {  ///< The same for the number of full batches behind those sums.
-    settle();
-    return collect([&](int i) { return std::exchange(counted_batches(i), 0.0); });
+  struct LossSum {
+    double loss, batches;  ///< a sum of training losses, and the number of full batches behind it
+  };
+  /// Returns a local worker's sum since the last call.
+  LossSum take_loss(int worker) {
+    if (!pending_losses_.empty()) settle();
+    return {std::exchange(state_.worker<double>(loss_sum_, worker)[0], 0.0),
+            std::exchange(counted_batches(worker), 0.0)};
   }
 
  private:

@@ -37,6 +37,11 @@ struct Length {
   bool evaluate = true;
 };
 
+/// Collective. Returns every worker's sum of training losses since the last call.
+inline std::vector<double> take_losses(Context<float>& ctx) {
+  return ctx.collect([&](int i) { return ctx.take_loss(i).loss; });
+}
+
 /// Collective. Trains like the driver.
 inline Outcome train(const Settings& settings, const CaseData& data, const exchange::Communicator& communicator,
                      Length length = {}) {
@@ -60,7 +65,7 @@ inline Outcome train(const Settings& settings, const CaseData& data, const excha
   for (int step = 0; step < length.steps; ++step) trainer.step(static_cast<double>(step) / length.steps_per_epoch);
   ctx.complete_models();
   outcome.x = vectors();
-  outcome.train_loss = ctx.take_losses();
+  outcome.train_loss = take_losses(ctx);
   for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.of);
   if (length.evaluate) {
     outcome.subset = evaluator.evaluate(false);
