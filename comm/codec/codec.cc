@@ -5,6 +5,7 @@
 #include <type_traits>
 
 #include "kernels/base/error.h"
+#include "kernels/device/queue.h"
 
 namespace skewbench::codec {
 namespace {
@@ -19,23 +20,39 @@ uint32_t hash(std::string_view text) {
   return value;
 }
 
+void require_header(const Header& found, const Header& expected) {
+  REQUIRE(found.codec == expected.codec, "a message of another codec: it begins with {:08x}, not {:08x}", found.codec, expected.codec);
+  REQUIRE(found.layout == expected.layout, "a message for another layout: {:08x}, not {:08x}", found.layout, expected.layout);
+  REQUIRE(found.words == expected.words, "a damaged message: it has {} words but its header says {}", expected.words, found.words);
+  REQUIRE(found.round == expected.round, "a message of round {} in round {}", found.round, expected.round);
+}
+
 }  // namespace
 
 template <class T>
 Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed)
     : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory),
       rounded_(memory), scales_(memory) {
+  REQUIRE(sizeof(T) == 4 || !memory.on_device(), "codec {} supports double precision only on the host", choice.spelling());
+  std::vector<quantize::Segment> coded, raw;
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
   for (const skewbench::Tensor& tensor : layout.tensors()) {
     if (tensor.offset >= exchanged) break;
     const bool is_raw = !tensor_codec_ || tensor.kind == TensorKind::running_statistic;
-    parts_.push_back({tensor.offset, tensor.length, words_, is_raw});
+    (is_raw ? raw : coded).push_back({tensor.offset, tensor.length, words_});
     if (!is_raw) ++coded_;
     words_ += is_raw ? tensor.length * static_cast<int64_t>(sizeof(T)) / 4 : tensor_codec_->words(tensor.length);
     sent += fmt::format(", {} {} {}", tensor.name, tensor.offset, tensor.length);
   }
   REQUIRE(words_ <= UINT32_MAX, "a message of {} words exceeds the limit of {}", words_, UINT32_MAX);
   header_ = {hash(choice.spelling()), hash(sent), static_cast<uint32_t>(words_), 0};
+  if (memory.on_device()) mismatch_ = std::make_shared<Buffer<quantize::HeaderMismatch>>(memory, 1);
+
+  if (tensor_codec_) tensor_codec_->plan_selection(coded);
+  coded_table_.assign(std::move(coded));
+  raw_table_.assign(std::move(raw));
+  for (const quantize::Segment& segment : coded_table_.calls()) parts_.push_back({segment, false});
+  for (const quantize::Segment& segment : raw_table_.calls()) parts_.push_back({segment, true});
   cut_into_blocks(exchanged);
 }
 
@@ -58,7 +75,14 @@ void Codec<T>::cut_into_blocks(int64_t exchanged) {
 template <class T>
 Tensor Codec<T>::tensor(const Part& part, int64_t round, int worker) const {
   const Draws draws(seed_, static_cast<uint32_t>(worker), static_cast<uint32_t>(round), Purpose::codec, part.offset);
-  return {memory_, part.count, draws};
+  return {.memory = memory_, .count = part.count, .draws = draws, .segment = part, .segments = coded_table_.view()};
+}
+
+template <class T>
+Header Codec<T>::header_of(int64_t round) const {
+  Header header = header_;
+  header.round = static_cast<uint32_t>(round);
+  return header;
 }
 
 template <class T>
@@ -73,26 +97,30 @@ const float* Codec<T>::rounded(const Part& part, const T* x) {
   }
 }
 
+/// Copies `count` elements of a raw part. They move as words, because doubles in a message may be unaligned.
+template <class T>
+void Codec<T>::copy_raw(quantize::TransferKind kind, const void* from, void* to, int64_t count) {
+  const int64_t words = count * int64_t{sizeof(T)} / 4;
+  device::run(memory_, quantize::Transfer<float>{{words}, kind, static_cast<const float*>(from), static_cast<float*>(to), raw_table_.view()});
+}
+
 template <class T>
 void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) {
   REQUIRE(scales() == 0 || agreed_ == round, "worker {} encodes round {} before the workers agreed on its scales",
           worker, round);
   REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales",
           worker, round);
-  Header header = header_;
-  header.round = static_cast<uint32_t>(round);
-  memory_.upload(message, &header, sizeof header);
+  device::run(memory_, quantize::WriteHeader{header_of(round), message});
   for (const Part& part : parts_) {
-    uint32_t* const to = message + part.words_before;
+    uint32_t* const to = message + part.at;
     if (part.is_raw) {
-      memory_.copy(to, x + part.offset, part.count * static_cast<int64_t>(sizeof(T)));
+      copy_raw(quantize::TransferKind::pack, x + part.offset, to, part.count);
       continue;
     }
     Tensor coded = tensor(part, round, worker);
     if (scales() > 0) {
-      const std::ptrdiff_t index = &part - parts_.data();
-      coded.scale = scales_.data() + index;
-      coded.proposed = proposed_.at(worker).data() + index;
+      coded.scale = scales_.data() + part.index;
+      coded.proposed = proposed_.at(worker).data() + part.index;
     }
     tensor_codec_->encode(coded, rounded(part, x), to);
   }
@@ -102,24 +130,25 @@ template <class T>
 void Codec<T>::check_header(int64_t round, std::span<const uint32_t> message) const {
   REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(),
           words_);
-  Header header;
-  memory_.download(&header, message.data(), sizeof header);
-  REQUIRE(header.codec == header_.codec, "a message of another codec: it begins with {:08x}, not {:08x}", header.codec,
-          header_.codec);
-  REQUIRE(header.layout == header_.layout, "a message for another layout: {:08x}, not {:08x}", header.layout,
-          header_.layout);
-  REQUIRE(header.words == header_.words, "a damaged message: it has {} words but its header says {}", words_,
-          header.words);
-  REQUIRE(header.round == static_cast<uint32_t>(round), "a message of round {} in round {}", header.round, round);
+  if (!memory_.on_device()) return require_header({message[0], message[1], message[2], message[3]}, header_of(round));
+  const quantize::CheckHeader check{header_of(round), message.data(), mismatch_->data()};
+  memory_.queue().launch(versions_of(check), check);
+  memory_.queue().defer_check(mismatch_.get(), [memory = memory_, recorded = mismatch_] {
+    quantize::HeaderMismatch mismatch;
+    memory.download(&mismatch, recorded->data(), sizeof mismatch);
+    if (mismatch.found == mismatch.expected) return;
+    memory.zero(recorded->data(), sizeof mismatch);
+    require_header(mismatch.found, mismatch.expected);
+  });
 }
 
 /// Decodes a range of a tensor's coordinates into out [range.size()].
 template <class T>
 void Codec<T>::decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out) {
-  const uint32_t* const from = message + part.words_before;
+  const uint32_t* const from = message + part.at;
   if (part.is_raw) {
     constexpr int64_t kBytes = sizeof(T);
-    memory_.copy(out, from + range.begin * kBytes / 4, range.size() * kBytes);
+    copy_raw(quantize::TransferKind::unpack, from + range.begin * kBytes / 4, out, range.size());
   } else if constexpr (std::is_same_v<T, float>) {
     tensor_codec_->decode(tensor(part, round, 0), from, range, out);
   } else {
@@ -136,14 +165,17 @@ void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) 
 
 template <class T>
 const T* Codec<T>::decode_block(int64_t round, std::span<const uint32_t> message, Range block) {
-  check_header(round, message);
   T* const out = decoded_.at_least(block.size());
+  if (blocks_.size() == 1) {  // nothing ever writes to its gaps
+    decode(round, message, out);
+    return out;
+  }
+  check_header(round, message);
   const auto ends_before = [&](const Part& part) { return part.offset + part.count <= block.begin; };
   for (auto part = std::ranges::partition_point(parts_, ends_before); part != parts_.end() && part->offset < block.end;
        ++part) {
     const int64_t begin = std::max(block.begin, part->offset), end = std::min(block.end, part->offset + part->count);
     decode_part(round, message.data(), *part, {begin - part->offset, end - part->offset}, out + (begin - block.begin));
-    if (blocks_.size() == 1) continue;  // nothing else ever writes to its gaps
     const int64_t gap_end = std::min(block.end, round_up(end, Layout::kTensorAlignment));
     std::fill(out + (end - block.begin), out + (gap_end - block.begin), T(0));
   }
@@ -156,7 +188,7 @@ int64_t Codec<T>::subtract_sparse(int64_t round, const uint32_t* message, T* x) 
   int64_t done = 0;
   for (const Part& part : parts_) {
     if (part.is_raw || memory_.on_device()) break;
-    const std::optional<Entries> entries = tensor_codec_->entries(tensor(part, round, 0), message + part.words_before);
+    const std::optional<Entries> entries = tensor_codec_->entries(tensor(part, round, 0), message + part.at);
     if (!entries) break;
     for (int64_t j = 0; j < entries->count; ++j) {
       T& element = x[part.offset + entries->indices[j]];
@@ -172,10 +204,8 @@ void Codec<T>::propose(int64_t round, int worker, const T* x, std::span<float> s
   REQUIRE(std::ssize(scales) == this->scales(), "the buffer holds {} scales instead of {}", scales.size(),
           this->scales());
   float* const own = proposed_.try_emplace(worker, memory_, coded_).first->second.data();
-  for (int64_t p = 0; p < coded_; ++p) {
-    const Part& part = parts_[static_cast<std::size_t>(p)];
-    tensor_codec_->scale(tensor(part, round, worker), rounded(part, x), own + p);
-  }
+  for (const Part& part : parts_)
+    if (!part.is_raw) tensor_codec_->scale(tensor(part, round, worker), rounded(part, x), own + part.index);
   memory_.download(scales.data(), own, 4 * std::ssize(scales));
 }
 

@@ -5,6 +5,7 @@
 // Layout and codec determine the length. The headers in kernels/quantize specify each format.
 //
 // Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes.
+// On a device, each launch covers all tensors, and only propose() synchronises.
 // comm/compressed sends the messages and implements error feedback.
 #pragma once
 
@@ -16,20 +17,17 @@
 
 #include "comm/codec/codecs.h"
 #include "kernels/base/layout.h"
+#include "kernels/quantize/segment_table.h"
 
 namespace skewbench::codec {
 
-/// Identifies a message. The receiver rejects a mismatch in any field.
-struct Header {
-  uint32_t codec, layout;  ///< hashes of the codec's spelling and of the transmitted layout
-  uint32_t words, round;   ///< `words` includes the header
-};
+using quantize::Header;
 
 template <class T>
 class Codec {
  public:
   /// Encodes the first `exchanged` elements of the layout, with or without running statistics.
-  /// Vectors and messages are in `memory`.
+  /// Vectors and messages are in `memory`, which must be the host for doubles.
   Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed);
 
   int64_t words() const { return words_; }  ///< the length of every message, in 32-bit words
@@ -40,7 +38,7 @@ class Codec {
   /// Encodes x into `message`, which has words() elements.
   void encode(int64_t round, int worker, const T* x, uint32_t* message);
   /// Decodes into `out`, leaving gaps and unexchanged elements untouched. Throws if the header does not match.
-  /// On a device, reading the header synchronises with the host.
+  /// A device checks the header itself, and the next Memory::wait() or download() throws.
   void decode(int64_t round, std::span<const uint32_t> message, T* out);
 
   /// Consecutive ranges that cover the exchanged elements. On the host each fits in the first-level cache.
@@ -62,13 +60,14 @@ class Codec {
   void agree(int64_t round, std::span<const float> proposals);
 
  private:
-  struct Part {  // a tensor in the message
-    int64_t offset, count, words_before;
+  struct Part : quantize::Segment {  // a tensor in the message; on a device, all compressed or all raw ones
     bool is_raw;
   };
   Tensor tensor(const Part& part, int64_t round, int worker) const;
   const float* rounded(const Part& part, const T* x);
   void cut_into_blocks(int64_t exchanged);
+  void copy_raw(quantize::TransferKind kind, const void* from, void* to, int64_t count);
+  Header header_of(int64_t round) const;
   void check_header(int64_t round, std::span<const uint32_t> message) const;
   void decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out);
 
@@ -76,9 +75,12 @@ class Codec {
   Memory memory_;
   uint64_t seed_;
   int64_t words_, coded_ = 0;  // coded_: the number of leading tensors that are compressed
+  quantize::SegmentTable coded_table_{memory_}, raw_table_{memory_};
   std::vector<Part> parts_;
   std::vector<Range> blocks_;
   Header header_;
+  std::shared_ptr<Buffer<quantize::HeaderMismatch>> mismatch_;  // on a device; its check may outlive the codec
+
   Buffer<T> decoded_;                      // the result of decode_block()
   Buffer<float> rounded_;                  // a tensor of doubles, rounded to float
   Buffer<float> scales_;                   // the shared scales

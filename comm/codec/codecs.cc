@@ -42,10 +42,10 @@ class QsgdCodec : public TensorCodec {
   }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    device::run(t.memory, QsgdEncode{problem(t.count), t.draws, x, message});
+    device::run(t.memory, QsgdEncode{problem(t.count), t.draws, x, message, t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, QsgdDecode{problem(t.count), message, out, false}, range);
+    run_decoder(t.memory, QsgdDecode{problem(t.count), message, out, false, t.segments}, range);
   }
 
   bool is_contractive() const override { return is_contractive_; }
@@ -71,15 +71,15 @@ class TernaryCodec : public TensorCodec {
   }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, t.proposed, t.scale, message});
+    device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, t.proposed, t.scale, message, t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, QsgdDecode{problem(t.count).message(), message, out, false}, range);
+    run_decoder(t.memory, QsgdDecode{problem(t.count).message(), message, out, false, t.segments}, range);
   }
   bool is_contractive() const override { return false; }
   bool has_shared_scale() const override { return true; }
   void scale(const Tensor& t, const float* x, float* scale) override {
-    device::run(t.memory, TernaryScale{problem(t.count), x, scale});
+    device::run(t.memory, TernaryScale{problem(t.count), x, scale, t.segments});
   }
 
  private:
@@ -92,10 +92,10 @@ class SignCodec : public TensorCodec {
   explicit SignCodec(const Parameters&) {}
   int64_t words(int64_t count) const override { return ScaledSign{count}.message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    device::run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message});
+    device::run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message, t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, ScaledSignDecode{{t.count}, message, out, false}, range);
+    run_decoder(t.memory, ScaledSignDecode{{t.count}, message, out, false, t.segments}, range);
   }
 };
 
@@ -110,17 +110,23 @@ class TopKCodec : public TensorCodec {
  public:
   explicit TopKCodec(const Parameters& p) : share_(p.number("share")) {}
   int64_t words(int64_t count) const override { return 2 * part(share_, count).k; }
+  void plan_selection(std::vector<Segment>& segments) const override {
+    for (Segment& s : segments) {
+      s.k = part(share_, s.count).k;
+      s.indices_at = s.at + s.k;
+    }
+  }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
-    int32_t* const indices = reinterpret_cast<int32_t*>(message + problem.k);
-    device::run(t.memory, TopK{problem, x, indices});
-    device::run(t.memory, Gather{problem, indices, x, 1, values(message)});
+    int32_t* const indices = reinterpret_cast<int32_t*>(message + indices_offset(t));
+    device::run(t.memory, TopK{problem, x, indices, t.segments});
+    device::run(t.memory, Gather{problem, indices, x, 1, values(message), t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
     const Sparse problem = part(share_, t.count);
     run_decoder(
         t.memory,
-        Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false},
+        Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + indices_offset(t)), values(message), out, false, t.segments},
         range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
@@ -129,6 +135,7 @@ class TopKCodec : public TensorCodec {
   }
 
  private:
+  static int64_t indices_offset(const Tensor& t) { return t.segment.indices_at - t.segment.at; }
   double share_;
 };
 
@@ -138,13 +145,21 @@ class RandomKCodec : public TensorCodec {
   explicit RandomKCodec(const Parameters& p)
       : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
   int64_t words(int64_t count) const override { return part(share_, count).k; }
+  void plan_selection(std::vector<Segment>& segments) const override {
+    int64_t selected = 0;
+    for (Segment& s : segments) {
+      s.k = part(share_, s.count).k;
+      s.indices_at = selected;
+      s.factor = is_contractive_ ? 1 : static_cast<float>(double(s.count) / double(s.k));
+      selected += s.k;
+    }
+  }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
-    const double factor = is_contractive_ ? 1 : double(problem.count) / double(problem.k);
-    device::run(t.memory, Gather{problem, indices(t), x, static_cast<float>(factor), values(message)});
+    device::run(t.memory, Gather{problem, indices(t), x, t.segment.factor, values(message), t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false}, range);
+    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false, t.segments}, range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
     return Entries{indices(t), values(message), part(share_, t.count).k};
@@ -160,7 +175,8 @@ class RandomKCodec : public TensorCodec {
     const Sparse problem = part(share_, t.count);
     Draws shared_draws = t.draws;
     shared_draws.worker = 0;
-    device::run(t.memory, RandomK{problem, shared_draws, buffer.at_least(problem.k)});
+    buffer.at_least(t.segments.table ? t.segments.k : problem.k);
+    device::run(t.memory, RandomK{problem, shared_draws, buffer.data(), t.segments});
     return buffer.data();
   }
   double share_;

@@ -11,16 +11,20 @@
 #include "kernels/base/parameters.h"
 #include "kernels/base/philox.h"
 #include "kernels/device/memory.h"
+#include "kernels/quantize/segments.h"
 
 namespace skewbench::codec {
 
-/// One tensor of a worker's vector in one round.
+/// One tensor of a worker's vector in one round. On a device it can stand for all of them: pass `segments` on to the
+/// kernels. It then has the longest tensor's sizes and zero offsets (kernels/quantize/segments.h).
 struct Tensor {
   Memory memory;                    ///< where all pointers point
   int64_t count;                    ///< coordinates
   Draws draws;                      ///< the random numbers of this worker, round and tensor
   const float* scale = nullptr;     ///< the shared scale, if the codec has one
   const float* proposed = nullptr;  ///< this worker's proposal for it
+  quantize::Segment segment{};  ///< pointers to x and the message already include its offsets
+  quantize::Segments segments{};
 };
 
 /// Elements [begin, end) of a tensor or a vector.
@@ -45,6 +49,8 @@ class TensorCodec {
   /// Decodes a range of coordinates into out [range.size()]. It begins at a multiple of 32.
   /// On a device it is the whole tensor.
   virtual void decode(const Tensor& tensor, const uint32_t* message, Range range, float* out) = 0;
+  /// Sets k, indices_at and factor of all tensors, if the codec is sparse.
+  virtual void plan_selection(std::vector<quantize::Segment>&) const {}
   /// The entries of a message, unchecked, if the codec is sparse.
   virtual std::optional<Entries> entries(const Tensor&, const uint32_t*) { return std::nullopt; }
 

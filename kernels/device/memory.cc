@@ -35,11 +35,11 @@ void Memory::upload(void* to, const void* host, int64_t bytes) const {
 void Memory::download(void* host, const void* from, int64_t bytes) const {
   if (!queue_) return copy(host, from, bytes);
   device::copy_to_host(host, from, bytes, queue_->stream());
-  device::wait(queue_->stream());
+  queue_->synchronise();
 }
 
 void Memory::wait() const {
-  if (queue_) device::wait(queue_->stream());
+  if (queue_) queue_->synchronise();
 }
 
 Block::Block(Memory memory, int64_t bytes) : memory_(memory), bytes_(bytes) {

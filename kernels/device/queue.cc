@@ -71,6 +71,11 @@ void Queue::upload(void* to, const void* host, int64_t bytes) {
   upload.done.record(stream());
 }
 
+void Queue::synchronise() {
+  wait(stream());
+  for (const auto& [key, check] : std::exchange(checks_, {})) check();  // a check may synchronise again
+}
+
 void* Queue::scratch(int64_t bytes) {
   Array<std::byte>& memory = streams_[turn_].scratch;
   if (memory.bytes() < bytes) {

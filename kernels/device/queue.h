@@ -98,6 +98,12 @@ class Queue {
   /// Blocks only if kUploads uploads are in flight.
   void upload(void* to, const void* host, int64_t bytes);
 
+  /// Calls check() once, after the next Memory::wait() or download(). It can throw for an error that a kernel has
+  /// recorded, so the host need not wait for that kernel now. Only one check per `key` is pending.
+  void defer_check(const void* key, std::function<void()> check) { checks_.try_emplace(key, std::move(check)); }
+  /// Blocks until the current stream is idle, and runs the deferred checks.
+  void synchronise();
+
  private:
   friend class Routines;
   struct Selected {
@@ -128,6 +134,7 @@ class Queue {
   std::vector<Selected>* routine_ = nullptr;  // the versions of the running routine, in launch order
   std::size_t launched_ = 0;                  // its launches so far
   Counts counts_;
+  std::map<const void*, std::function<void()>> checks_;
 };
 
 /// Queue::take_turns() on a device, and a plain loop on the host.

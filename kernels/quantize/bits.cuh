@@ -8,6 +8,7 @@
 #include "kernels/device/launch.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/quantize/bits.h"
+#include "kernels/quantize/segments.h"
 
 namespace skewbench::quantize {
 
@@ -163,5 +164,47 @@ unsigned lane_threads(int64_t count) {
 }
 
 inline unsigned blocks_of(int64_t work, int64_t of_block) { return static_cast<unsigned>(ceil_div(work, of_block)); }
+
+/// The grid with one block per tile.
+inline unsigned blocks_of(const Segments& segments, int64_t tile_size) {
+  return static_cast<unsigned>(segments.tiles(tile_size));
+}
+
+/// Row `index` of the table, or the single tensor.
+__device__ inline Segment segment_at(const Segments& segments, int index) {
+  if (segments.table) return segments.table[index];
+  return {.count = segments.count, .k = segments.k};
+}
+
+/// A block's part of a multi-tensor launch (segments.h).
+struct Tile {
+  Segment segment;
+  int64_t index;  ///< among the tiles of its tensor
+  bool is_idle;   ///< whether it begins past the tensor's end
+};
+
+/// Finds tile blockIdx.x, of `size` coordinates, by binary search. All threads read the same addresses.
+/// With kIsSparse, tiles divide the k selected coordinates.
+template <bool kIsSparse = false>
+__device__ Tile find_tile(const Segments& segments, int64_t size) {
+  const auto before = [](const Segment& s) { return kIsSparse ? s.k_before : s.count_before; };
+  const int64_t tile = blockIdx.x;
+  int low = 0, high = segments.size;  // the segment is in [low, high)
+#pragma unroll 1
+  while (high - low > 1) {
+    const int middle = (low + high) / 2;
+    if (before(segments.table[middle]) < (tile - middle + 1) * size)  // its first tile <= tile, without a division
+      low = middle;
+    else
+      high = middle;
+  }
+  const Segment segment = segment_at(segments, low);
+  const int64_t index = tile - low - before(segment) / size;
+  __builtin_assume(index >= 0);  // turns the callers' divisions into shifts
+  return {segment, index, index * size >= (kIsSparse ? segment.k : segment.count)};
+}
+
+/// The number of pieces of `size` that cover count >= 1 coordinates.
+__device__ inline int64_t pieces_of(int64_t count, int64_t size) { return (count - 1) / size + 1; }
 
 }  // namespace skewbench::quantize

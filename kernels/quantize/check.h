@@ -36,6 +36,8 @@ template <class Arguments>
 void require_valid(const Arguments& a) {
   const std::string reason = why_invalid(a);
   REQUIRE(reason.empty(), "{}", reason);
+  if constexpr (requires { a.segments; })
+    REQUIRE(!a.segments.table, "the host takes one tensor per call, not a table of {}", a.segments.size);
   if constexpr (requires {
                   a.indices;
                   a.values;

@@ -29,7 +29,7 @@ static float norm_of(Norm norm, int64_t count, const float* v) {
 template <>
 void run_ref(const QsgdEncode& a) {
   require_valid(a);
-  const auto [problem, draws, x, message] = a;
+  const auto [problem, draws, x, message, no_table] = a;
   const int64_t buckets = problem.buckets();
   uint32_t* const codes = message + buckets;
   for (int64_t word = buckets; word < problem.message_words(); ++word) message[word] = 0;
@@ -51,7 +51,7 @@ void run_ref(const QsgdEncode& a) {
 template <>
 void run_ref(const QsgdDecode& a) {
   require_valid(a);
-  const auto [problem, message, out, add] = a;
+  const auto [problem, message, out, add, no_table] = a;
   const uint32_t* const codes = message + problem.buckets();
   for (int64_t i = 0; i < problem.count; ++i) {
     uint32_t code = 0;
@@ -85,7 +85,7 @@ void run_ref(const TernaryScale& a) {
 template <>
 void run_ref(const TernaryEncode& a) {
   require_valid(a);
-  const auto [problem, draws, x, at_limit, at_scale, message] = a;
+  const auto [problem, draws, x, at_limit, at_scale, message, no_table] = a;
   const float limit = *at_limit, scale = *at_scale;
   const bool is_usable = std::isfinite(limit) && std::isfinite(scale) && limit >= 0 && scale >= 0;
   std::fill_n(message, problem.message_words(), 0u);
@@ -102,7 +102,7 @@ void run_ref(const TernaryEncode& a) {
 template <>
 void run_ref(const ScaledSignEncode& a) {
   require_valid(a);
-  const auto [problem, x, memory, message] = a;
+  const auto [problem, x, memory, message, no_table] = a;
   const int64_t count = problem.count;
   const auto p = [&](int64_t i) { return a.memory ? a.x[i] + a.memory[i] : a.x[i]; };
   const float mean =
@@ -119,7 +119,7 @@ void run_ref(const ScaledSignEncode& a) {
 template <>
 void run_ref(const ScaledSignDecode& a) {
   require_valid(a);
-  const auto [problem, message, out, add] = a;
+  const auto [problem, message, out, add, no_table] = a;
   const float scale = std::bit_cast<float>(message[0]);
   for (int64_t i = 0; i < problem.count; ++i) {
     const float value = message[1 + i / 32] >> (i % 32) & 1 ? -scale : scale;

@@ -1,8 +1,7 @@
 // The CUDA versions of the codec operations: their requirements, scratch memory and order of preference.
-#include <algorithm>
-
 #include "kernels/device/choice.h"
 #include "kernels/quantize/check.h"
+#include "kernels/quantize/framing.h"
 #include "kernels/quantize/image_levels.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"
@@ -49,20 +48,20 @@ static std::string small_buckets(const QsgdEncode& a) {
 // Scratch memory of `doubles` partial sums per chunk.
 template <int doubles, class Arguments>
 static int64_t partials(const Arguments& a) {
-  return 8 * doubles * ceil_div(a.problem.count, kChunk);
+  return 8 * doubles * segments_of(a).tiles(kChunk);
 }
 
 static int64_t partials_of_buckets(const QsgdEncode& a) {
-  return 8 * a.problem.buckets() * ceil_div(std::min(a.problem.bucket, a.problem.count), kChunk);
+  return 8 * segments_of(a).tiles(a.problem.norm_tile());
 }
 
 template <int version>
 static int64_t selection(const TopK& a) {
-  return select_bytes<version>(a.problem.count);
+  return select_bytes<version>(segments_of(a));
 }
 template <int version>
 static int64_t numbers_and_selection(const RandomK& a) {
-  return numbers_begin<version>(a.problem.count) + 4 * round_up(a.problem.count, 4);
+  return numbers_begin<version>(segments_of(a)) + 16 * segments_of(a).tiles(4);
 }
 
 // One offset per chunk and one bit per coordinate.
@@ -167,6 +166,32 @@ device::Versions<Take<float>> versions() {
 template <>
 device::Versions<Scatter<float>> versions() {
   return move_versions<Scatter<float>>("scatter");
+}
+
+static std::string any_tensor(const Transfer<float>& a) { return why_not_count(a.problem.count); }
+
+template <>
+device::Versions<Transfer<float>> versions() {
+  static constexpr Version<Transfer<float>> kTable[] = {{1, "tiles", any_tensor, no_workspace, launch<1>}};
+  return {"transfer", kTable, {{"tiles"}}};
+}
+
+template <class Arguments>
+static std::string any_message(const Arguments& a) {
+  return a.message ? "" : "the message is null";
+}
+template <class Arguments>
+static device::Versions<Arguments> header_versions(const char* name) {
+  static constexpr Version<Arguments> kTable[] = {{1, "one_thread", any_message, no_workspace, launch<1>}};
+  return {name, kTable, {{"one_thread"}}};
+}
+template <>
+device::Versions<WriteHeader> versions() {
+  return header_versions<WriteHeader>("write_header");
+}
+template <>
+device::Versions<CheckHeader> versions() {
+  return header_versions<CheckHeader>("check_header");
 }
 
 }  // namespace skewbench::quantize

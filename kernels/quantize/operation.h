@@ -3,6 +3,7 @@
 #pragma once
 
 #include "kernels/device/versions.h"
+#include "kernels/quantize/segments.h"
 
 namespace skewbench::quantize {
 

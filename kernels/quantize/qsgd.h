@@ -51,6 +51,11 @@ struct Qsgd {
   int bits() const { return 1 + std::bit_width(static_cast<uint32_t>(levels)); }
   int64_t buckets() const { return (count - 1) / bucket + 1; }
   int64_t message_words() const { return buckets() + plane_words(count, bits()); }
+
+  /// The bucket length, capped to fit the tensor.
+  int64_t capped_bucket() const { return bucket < count ? bucket : round_up(count, kGroup); }
+  /// A tile size (segments.h) that gives a tensor at least one tile for each chunk of each bucket.
+  int64_t norm_tile() const { return capped_bucket() / ceil_div(capped_bucket(), kChunk); }
 };
 
 /// Returns why the problem is invalid, or "".
@@ -62,6 +67,7 @@ struct QsgdEncode {
   Draws draws;
   const float* x;
   uint32_t* message;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.count; }
   int64_t bytes_written() const { return 4 * problem.message_words(); }
 };
@@ -72,6 +78,7 @@ struct QsgdDecode {
   const uint32_t* message;
   float* out;
   bool add;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.message_words() + (add ? 4 * problem.count : 0); }
   int64_t bytes_written() const { return 4 * problem.count; }
 };

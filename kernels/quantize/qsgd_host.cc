@@ -24,7 +24,7 @@ std::string why_not(const Qsgd& problem) {
 template <>
 void run_host(const QsgdEncode& a) {
   require_valid(a);
-  const auto [problem, draws, x, message] = a;
+  const auto [problem, draws, x, message, no_table] = a;
   const int bits = problem.bits();
   uint32_t* const codes = message + problem.buckets();
   for (int64_t b = 0; b < problem.buckets(); ++b) {
@@ -61,7 +61,7 @@ SKEWBENCH_INLINE static void decode_group(const uint32_t* words, int bits, float
 void decode_range(const QsgdDecode& a, int64_t begin, int64_t end) {
   require_valid(a);
   require_range(begin, end, a.problem.count);
-  const auto [problem, message, out, add] = a;
+  const auto [problem, message, out, add, no_table] = a;
   const int bits = problem.bits();
   const uint32_t* const planes = message + problem.buckets();
   const float levels = static_cast<float>(problem.levels);

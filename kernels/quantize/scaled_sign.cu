@@ -5,7 +5,7 @@
 //                           x, memory and out must be 16-byte aligned.
 //
 // Idea       Three kernels compute each chunk's signs and sum of magnitudes, then the scale, then the residual.
-// Mapping    Signs: one block per chunk of 2048, with one or four bits.h lanes per thread. Scale: one block.
+// Mapping    Signs: one block per chunk of 2048, with one or four bits.h lanes per thread. Scale: one per tensor.
 //            Residual and decoding: 256 threads per block.
 // Traffic    x and the error memory are read twice, 8n bytes above the minimum. The second read may hit L2.
 // Numerics   Bit-exact as specified in scaled_sign.h and bits.h.
@@ -18,12 +18,17 @@ namespace {
 
 constexpr int kBlock = 256;
 
-// signs [ceil(count / 32)]; partials[chunk] = sum of its magnitudes
+// Writes the signs; partials[chunk] = sum of its magnitudes
 template <int kWidth, bool kHasMemory>
 __global__ void __launch_bounds__(kLanes / kWidth)
-    scaled_sign_signs_kernel(int64_t count, const float* x, const float* memory, uint32_t* signs, double* partials) {
+    scaled_sign_signs_kernel(Segments segments, const float* x, const float* memory, uint32_t* message, double* partials) {
   __shared__ double of_warps[kWarpsPerBlock];
-  const int64_t begin = blockIdx.x * kChunk, end = min(begin + kChunk, count);
+  const Tile tile = find_tile(segments, kChunk);
+  if (tile.is_idle) return;
+  x += tile.segment.offset;
+  if (kHasMemory) memory += tile.segment.offset;
+  uint32_t* const signs = message + tile.segment.at + 1;
+  const int64_t count = tile.segment.count, begin = tile.index * kChunk, end = min(begin + kChunk, count);
   double lane[kWidth] = {};
   int64_t row = begin;
 #pragma unroll 1
@@ -48,18 +53,23 @@ __global__ void __launch_bounds__(kLanes / kWidth)
 }
 
 __global__ void __launch_bounds__(kLanes)
-    scaled_sign_scale_kernel(int64_t count, int64_t chunks, const double* partials, uint32_t* message) {
+    scaled_sign_scale_kernel(Segments segments, const double* partials, uint32_t* message) {
   __shared__ double of_warps[kWarpsPerBlock];
-  const double sum = lanes_of_block(chunks, partials, of_warps, Plus());
-  if (threadIdx.x == 0) message[0] = scale_bits(static_cast<float>(sum / double(count)));
+  const Segment s = segment_at(segments, blockIdx.x);
+  const double sum = lanes_of_block(pieces_of(s.count, kChunk), partials + s.first_tile(kChunk), of_warps, Plus());
+  if (threadIdx.x == 0) message[s.at] = scale_bits(static_cast<float>(sum / double(s.count)));
 }
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    scaled_sign_keep_kernel(int64_t count, const uint32_t* message, const float* x, float* memory) {
-  const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
+    scaled_sign_keep_kernel(Segments segments, const uint32_t* message, const float* x, float* memory) {
+  const Tile tile = find_tile(segments, kWidth * kBlock);
+  const int64_t count = tile.segment.count, unit = tile.index * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(count)) return;
+  message += tile.segment.at;
   const float scale = __uint_as_float(message[0]);
+  x += tile.segment.offset;
+  memory += tile.segment.offset;
   const auto keep = [=](float v, float kept) { return kept_of_sign(v + kept, scale); };
   store_unit(memory, unit, count,
              device::each<kWidth>(keep, load_unit<kWidth>(x, unit, count), load_unit<kWidth>(memory, unit, count)));
@@ -67,37 +77,40 @@ __global__ void __launch_bounds__(kBlock)
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    scaled_sign_decode_kernel(int64_t count, const uint32_t* message, float* out, bool add) {
-  const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
+    scaled_sign_decode_kernel(Segments segments, const uint32_t* message, float* out, bool add) {
+  const Tile tile = find_tile(segments, kWidth * kBlock);
+  const int64_t count = tile.segment.count, unit = tile.index * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(count)) return;
+  message += tile.segment.at;
   const float scale = __uint_as_float(message[0]);
   const uint32_t signs = message[1 + unit / (kGroup / kWidth)] >> (unit % (kGroup / kWidth) * kWidth);
   Pack<kWidth> value;
 #pragma unroll
   for (int c = 0; c < kWidth; ++c) value.of[c] = signs >> c & 1 ? -scale : scale;
-  store_unit(out, unit, count, value, add);
+  store_unit(out + tile.segment.offset, unit, count, value, add);
 }
 
 template <int kWidth>
 void encode(const ScaledSignEncode& a, void* workspace, device::Stream stream) {
-  const int64_t count = a.problem.count, chunks = ceil_div(count, kChunk);
+  const Segments segments = segments_of(a);
+  const int64_t max_chunks = ceil_div(a.problem.count, kChunk);
   double* const partials = static_cast<double*>(workspace);
   const auto signs = a.memory ? scaled_sign_signs_kernel<kWidth, true> : scaled_sign_signs_kernel<kWidth, false>;
-  signs<<<static_cast<unsigned>(chunks), kLanes / kWidth, 0, stream>>>(count, a.x, a.memory, a.message + 1, partials);
+  signs<<<blocks_of(segments, kChunk), kLanes / kWidth, 0, stream>>>(segments, a.x, a.memory, a.message, partials);
   CUDA_LAUNCHED(scaled_sign_signs_kernel);
-  scaled_sign_scale_kernel<<<1, lane_threads(chunks), 0, stream>>>(count, chunks, partials, a.message);
+  scaled_sign_scale_kernel<<<segments.size, lane_threads(max_chunks), 0, stream>>>(segments, partials, a.message);
   CUDA_LAUNCHED(scaled_sign_scale_kernel);
   if (!a.memory) return;
   scaled_sign_keep_kernel<kWidth>
-      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.x, a.memory);
+      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, a.message, a.x, a.memory);
   CUDA_LAUNCHED(scaled_sign_keep_kernel);
 }
 
 template <int kWidth>
 void decode(const ScaledSignDecode& a, device::Stream stream) {
-  const int64_t count = a.problem.count;
+  const Segments segments = segments_of(a);
   scaled_sign_decode_kernel<kWidth>
-      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.message, a.out, a.add);
+      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, a.message, a.out, a.add);
   CUDA_LAUNCHED(scaled_sign_decode_kernel);
 }
 

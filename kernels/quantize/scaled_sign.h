@@ -46,6 +46,7 @@ struct ScaledSignEncode {
   const float* x;
   float* memory;
   uint32_t* message;
+  Segments segments{};
   int64_t bytes_read() const { return (memory ? 8 : 4) * problem.count; }
   int64_t bytes_written() const { return (memory ? 4 * problem.count : 0) + 4 * problem.message_words(); }
 };
@@ -56,6 +57,7 @@ struct ScaledSignDecode {
   const uint32_t* message;
   float* out;
   bool add;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.message_words() + (add ? 4 * problem.count : 0); }
   int64_t bytes_written() const { return 4 * problem.count; }
 };

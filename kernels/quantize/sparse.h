@@ -46,6 +46,7 @@ struct TopK {
   Sparse problem;
   const float* x;
   int32_t* indices;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.count; }
   int64_t bytes_written() const { return 4 * problem.k; }
 };
@@ -55,6 +56,7 @@ struct RandomK {
   Sparse problem;
   Draws draws;
   int32_t* indices;
+  Segments segments{};
   int64_t bytes_read() const { return 0; }
   int64_t bytes_written() const { return 4 * problem.k; }
 };
@@ -79,6 +81,7 @@ struct Significant {
 };
 
 // Below, indices [k] must ascend strictly within [0, n). The host checks this; a device does not.
+// There, Scatter skips indices out of range, because a foreign message is reported only after it was decoded.
 
 /// values[j] = factor * x[indices[j]]; a factor of 1 moves the bits.
 struct Gather {
@@ -87,6 +90,7 @@ struct Gather {
   const float* x;
   float factor;
   float* values;
+  Segments segments{};
   int64_t bytes_read() const { return 8 * problem.k; }
   int64_t bytes_written() const { return 4 * problem.k; }
 };
@@ -98,6 +102,7 @@ struct Take {
   const int32_t* indices;
   T* x;
   T* values;
+  Segments segments{};
   int64_t bytes_read() const { return 8 * problem.k; }
   int64_t bytes_written() const { return 8 * problem.k; }
 };
@@ -110,6 +115,7 @@ struct Scatter {
   const T* values;
   T* out;
   bool add;
+  Segments segments{};
   int64_t bytes_read() const { return (add ? 12 : 8) * problem.k; }
   int64_t bytes_written() const { return 4 * (add ? problem.k : problem.count); }
 };
@@ -125,21 +131,20 @@ SKEWBENCH_LAUNCHERS(launch, Scatter<float>);
 inline constexpr int64_t kSelectChunk = 2048;  ///< keys that a block compares with the threshold
 inline constexpr int64_t kMaskChunk = 8192;    ///< coordinates whose bits a block writes
 
-/// The zero-initialised part of a selection's scratch memory: histograms, the selection so far,
-/// and the first chunk's count.
+/// A selection's zero-initialised scratch memory per tensor: histograms, the selection so far, and a block counter.
 template <int version>
 inline constexpr int64_t kSelectZeros = (version == 1 ? 4 * 256 : 3 * 2048) * 4 + 16;
 
-/// The whole scratch memory, which adds a count for each other chunk.
+/// The whole scratch memory, which adds a count for each chunk.
 template <int version>
-int64_t select_bytes(int64_t count) {
-  return kSelectZeros<version> + 8 * (ceil_div(count, kSelectChunk) - 1);
+int64_t select_bytes(const Segments& segments) {
+  return kSelectZeros<version> * segments.size + 8 * segments.tiles(kSelectChunk);
 }
 
 /// Offset of random-k's random numbers, which follow in whole quads.
 template <int version>
-int64_t numbers_begin(int64_t count) {
-  return round_up(select_bytes<version>(count), 16);
+int64_t numbers_begin(const Segments& segments) {
+  return round_up(select_bytes<version>(segments), 16);
 }
 
 }  // namespace skewbench::quantize

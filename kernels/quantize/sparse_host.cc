@@ -106,7 +106,7 @@ void run_host(const TopK& a) {
 template <>
 void run_host(const RandomK& a) {
   require_valid(a);
-  const auto [problem, draws, indices] = a;
+  const auto [problem, draws, indices, no_table] = a;
   std::vector<uint32_t> numbers(static_cast<std::size_t>(round_up(problem.count, kGroup)));  // the padding is ignored
   for (int64_t begin = 0; begin < problem.count; begin += kGroup) draw_group(draws, begin, numbers.data() + begin);
   select(numbers.data(), ~0u, problem.count, problem.k, indices);
@@ -137,7 +137,7 @@ void run_host(const Significant<double>& a) {
 template <>
 void run_host(const Gather& a) {
   require_valid(a);
-  const auto [problem, indices, x, factor, values] = a;
+  const auto [problem, indices, x, factor, values, no_table] = a;
   if (factor == 1)
     for (int64_t j = 0; j < problem.k; ++j) values[j] = x[indices[j]];
   else
@@ -147,7 +147,7 @@ void run_host(const Gather& a) {
 template <class T>
 static void take(const Take<T>& a) {
   require_valid(a);
-  const auto [problem, indices, x, values] = a;
+  const auto [problem, indices, x, values, no_table] = a;
   for (int64_t j = 0; j < problem.k; ++j) {
     values[j] = x[indices[j]];
     x[indices[j]] = 0;
@@ -166,7 +166,7 @@ template <class T>
 void decode_range(const Scatter<T>& a, int64_t begin, int64_t end) {
   if (begin == 0) require_valid(a);
   require_range(begin, end, a.problem.count);
-  const auto [problem, indices, values, out, add] = a;
+  const auto [problem, indices, values, out, add, no_table] = a;
   if (!add) std::fill_n(out, end - begin, T{0});
   const int64_t first = std::lower_bound(indices, indices + problem.k, begin) - indices;
   for (int64_t j = first; j < problem.k && begin <= indices[j] && indices[j] < end; ++j) {

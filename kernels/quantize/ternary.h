@@ -50,17 +50,18 @@ struct Ternary {
 /// Returns why the problem is invalid, or "".
 std::string why_not(const Ternary& problem);
 
-/// *scale = this worker's scale of x [count].
+/// *scale = this worker's scale of x [count]. With a table, `scale` has one element per tensor.
 struct TernaryScale {
   Ternary problem;
   const float* x;
   float* scale;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.count; }
   int64_t bytes_written() const { return 4; }
 };
 
 /// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the agreed one;
-/// they may alias.
+/// they may alias. With a table, both have one element per tensor.
 struct TernaryEncode {
   Ternary problem;
   Draws draws;
@@ -68,6 +69,7 @@ struct TernaryEncode {
   const float* limit;
   const float* scale;
   uint32_t* message;
+  Segments segments{};
   int64_t bytes_read() const { return 4 * problem.count + 8; }
   int64_t bytes_written() const { return 4 * problem.message_words(); }
 };

@@ -18,7 +18,7 @@ std::string why_not(const Ternary& problem) {
 template <>
 void run_host(const TernaryScale& a) {
   require_valid(a);
-  const auto [problem, x, scale] = a;
+  const auto [problem, x, scale, no_table] = a;
   const int64_t count = problem.count;
   if (!problem.is_clipped()) {
     *scale = std::bit_cast<float>(scale_bits(largest_magnitude(count, x)));
@@ -41,7 +41,7 @@ void run_host(const TernaryScale& a) {
 template <>
 void run_host(const TernaryEncode& a) {
   require_valid(a);
-  const auto [problem, draws, x, at_limit, at_scale, message] = a;
+  const auto [problem, draws, x, at_limit, at_scale, message, no_table] = a;
   const float limit = *at_limit;
   message[0] = agreed_scale_bits(limit, *at_scale);
   const float agreed = std::bit_cast<float>(message[0]);
