@@ -21,9 +21,12 @@ uint32_t hash(std::string_view text) {
 }
 
 void require_header(const Header& found, const Header& expected) {
-  REQUIRE(found.codec == expected.codec, "a message of another codec: it begins with {:08x}, not {:08x}", found.codec, expected.codec);
-  REQUIRE(found.layout == expected.layout, "a message for another layout: {:08x}, not {:08x}", found.layout, expected.layout);
-  REQUIRE(found.words == expected.words, "a damaged message: it has {} words but its header says {}", expected.words, found.words);
+  REQUIRE(found.codec == expected.codec, "a message of another codec: it begins with {:08x}, not {:08x}", found.codec,
+          expected.codec);
+  REQUIRE(found.layout == expected.layout, "a message for another layout: {:08x}, not {:08x}", found.layout,
+          expected.layout);
+  REQUIRE(found.words == expected.words, "a damaged message: it has {} words but its header says {}", expected.words,
+          found.words);
   REQUIRE(found.round == expected.round, "a message of round {} in round {}", found.round, expected.round);
 }
 
@@ -33,7 +36,8 @@ template <class T>
 Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed)
     : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory),
       rounded_(memory), scales_(memory) {
-  REQUIRE(sizeof(T) == 4 || !memory.on_device(), "codec {} supports double precision only on the host", choice.spelling());
+  REQUIRE(sizeof(T) == 4 || !memory.on_device(), "codec {} supports double precision only on the host",
+          choice.spelling());
   std::vector<quantize::Segment> coded, raw;
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
   for (const skewbench::Tensor& tensor : layout.tensors()) {
@@ -101,7 +105,8 @@ const float* Codec<T>::rounded(const Part& part, const T* x) {
 template <class T>
 void Codec<T>::copy_raw(quantize::TransferKind kind, const void* from, void* to, int64_t count) {
   const int64_t words = count * int64_t{sizeof(T)} / 4;
-  device::run(memory_, quantize::Transfer<float>{{words}, kind, static_cast<const float*>(from), static_cast<float*>(to), raw_table_.view()});
+  device::run(memory_, quantize::Transfer<float>{
+                           {words}, kind, static_cast<const float*>(from), static_cast<float*>(to), raw_table_.view()});
 }
 
 template <class T>

@@ -124,10 +124,10 @@ class TopKCodec : public TensorCodec {
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
     const Sparse problem = part(share_, t.count);
-    run_decoder(
-        t.memory,
-        Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + indices_offset(t)), values(message), out, false, t.segments},
-        range);
+    run_decoder(t.memory,
+                Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + indices_offset(t)), values(message),
+                               out, false, t.segments},
+                range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
     const int64_t k = part(share_, t.count).k;
@@ -159,7 +159,8 @@ class RandomKCodec : public TensorCodec {
     device::run(t.memory, Gather{problem, indices(t), x, t.segment.factor, values(message), t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false, t.segments}, range);
+    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false, t.segments},
+                range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
     return Entries{indices(t), values(message), part(share_, t.count).k};

@@ -23,7 +23,7 @@ struct Tensor {
   Draws draws;                      ///< the random numbers of this worker, round and tensor
   const float* scale = nullptr;     ///< the shared scale, if the codec has one
   const float* proposed = nullptr;  ///< this worker's proposal for it
-  quantize::Segment segment{};  ///< pointers to x and the message already include its offsets
+  quantize::Segment segment{};      ///< pointers to x and the message already include its offsets
   quantize::Segments segments{};
 };
 

@@ -92,7 +92,8 @@ __global__ void image_to_real_v2_kernel(int64_t count, unsigned channels, const 
     if (element < count) out[element] = real(images[element], mean, scale, c, channels);
 }
 
-__global__ void dropout_kernel(Mask mask, const float* x, float* y) {
+__global__ void dropout_kernel(Mask mask, const uint32_t* uploaded_step, const float* x, float* y) {
+  if (uploaded_step) mask.draws.step = *uploaded_step;
   const int64_t quad = int64_t{blockIdx.y} * kBlock + threadIdx.x;
   if (4 * quad >= mask.size) return;
   const PhiloxBlock numbers = mask.of_sample(blockIdx.x).quad(quad);
@@ -162,7 +163,7 @@ void launch<2>(const ImageToReal& a, void*, device::Stream stream) {
 template <>
 void launch<1>(const Dropout& a, void*, device::Stream stream) {
   const dim3 grid{static_cast<unsigned>(a.n), static_cast<unsigned>(ceil_div(a.mask.size, 4 * kBlock))};
-  dropout_kernel<<<grid, kBlock, 0, stream>>>(a.mask, a.x, a.y);
+  dropout_kernel<<<grid, kBlock, 0, stream>>>(a.mask, a.uploaded_step, a.x, a.y);
   CUDA_LAUNCHED(dropout_kernel);
 }
 template <>

@@ -85,6 +85,8 @@ struct BasicDropout {
   int64_t n;
   const T* x;
   T* y;
+  /// Only on a device: if set, it replaces mask.draws.step, so that a CUDA graph can be replayed with new masks.
+  const uint32_t* uploaded_step = nullptr;
   int64_t bytes_read() const { return 4 * n * mask.size; }
   int64_t bytes_written() const { return 4 * n * mask.size; }
 };

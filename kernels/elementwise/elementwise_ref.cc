@@ -30,7 +30,7 @@ void run_ref(const BasicImageToReal<T>& a) {
 
 template <class T>
 void run_ref(const BasicDropout<T>& a) {
-  const auto [mask, n, x, y] = a;
+  const auto [mask, n, x, y, uploaded_step] = a;
   for (int64_t i = 0; i < n; ++i)
     for (int64_t e = 0; e < mask.size; ++e)
       y[i * mask.size + e] =

@@ -1,7 +1,8 @@
 // The product and Gram-Schmidt of a power iteration.
 //
 // Idea       Both keep the reference's order of operations, so a device trains with the bits of the host.
-// Mapping    Product: one output per thread, in a grid-stride loop. Gram-Schmidt: one block. A thread owns
+// Mapping    blockIdx.x selects the problem of a group. Each product gets the blocks that the mean one needs.
+//            Product: one output per thread, in a grid-stride loop. Gram-Schmidt: one block. A thread owns
 //            every 256th element of all vectors, so only the partial sums of a dot product pass between threads.
 // Traffic    The product reads both operands for every output, through the cache. A transposed b is not coalesced.
 //            With a small rank it has few outputs with long sums, and we expect it to be bound by latency.
@@ -13,10 +14,11 @@
 namespace skewbench::low_rank {
 namespace {
 
-__global__ void low_rank_product_v1_kernel(Product p) {
+__global__ void low_rank_product_v1_kernel(const Product* problems) {
+  const Product p = problems[blockIdx.x];
   const int64_t outputs = p.rows * p.columns;
 #pragma unroll 1
-  for (int64_t at = int64_t{blockIdx.x} * kBlock + threadIdx.x; at < outputs; at += int64_t{gridDim.x} * kBlock) {
+  for (int64_t at = int64_t{blockIdx.y} * kBlock + threadIdx.x; at < outputs; at += int64_t{gridDim.y} * kBlock) {
     const float* const a = p.a.data + at / p.columns * p.a.row_stride;
     const float* const b = p.b.data + at % p.columns * p.b.column_stride;
     float sum = 0;
@@ -58,7 +60,8 @@ __device__ bool block_orthonormalise(float* vectors, int64_t k, int64_t length, 
   return !is_dependent;
 }
 
-__global__ void low_rank_orthonormalise_v1_kernel(Orthonormalise a) {
+__global__ void low_rank_orthonormalise_v1_kernel(const Orthonormalise* problems) {
+  const Orthonormalise a = problems[blockIdx.x];
   __shared__ double sums[kBlock];
 #pragma unroll 1
   for (int64_t k = 0; k < a.count; ++k) {
@@ -72,14 +75,16 @@ __global__ void low_rank_orthonormalise_v1_kernel(Orthonormalise a) {
 }  // namespace
 
 template <>
-void launch<1>(const Product& p, void*, device::Stream stream) {
-  low_rank_product_v1_kernel<<<device::grid_stride_blocks(p.rows * p.columns, kBlock), kBlock, 0, stream>>>(p);
+void launch<1>(const Group<Product>& group, void*, device::Stream stream) {
+  const int64_t mean_outputs = ceil_div(group.outputs, group.count);
+  const dim3 grid{static_cast<unsigned>(group.count), device::grid_stride_blocks(mean_outputs, kBlock)};
+  low_rank_product_v1_kernel<<<grid, kBlock, 0, stream>>>(group.problems);
   CUDA_LAUNCHED(low_rank_product_v1_kernel);
 }
 
 template <>
-void launch<1>(const Orthonormalise& a, void*, device::Stream stream) {
-  low_rank_orthonormalise_v1_kernel<<<1, kBlock, 0, stream>>>(a);
+void launch<1>(const Group<Orthonormalise>& group, void*, device::Stream stream) {
+  low_rank_orthonormalise_v1_kernel<<<static_cast<unsigned>(group.count), kBlock, 0, stream>>>(group.problems);
   CUDA_LAUNCHED(low_rank_orthonormalise_v1_kernel);
 }
 

@@ -32,7 +32,10 @@ struct BasicProduct {
   int64_t bytes_read() const { return 4 * terms * (rows + columns); }
   int64_t bytes_written() const { return 4 * rows * columns; }
 };
-SKEWBENCH_OPERATION(Product, product_versions);
+using Product = BasicProduct<float>;
+template <class T>
+void run_ref(const BasicProduct<T>&);
+void run_host(const Product&);
 
 /// A vector depends on the earlier ones if less than this share of its squared length is left without them.
 /// That is a length of 16 epsilon, and so mostly rounding error.
@@ -54,6 +57,30 @@ struct BasicOrthonormalise {
   int64_t bytes_read() const { return 4 * count * length; }
   int64_t bytes_written() const { return 4 * count * length; }
 };
-SKEWBENCH_OPERATION(Orthonormalise, orthonormalise_versions);
+using Orthonormalise = BasicOrthonormalise<float>;
+template <class T>
+void run_ref(const BasicOrthonormalise<T>&);
+void run_host(const Orthonormalise&);
+
+/// Independent problems of any sizes, which a device solves in one launch, like a grouped GEMM.
+template <class Problem>
+struct Group {
+  const Problem* problems;  ///< [count], in the same memory as their arrays
+  int64_t count;
+  int64_t outputs;  ///< elements that they write in all; it only sizes the grid
+};
+SKEWBENCH_CUDA_VERSIONS(Group<Product>, product_versions);
+SKEWBENCH_CUDA_VERSIONS(Group<Orthonormalise>, orthonormalise_versions);
+
+/// Solves the problems in turn. Doubles have only the reference.
+template <class Problem>
+void run_host(const Group<Problem>& group) {
+  for (int64_t i = 0; i < group.count; ++i) {
+    if constexpr (requires { run_host(group.problems[i]); })
+      run_host(group.problems[i]);
+    else
+      run_ref(group.problems[i]);
+  }
+}
 
 }  // namespace skewbench::low_rank

@@ -13,6 +13,13 @@ Strided<float> view(const float* data, int64_t rows, int64_t columns, bool is_tr
   return is_transposed ? row_major(data, rows).transposed() : row_major(data, columns);
 }
 
+template <class Problem>
+void run_alone(const device::Version<Group<Problem>>& version, const Problem& problem) {
+  device::Array<Problem> uploaded(1);
+  device::copy_to_device(uploaded.data(), &problem, sizeof problem, nullptr);
+  run_version(version, "low_rank", Group<Problem>{uploaded.data(), 1, problem.bytes_written() / 4});
+}
+
 void expect_product(int64_t rows, int64_t terms, int64_t columns, bool transposes_a, bool transposes_b) {
   const auto a = normals<float>(rows * terms, 1), b = normals<float>(terms * columns, 2);
   const auto product = [&](const float* left, const float* right, float* out) {
@@ -24,7 +31,7 @@ void expect_product(int64_t rows, int64_t terms, int64_t columns, bool transpose
   for (const auto& version : product_versions()) {
     const ExactInput<float> in_a(a), in_b(b);
     DeviceArray<float> out(rows * columns);
-    run_version(version, "low_rank_product", product(in_a.data(), in_b.data(), out.data()));
+    run_alone(version, product(in_a.data(), in_b.data(), out.data()));
     EXPECT_EQ(out.download(), want) << version.idea << ", " << rows << "x" << terms << "x" << columns;
     EXPECT_TRUE(out.intact() && in_a.intact() && in_b.intact());
   }
@@ -41,12 +48,11 @@ TEST(LowRankCuda, ProductsHaveTheBitsOfTheReference) {
     }
 }
 
-Floats on_device(const device::Version<Orthonormalise>& version, const Floats& given, int64_t count,
+Floats on_device(const device::Version<Group<Orthonormalise>>& version, const Floats& given, int64_t count,
                  const float* spares) {
   DeviceArray<float> vectors(std::ssize(given));
   test_arrays::to_device(vectors.data(), given);
-  run_version(version, "low_rank_orthonormalise",
-              Orthonormalise{count, vectors.size() / count, vectors.data(), spares});
+  run_alone(version, Orthonormalise{count, vectors.size() / count, vectors.data(), spares});
   EXPECT_TRUE(vectors.intact());
   return vectors.download();
 }
@@ -76,8 +82,8 @@ TEST(LowRankCuda, GramSchmidtHidesNoDivergence) {
 }
 
 TEST(LowRankCuda, EmptyProblemsAreRejected) {
-  for (const auto& version : product_versions()) EXPECT_NE(version.why_not({1, 0, 1, {}, {}, nullptr}), "");
-  for (const auto& version : orthonormalise_versions()) EXPECT_NE(version.why_not({0, 1, nullptr, nullptr}), "");
+  for (const auto& version : product_versions()) EXPECT_NE(version.why_not({nullptr, 1, 0}), "");
+  for (const auto& version : orthonormalise_versions()) EXPECT_NE(version.why_not({nullptr, 0, 1}), "");
 }
 
 }  // namespace skewbench::low_rank::low_rank_cuda_test

@@ -4,25 +4,21 @@
 namespace skewbench::low_rank {
 namespace {
 
-std::string any_product(const Product& p) {
-  if (p.rows > 0 && p.terms > 0 && p.columns > 0) return "";
-  return fmt::format("a {}x{}x{} product: all extents must be positive", p.rows, p.terms, p.columns);
+template <class Problem>
+std::string any_group(const Group<Problem>& group) {
+  if (group.count > 0 && group.outputs > 0) return "";
+  return fmt::format("{} problems with {} outputs: both must be positive", group.count, group.outputs);
 }
 
-std::string any_vectors(const Orthonormalise& a) {
-  if (a.count > 0 && a.length > 0) return "";
-  return fmt::format("{} vectors of length {}: both must be positive", a.count, a.length);
-}
-
-const device::Version<Product> kProduct[] = {
-    {1, "output_per_thread", any_product, device::no_workspace<Product>, launch<1>}};
-const device::Version<Orthonormalise> kOrthonormalise[] = {
-    {1, "one_block", any_vectors, device::no_workspace<Orthonormalise>, launch<1>}};
+const device::Version<Group<Product>> kProduct[] = {
+    {1, "output_per_thread", any_group, device::no_workspace, launch<1>}};
+const device::Version<Group<Orthonormalise>> kOrthonormalise[] = {
+    {1, "one_block", any_group, device::no_workspace, launch<1>}};
 
 }  // namespace
 
-device::Versions<Product> product_versions() { return {"low_rank_product", kProduct, {{"output_per_thread"}}}; }
-device::Versions<Orthonormalise> orthonormalise_versions() {
+device::Versions<Group<Product>> product_versions() { return {"low_rank_product", kProduct, {{"output_per_thread"}}}; }
+device::Versions<Group<Orthonormalise>> orthonormalise_versions() {
   return {"low_rank_orthonormalise", kOrthonormalise, {{"one_block"}}};
 }
 

@@ -51,9 +51,7 @@ static int64_t partials(const Arguments& a) {
   return 8 * doubles * segments_of(a).tiles(kChunk);
 }
 
-static int64_t partials_of_buckets(const QsgdEncode& a) {
-  return 8 * segments_of(a).tiles(a.problem.norm_tile());
-}
+static int64_t partials_of_buckets(const QsgdEncode& a) { return 8 * segments_of(a).tiles(a.problem.norm_tile()); }
 
 template <int version>
 static int64_t selection(const TopK& a) {

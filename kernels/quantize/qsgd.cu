@@ -30,22 +30,26 @@ constexpr int kHalves = kLanes / 4 / device::kWarp;  // v3: the lanes of bits.h 
 /// The problem as a kernel parameter.
 struct Buckets {
   int64_t count;
-  int64_t bucket;  // bucket length, capped to fit the tensor
+  int64_t bucket;  // bucket length, capped to fit the longest tensor
   int64_t number;
+  int64_t norm_tile;
   unsigned parts;  // chunks per bucket; the last bucket may have empty ones
   int bits;
   float levels;
   bool is_maximum;
 
   explicit Buckets(const Qsgd& problem)
-      : count(problem.count), bucket(problem.bucket), number(problem.buckets()), bits(problem.bits()),
-        levels(static_cast<float>(problem.levels)), is_maximum(problem.norm == Norm::maximum) {
-    const int64_t longest = round_up(count, kGroup);
-    if (bucket > longest) bucket = longest;
-    parts = static_cast<unsigned>(ceil_div(bucket, kChunk));
+      : count(problem.count), bucket(problem.capped_bucket()), number(problem.buckets()),
+        norm_tile(problem.norm_tile()), parts(static_cast<unsigned>(ceil_div(bucket, kChunk))), bits(problem.bits()),
+        levels(static_cast<float>(problem.levels)), is_maximum(problem.norm == Norm::maximum) {}
+
+  /// Turns this into the problem of one tensor of a table.
+  __device__ void narrow_to(const Segment& segment) {
+    count = segment.count;
+    number = pieces_of(count, bucket);
   }
 
-  /// Coordinates [begin, end) of chunk `chunk`, [0, number * parts).
+  /// Coordinates [begin, end) of chunk `chunk`. Past the last chunk, begin >= end.
   struct Range {
     int64_t begin, end;
   };
@@ -97,9 +101,14 @@ __device__ void encode_unit(const Buckets& of, const Draws& draws, const float* 
 
 // partials[chunk] = sum or maximum of the chunk's norm terms
 template <int kWidth>
-__global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, const float* x, double* partials) {
+__global__ void __launch_bounds__(kLanes / kWidth)
+    qsgd_norm_kernel(Segments segments, Buckets of, const float* x, double* partials) {
   __shared__ double of_warps[kWarpsPerBlock];
-  const auto range = of.range(blockIdx.x);
+  const Tile tile = find_tile(segments, of.norm_tile);
+  if (tile.is_idle) return;
+  of.narrow_to(tile.segment);
+  x += tile.segment.offset;
+  const auto range = of.range(static_cast<unsigned>(tile.index));
   const double shares = with_norm(of.is_maximum, [&](auto combine) {
     double lane[kWidth] = {};
 #pragma unroll 1
@@ -111,18 +120,29 @@ __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, 
 }
 
 // message[bucket] = the bucket's scale
-__global__ void __launch_bounds__(kLanes) qsgd_scale_kernel(Buckets of, const double* partials, uint32_t* message) {
+__global__ void __launch_bounds__(kLanes)
+    qsgd_scale_kernel(Segments segments, Buckets of, const double* partials, uint32_t* message) {
   __shared__ double of_warps[kWarpsPerBlock];
+  const Tile tile = find_tile(segments, of.bucket);
+  if (tile.is_idle) return;
+  const int64_t length = min(of.bucket, tile.segment.count - tile.index * of.bucket);
+  partials += tile.segment.first_tile(of.norm_tile) + tile.index * of.parts;
   const double shares = with_norm(of.is_maximum, [&](auto combine) {
-    return lanes_of_block(of.parts, partials + int64_t{blockIdx.x} * of.parts, of_warps, combine);
+    return lanes_of_block(pieces_of(length, kChunk), partials, of_warps, combine);
   });
-  if (threadIdx.x == 0) message[blockIdx.x] = scale_of(shares, of.is_maximum);
+  if (threadIdx.x == 0) message[tile.segment.at + tile.index] = scale_of(shares, of.is_maximum);
 }
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    qsgd_encode_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
-  const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
+    qsgd_encode_kernel(Segments segments, Buckets of, Draws draws, const float* x, uint32_t* message) {
+  const Tile tile = find_tile(segments, kWidth * kBlock);
+  if (tile.is_idle) return;
+  of.narrow_to(tile.segment);
+  x += tile.segment.offset;
+  draws.first += tile.segment.offset;
+  message += tile.segment.at;
+  const int64_t unit = tile.index * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
   uint32_t code[kWidth] = {};
   if (unit < units_of<kWidth>(of.count))
     encode_unit(of, draws, x, unit, __uint_as_float(message[of.of_unit<kWidth>(unit)]), code);
@@ -131,8 +151,13 @@ __global__ void __launch_bounds__(kBlock)
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    qsgd_decode_kernel(Buckets of, const uint32_t* message, float* out, bool add) {
-  const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
+    qsgd_decode_kernel(Segments segments, Buckets of, const uint32_t* message, float* out, bool add) {
+  const Tile tile = find_tile(segments, kWidth * kBlock);
+  if (tile.is_idle) return;
+  of.narrow_to(tile.segment);
+  out += tile.segment.offset;
+  message += tile.segment.at;
+  const int64_t unit = tile.index * kBlock + threadIdx.x;
   if (unit >= units_of<kWidth>(of.count)) return;
   uint32_t code[kWidth];
   load_codes(message + of.number + unit / (kGroup / kWidth) * of.bits, unit, of.bits, code);
@@ -160,9 +185,15 @@ __device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t fi
 }
 
 __global__ void __launch_bounds__(kBlock)
-    qsgd_encode_buckets_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
+    qsgd_encode_buckets_kernel(Segments segments, Buckets of, Draws draws, const float* x, uint32_t* message) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp;
-  const int64_t b = int64_t{blockIdx.x} * kWarps + threadIdx.x / device::kWarp;
+  const Tile tile = find_tile(segments, kWarps * of.bucket);
+  if (tile.is_idle) return;
+  of.narrow_to(tile.segment);
+  x += tile.segment.offset;
+  draws.first += tile.segment.offset;
+  message += tile.segment.at;
+  const int64_t b = tile.index * kWarps + threadIdx.x / device::kWarp;
   if (b >= of.number) return;  // warp-uniform
   const int64_t first = b * (of.bucket / 4);
   const int quads = static_cast<int>(units_of<4>(min(of.bucket, of.count - b * of.bucket)));  // [1, 512]
@@ -185,21 +216,26 @@ __global__ void __launch_bounds__(kBlock)
 
 template <int kWidth>
 void encode(const QsgdEncode& a, void* workspace, device::Stream stream) {
+  const Segments segments = segments_of(a);
   const Buckets of(a.problem);
   double* const partials = static_cast<double*>(workspace);
   qsgd_norm_kernel<kWidth>
-      <<<static_cast<unsigned>(of.number * of.parts), lane_threads<kWidth>(of.bucket), 0, stream>>>(of, a.x, partials);
+      <<<blocks_of(segments, of.norm_tile), lane_threads<kWidth>(of.bucket), 0, stream>>>(segments, of, a.x, partials);
   CUDA_LAUNCHED(qsgd_norm_kernel);
-  qsgd_scale_kernel<<<static_cast<unsigned>(of.number), lane_threads(of.parts), 0, stream>>>(of, partials, a.message);
+  qsgd_scale_kernel<<<blocks_of(segments, of.bucket), lane_threads(of.parts), 0, stream>>>(segments, of, partials,
+                                                                                           a.message);
   CUDA_LAUNCHED(qsgd_scale_kernel);
-  qsgd_encode_kernel<kWidth><<<blocks_of(of.count, kWidth * kBlock), kBlock, 0, stream>>>(of, a.draws, a.x, a.message);
+  qsgd_encode_kernel<kWidth>
+      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, of, a.draws, a.x, a.message);
   CUDA_LAUNCHED(qsgd_encode_kernel);
 }
 
 template <int kWidth>
 void decode(const QsgdDecode& a, device::Stream stream) {
+  const Segments segments = segments_of(a);
   const Buckets of(a.problem);
-  qsgd_decode_kernel<kWidth><<<blocks_of(of.count, kWidth * kBlock), kBlock, 0, stream>>>(of, a.message, a.out, a.add);
+  qsgd_decode_kernel<kWidth>
+      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, of, a.message, a.out, a.add);
   CUDA_LAUNCHED(qsgd_decode_kernel);
 }
 
@@ -215,8 +251,10 @@ void launch<2>(const QsgdEncode& a, void* workspace, device::Stream stream) {
 }
 template <>
 void launch<3>(const QsgdEncode& a, void*, device::Stream stream) {
+  const Segments segments = segments_of(a);
   const Buckets of(a.problem);
-  qsgd_encode_buckets_kernel<<<blocks_of(of.number, kWarps), kBlock, 0, stream>>>(of, a.draws, a.x, a.message);
+  qsgd_encode_buckets_kernel<<<blocks_of(segments, kWarps * of.bucket), kBlock, 0, stream>>>(segments, of, a.draws, a.x,
+                                                                                             a.message);
   CUDA_LAUNCHED(qsgd_encode_buckets_kernel);
 }
 template <>

@@ -21,7 +21,8 @@ constexpr int kBlock = 256;
 // Writes the signs; partials[chunk] = sum of its magnitudes
 template <int kWidth, bool kHasMemory>
 __global__ void __launch_bounds__(kLanes / kWidth)
-    scaled_sign_signs_kernel(Segments segments, const float* x, const float* memory, uint32_t* message, double* partials) {
+    scaled_sign_signs_kernel(Segments segments, const float* x, const float* memory, uint32_t* message,
+                             double* partials) {
   __shared__ double of_warps[kWarpsPerBlock];
   const Tile tile = find_tile(segments, kChunk);
   if (tile.is_idle) return;

@@ -4,7 +4,7 @@
 //                histogram of the keys that match the prefix so far and finds the digit of the k-th largest.
 //                Each chunk of 2048 keys then counts the keys above and at the threshold. A prefix sum gives
 //                the chunks' output offsets, so the result has a fixed length and order without sorting.
-//                Only histograms use atomics. They add integers, so the order does not matter.
+//                Only histograms and block counters use atomics. They add integers, so the order does not matter.
 //   v1 byte_digits        Four histograms of 256 bins, one key per thread at a time. Any problem.
 //                         Reads the keys six times: 24n bytes against a minimum of 4n.
 //   v2 eleven_bit_digits  Three histograms of 2048 bins, with 16-byte accesses. A block takes 16384 keys, so flushing
@@ -20,12 +20,15 @@
 // Gather, Take, Scatter
 //                v1 value_per_thread: consecutive lanes take consecutive indices, so accesses coalesce if k is near n.
 //                An isolated value costs a 32-byte sector.
-//                A memset writes the zeros, which no kernel is expected to beat. 4-byte alignment.
+//                Transfer (framing.h) writes the zeros. 4-byte alignment.
 //
-// Mapping    One block of 256 threads per chunk. A single block finds digits and prefix sums.
+// Mapping    One block of 256 threads per chunk. The block of a tensor that finishes last finds its digit
+//            or prefix sums (last_block.cuh). It reads the other blocks' results with volatile loads.
 // Numerics   Integer arithmetic, copies and one product in double. Bit-identical to the reference.
 #include "kernels/device/cuda_check.h"
+#include "kernels/device/last_block.cuh"
 #include "kernels/quantize/bits.cuh"
+#include "kernels/quantize/framing.h"
 #include "kernels/quantize/sparse.h"
 
 namespace skewbench::quantize {
@@ -34,12 +37,18 @@ namespace {
 constexpr int kBlock = 256;  // block size of every kernel
 constexpr int kWarps = kBlock / device::kWarp;
 
-// Selects the k largest keys words[i] & mask. Ties go to the lowest index.
+// Selects the k largest keys words[i] & mask of each tensor. Ties go to the lowest index.
 struct RadixSelect {
-  int64_t count, k;
+  Segments segments;
   const uint32_t* words;
+  bool is_packed;  // whether a tensor's words are at packed_offset(), and not at its offset in the vector
   uint32_t mask;
   int32_t* indices;
+
+  __device__ static int64_t packed_offset(const Segment& s) { return 4 * s.first_tile(4); }
+  __device__ const float* words_of(const Segment& s) const {
+    return reinterpret_cast<const float*>(words) + (is_packed ? packed_offset(s) : s.offset);
+  }
 };
 
 struct Digit {
@@ -65,6 +74,19 @@ struct Selected {
   uint32_t prefix;  // leading digits of the k-th largest key; finally the threshold
   uint32_t left;    // number of keys with this prefix among the k largest, at least one
 };
+
+// The scratch memory of one tensor, which starts as zeros.
+template <int version>
+struct alignas(16) SelectState {
+  uint32_t histograms[Plan<version>::kDigits][Plan<version>::kBins];
+  Selected selected;
+  unsigned finished_blocks;
+};
+
+// Whether this block is the last of its tensor's to finish.
+__device__ bool is_last_tile(unsigned* finished_blocks, const Tile& tile, int64_t tile_size) {
+  return device::is_last_block(finished_blocks, static_cast<unsigned>(pieces_of(tile.segment.count, tile_size)));
+}
 
 // Exclusive prefix sum over a block, with the total in `all`. Contains one barrier.
 // Reusing `of_warps` requires another.
@@ -95,25 +117,54 @@ __device__ void keys_of(const Pack<kWidth>& words, uint32_t mask, uint32_t (&key
   for (int c = 0; c < kWidth; ++c) key[c] = __float_as_uint(words.of[c]) & mask;
 }
 
+// Appends the next digit of the k-th largest key to `so_far`, with one block.
+// Threads search the bins in descending order for the one that contains the last key still needed.
+template <int kBins>
+__device__ void find_digit(int bits, Selected so_far, const volatile uint32_t* histogram, Selected* selected) {
+  constexpr int kBinsOfThread = kBins / kBlock;
+  __shared__ uint64_t of_warps[kWarps];
+  const int top = (kBlock - static_cast<int>(threadIdx.x)) * kBinsOfThread - 1;
+  uint32_t keys[kBinsOfThread];
+  uint64_t mine = 0, all;
+#pragma unroll
+  for (int b = 0; b < kBinsOfThread; ++b) {
+    keys[b] = histogram[top - b];
+    mine += keys[b];
+  }
+  uint64_t before = scan_of_block(mine, of_warps, all);
+#pragma unroll
+  for (int b = 0; b < kBinsOfThread; ++b) {
+    if (before < so_far.left && so_far.left <= before + keys[b])
+      *selected = {so_far.prefix << bits | static_cast<uint32_t>(top - b), so_far.left - static_cast<uint32_t>(before)};
+    before += keys[b];
+  }
+}
+
 template <int version>
 __global__ void __launch_bounds__(kBlock)
-    select_histogram_kernel(RadixSelect a, Digit digit, const Selected* selected, uint32_t* histogram) {
+    select_histogram_kernel(RadixSelect a, int pass, Digit digit, SelectState<version>* states) {
   using Of = Plan<version>;
   constexpr int kWidth = Of::kWidth, kBinsOfThread = Of::kBins / kBlock;
   __shared__ uint32_t bins[Of::kBins];
-  const uint32_t prefix = selected->prefix, largest = (1u << digit.bits) - 1;
+  const Tile tile = find_tile(a.segments, Of::kKeysPerHistogram);
+  if (tile.is_idle) return;
+  SelectState<version>& state = states[tile.segment.index];
+  uint32_t* const histogram = state.histograms[pass];
+  Selected so_far = state.selected;
+  if (pass == 0) so_far.left = static_cast<uint32_t>(tile.segment.k);
+  const uint32_t largest = (1u << digit.bits) - 1;
 #pragma unroll
   for (int b = 0; b < kBinsOfThread; ++b) bins[b * kBlock + threadIdx.x] = 0;
   __syncthreads();  // all bins are 0
   constexpr int64_t kUnits = Of::kKeysPerHistogram / kWidth;
-  const int64_t first = blockIdx.x * kUnits, end = min(first + kUnits, units_of<kWidth>(a.count));
+  const int64_t first = tile.index * kUnits, end = min(first + kUnits, units_of<kWidth>(tile.segment.count));
 #pragma unroll 1
   for (int64_t unit = first + threadIdx.x; unit < end; unit += kBlock) {
     uint32_t key[kWidth];  // padding keys are 0 and lose every tie, so counting them is harmless
-    keys_of(load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count), a.mask, key);
+    keys_of(load_unit<kWidth>(a.words_of(tile.segment), unit, tile.segment.count), a.mask, key);
 #pragma unroll
     for (int c = 0; c < kWidth; ++c)
-      if (uint64_t{key[c]} >> (digit.shift + digit.bits) == prefix)
+      if (uint64_t{key[c]} >> (digit.shift + digit.bits) == so_far.prefix)
         atomicAdd(&bins[key[c] >> digit.shift & largest], 1u);
   }
   __syncthreads();  // all keys are counted
@@ -122,27 +173,8 @@ __global__ void __launch_bounds__(kBlock)
     const uint32_t bin = b * kBlock + threadIdx.x;
     if (bins[bin] != 0) atomicAdd(&histogram[bin], bins[bin]);  // most are empty
   }
-}
-
-// Finds the next digit of the k-th largest key with one block.
-// Threads search the bins in descending order for the one that contains the last key still needed.
-template <int kBins>
-__global__ void __launch_bounds__(kBlock)
-    select_digit_kernel(int bits, bool is_first, uint32_t k, const uint32_t* histogram, Selected* selected) {
-  __shared__ uint64_t of_warps[kWarps];
-  const uint32_t left = is_first ? k : selected->left, prefix = selected->prefix;
-  const int top = (kBlock - static_cast<int>(threadIdx.x)) * (kBins / kBlock) - 1;
-  uint64_t mine = 0, all;
-#pragma unroll
-  for (int b = 0; b < kBins / kBlock; ++b) mine += histogram[top - b];
-  uint64_t before = scan_of_block(mine, of_warps, all);  // its barrier ensures that all threads have read `selected`
-#pragma unroll
-  for (int b = 0; b < kBins / kBlock; ++b) {
-    const uint64_t up_to = before + histogram[top - b];
-    if (before < left && left <= up_to)
-      *selected = {prefix << bits | static_cast<uint32_t>(top - b), left - static_cast<uint32_t>(before)};
-    before = up_to;
-  }
+  if (is_last_tile(&state.finished_blocks, tile, Of::kKeysPerHistogram))
+    find_digit<Of::kBins>(digit.bits, so_far, histogram, &state.selected);
 }
 
 // Packs two counts: larger keys in the low half and equal keys in the high half. Each sum stays below 2^31.
@@ -155,28 +187,9 @@ __device__ uint32_t selected_of(uint64_t before, uint32_t left) {
   return static_cast<uint32_t>(before) + min(static_cast<uint32_t>(before >> 32), left);
 }
 
-// One block per chunk. The last chunk, which may be short, is skipped because no offset depends on it.
-template <int kWidth>
-__global__ void __launch_bounds__(kBlock)
-    select_count_kernel(RadixSelect a, const Selected* selected, uint64_t* counts) {
-  __shared__ uint64_t of_warps[kWarps];
-  const float* const words = reinterpret_cast<const float*>(a.words) + blockIdx.x * kSelectChunk;
-  const uint32_t threshold = selected->prefix;
-  uint64_t mine = 0;
-#pragma unroll
-  for (int row = 0; row < kSelectChunk; row += kWidth * kBlock) {
-    uint32_t key[kWidth];
-    keys_of(device::load<kWidth>(words + row + kWidth * threadIdx.x), a.mask, key);
-#pragma unroll
-    for (int c = 0; c < kWidth; ++c) mine += compared(key[c], threshold);
-  }
-  const uint64_t all = tree_of_block(mine, of_warps, Plus());
-  if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
-}
-
 // In-place prefix sum of counts [chunks] with one block.
 // On entry counts[0] is 0 and counts[c + 1] is the count of chunk c.
-__global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, uint64_t* counts) {
+__device__ void scan_counts(int64_t chunks, volatile uint64_t* counts) {
   __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each tile needs one barrier
   uint64_t before = 0;
   int turn = 0;
@@ -194,24 +207,59 @@ __global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, u
   } while (tile < chunks);
 }
 
+// Compares the keys of a whole chunk with the threshold. Thread 0 gets the packed counts.
+template <int kWidth>
+__device__ uint64_t count_chunk(const float* words, uint32_t mask, uint32_t threshold) {
+  __shared__ uint64_t of_warps[kWarps];
+  uint64_t mine = 0;
+#pragma unroll
+  for (int row = 0; row < kSelectChunk; row += kWidth * kBlock) {
+    uint32_t key[kWidth];
+    keys_of(device::load<kWidth>(words + row + kWidth * threadIdx.x), mask, key);
+#pragma unroll
+    for (int c = 0; c < kWidth; ++c) mine += compared(key[c], threshold);
+  }
+  return tree_of_block(mine, of_warps, Plus());
+}
+
+// counts[tile] = the counts of all earlier chunks of its tensor. A block counts the chunk before its own, which is whole.
 template <int version>
 __global__ void __launch_bounds__(kBlock)
-    select_indices_kernel(RadixSelect a, const Selected* selected, const uint64_t* counts) {
+    select_count_kernel(RadixSelect a, SelectState<version>* states, uint64_t* counts) {
+  const Tile tile = find_tile(a.segments, kSelectChunk);
+  if (tile.is_idle) return;
+  SelectState<version>& state = states[tile.segment.index];
+  uint64_t count = 0;
+  if (tile.index > 0) {
+    const float* const previous = a.words_of(tile.segment) + (tile.index - 1) * kSelectChunk;
+    count = count_chunk<Plan<version>::kWidth>(previous, a.mask, state.selected.prefix);
+  }
+  if (threadIdx.x == 0) counts[blockIdx.x] = count;
+  if (is_last_tile(&state.finished_blocks, tile, kSelectChunk))
+    scan_counts(pieces_of(tile.segment.count, kSelectChunk), counts + tile.segment.first_tile(kSelectChunk));
+}
+
+template <int version>
+__global__ void __launch_bounds__(kBlock)
+    select_indices_kernel(RadixSelect a, const SelectState<version>* states, const uint64_t* counts) {
   using Of = Plan<version>;
   constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysPerThread;
   __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each row needs one barrier
-  const uint32_t threshold = selected->prefix, left = selected->left;
+  const Tile tile = find_tile(a.segments, kSelectChunk);
+  if (tile.is_idle) return;
+  int32_t* const indices = a.indices + tile.segment.indices_at;
+  const auto [threshold, left] = states[tile.segment.index].selected;
   uint64_t before = counts[blockIdx.x];
 #pragma unroll 1
   for (int row = 0; row < kSelectChunk; row += kKeys * kBlock) {
-    const int64_t first = blockIdx.x * kSelectChunk + row + threadIdx.x * kKeys;
+    const int64_t first = tile.index * kSelectChunk + row + threadIdx.x * kKeys;
     uint64_t of_key[kKeys], sum = 0, all;
 #pragma unroll
     for (int u = 0; u < kKeys / kWidth; ++u) {
       const int64_t unit = first / kWidth + u;
       Pack<kWidth> words{};
-      if (unit < units_of<kWidth>(a.count))
-        words = load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count);
+      if (unit < units_of<kWidth>(tile.segment.count))
+        words = load_unit<kWidth>(a.words_of(tile.segment), unit, tile.segment.count);
       uint32_t key[kWidth];
       keys_of(words, a.mask, key);
 #pragma unroll
@@ -225,7 +273,7 @@ __global__ void __launch_bounds__(kBlock)
     for (int c = 0; c < kKeys; ++c) {
       const uint32_t index_at = selected_of(place, left);
       place += of_key[c];
-      if (selected_of(place, left) != index_at) a.indices[index_at] = static_cast<int32_t>(first + c);
+      if (selected_of(place, left) != index_at) indices[index_at] = static_cast<int32_t>(first + c);
     }
     before += all;
   }
@@ -234,39 +282,34 @@ __global__ void __launch_bounds__(kBlock)
 template <int version>
 void select(const RadixSelect& a, void* workspace, device::Stream stream) {
   using Of = Plan<version>;
-  uint32_t* const histograms = static_cast<uint32_t*>(workspace);  // [kDigits, kBins]
-  Selected* const selected = reinterpret_cast<Selected*>(histograms + Of::kDigits * Of::kBins);
-  uint64_t* const counts = reinterpret_cast<uint64_t*>(selected + 1);  // [chunks]; the first is 0
-  const unsigned blocks = blocks_of(a.count, kSelectChunk);
-  CUDA_CALL(cudaMemsetAsync(workspace, 0, kSelectZeros<version>, stream));
-  for (int d = 0; d < Of::kDigits; ++d) {
-    uint32_t* const histogram = histograms + d * Of::kBins;
+  static_assert(sizeof(SelectState<version>) == kSelectZeros<version>);
+  auto* const states = static_cast<SelectState<version>*>(workspace);
+  uint64_t* const counts = reinterpret_cast<uint64_t*>(states + a.segments.size);  // [blocks]
+  const unsigned blocks = blocks_of(a.segments, kSelectChunk);
+  CUDA_CALL(cudaMemsetAsync(states, 0, a.segments.size * sizeof *states, stream));
+  for (int pass = 0; pass < Of::kDigits; ++pass) {
     select_histogram_kernel<version>
-        <<<blocks_of(a.count, Of::kKeysPerHistogram), kBlock, 0, stream>>>(a, Of::kDigit[d], selected, histogram);
+        <<<blocks_of(a.segments, Of::kKeysPerHistogram), kBlock, 0, stream>>>(a, pass, Of::kDigit[pass], states);
     CUDA_LAUNCHED(select_histogram_kernel);
-    select_digit_kernel<Of::kBins>
-        <<<1, kBlock, 0, stream>>>(Of::kDigit[d].bits, d == 0, static_cast<uint32_t>(a.k), histogram, selected);
-    CUDA_LAUNCHED(select_digit_kernel);
   }
-  if (blocks > 1) {
-    select_count_kernel<Of::kWidth><<<blocks - 1, kBlock, 0, stream>>>(a, selected, counts);
-    CUDA_LAUNCHED(select_count_kernel);
-  }
-  select_places_kernel<<<1, kBlock, 0, stream>>>(blocks, counts);
-  CUDA_LAUNCHED(select_places_kernel);
-  select_indices_kernel<version><<<blocks, kBlock, 0, stream>>>(a, selected, counts);
+  select_count_kernel<version><<<blocks, kBlock, 0, stream>>>(a, states, counts);
+  CUDA_LAUNCHED(select_count_kernel);
+  select_indices_kernel<version><<<blocks, kBlock, 0, stream>>>(a, states, counts);
   CUDA_LAUNCHED(select_indices_kernel);
 }
 
 template <int version>
 void top_k(const TopK& a, void* workspace, device::Stream stream) {
-  select<version>({a.problem.count, a.problem.k, reinterpret_cast<const uint32_t*>(a.x), 0x7FFFFFFFu, a.indices},
+  select<version>({segments_of(a), reinterpret_cast<const uint32_t*>(a.x), /*is_packed=*/false, 0x7FFFFFFFu, a.indices},
                   workspace, stream);
 }
 
-__global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(int64_t quads, Draws draws, uint32_t* numbers) {
-  const int64_t quad = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (quad >= quads) return;
+__global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(Segments segments, Draws draws, uint32_t* numbers) {
+  const Tile tile = find_tile(segments, 4 * kBlock);
+  const int64_t quad = tile.index * kBlock + threadIdx.x;
+  if (quad >= units_of<4>(tile.segment.count)) return;
+  draws.first += tile.segment.offset;
+  numbers += RadixSelect::packed_offset(tile.segment);
   const PhiloxBlock block = draws.quad(quad);
   reinterpret_cast<uint4*>(numbers)[quad] = {block.a, block.b, block.c, block.d};
 }
@@ -274,11 +317,12 @@ __global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(int64_t quads,
 // The random keys are at the end of the workspace, so that an overrun is detected.
 template <int version>
 void random_k(const RandomK& a, void* workspace, device::Stream stream) {
-  const int64_t count = a.problem.count, quads = ceil_div(count, 4);
-  uint32_t* const numbers = reinterpret_cast<uint32_t*>(static_cast<char*>(workspace) + numbers_begin<version>(count));
-  random_k_numbers_kernel<<<blocks_of(quads, kBlock), kBlock, 0, stream>>>(quads, a.draws, numbers);
+  const Segments segments = segments_of(a);
+  uint32_t* const numbers =
+      reinterpret_cast<uint32_t*>(static_cast<char*>(workspace) + numbers_begin<version>(segments));
+  random_k_numbers_kernel<<<blocks_of(segments, 4 * kBlock), kBlock, 0, stream>>>(segments, a.draws, numbers);
   CUDA_LAUNCHED(random_k_numbers_kernel);
-  select<version>({count, a.problem.k, numbers, ~0u, a.indices}, workspace, stream);
+  select<version>({segments, numbers, /*is_packed=*/true, ~0u, a.indices}, workspace, stream);
 }
 
 static_assert(kMaskChunk == kBlock * device::kWarp, "a word for every thread");
@@ -303,6 +347,10 @@ __global__ void __launch_bounds__(kBlock)
   if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
 }
 
+__global__ void __launch_bounds__(kBlock) significant_places_kernel(int64_t chunks, uint64_t* counts) {
+  scan_counts(chunks, counts);
+}
+
 __global__ void __launch_bounds__(kBlock)
     significant_indices_kernel(const uint32_t* mask, const uint64_t* counts, int32_t* indices) {
   __shared__ uint64_t of_warps[kWarps];
@@ -316,27 +364,43 @@ __global__ void __launch_bounds__(kBlock)
 }
 
 __global__ void __launch_bounds__(kBlock)
-    gather_kernel(int64_t k, const int32_t* indices, const float* x, float factor, float* values) {
-  const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (j >= k) return;
-  const float value = x[indices[j]];
-  values[j] = factor == 1 ? value : factor * value;  // multiplying would change the bits of a NaN
-}
-
-__global__ void __launch_bounds__(kBlock) take_kernel(int64_t k, const int32_t* indices, float* x, float* values) {
-  const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (j >= k) return;
-  const int32_t i = indices[j];
-  values[j] = x[i];
-  x[i] = 0;
+    gather_kernel(Segments segments, const int32_t* indices, const float* x, float factor, float* values) {
+  const Tile tile = find_tile</*kIsSparse=*/true>(segments, kBlock);
+  const Segment& s = tile.segment;
+  const int64_t j = tile.index * kBlock + threadIdx.x;
+  if (j >= s.k) return;
+  const float value = x[s.offset + indices[s.indices_at + j]];
+  factor *= s.factor;
+  values[s.at + j] = factor == 1 ? value : factor * value;  // multiplying would change the bits of a NaN
 }
 
 __global__ void __launch_bounds__(kBlock)
-    scatter_kernel(int64_t k, const int32_t* indices, const float* values, float* out, bool add) {
-  const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (j >= k) return;
-  const int32_t i = indices[j];
-  out[i] = add ? out[i] + values[j] : values[j];
+    take_kernel(Segments segments, const int32_t* indices, float* x, float* values) {
+  const Tile tile = find_tile</*kIsSparse=*/true>(segments, kBlock);
+  const Segment& s = tile.segment;
+  const int64_t j = tile.index * kBlock + threadIdx.x;
+  if (j >= s.k) return;
+  const int32_t i = indices[s.indices_at + j];
+  values[s.at + j] = x[s.offset + i];
+  x[s.offset + i] = 0;
+}
+
+__global__ void __launch_bounds__(kBlock)
+    scatter_kernel(Segments segments, const int32_t* indices, const float* values, float* out, bool add) {
+  const Tile tile = find_tile</*kIsSparse=*/true>(segments, kBlock);
+  const Segment& s = tile.segment;
+  const int64_t j = tile.index * kBlock + threadIdx.x;
+  if (j >= s.k) return;
+  const int32_t i = indices[s.indices_at + j];
+  if (i < 0 || i >= s.count) return;
+  out += s.offset;
+  out[i] = add ? out[i] + values[s.at + j] : values[s.at + j];
+}
+
+// The grid with one thread per selected coordinate.
+template <class Arguments>
+unsigned value_blocks(const Arguments& a) {
+  return static_cast<unsigned>(segments_of(a).sparse_tiles(kBlock));
 }
 
 }  // namespace
@@ -366,8 +430,8 @@ void launch<1>(const Significant<float>& a, void* workspace, device::Stream stre
   CUDA_CALL(cudaMemsetAsync(counts, 0, 8, stream));
   significant_mask_kernel<<<chunks, kBlock, 0, stream>>>(a, mask, counts);
   CUDA_LAUNCHED(significant_mask_kernel);
-  select_places_kernel<<<1, kBlock, 0, stream>>>(chunks + 1, counts);
-  CUDA_LAUNCHED(select_places_kernel);
+  significant_places_kernel<<<1, kBlock, 0, stream>>>(chunks + 1, counts);
+  CUDA_LAUNCHED(significant_places_kernel);
   CUDA_CALL(cudaMemcpyAsync(a.found, counts + chunks, 8, cudaMemcpyDeviceToDevice, stream));
   significant_indices_kernel<<<chunks, kBlock, 0, stream>>>(mask, counts, a.indices);
   CUDA_LAUNCHED(significant_indices_kernel);
@@ -375,20 +439,21 @@ void launch<1>(const Significant<float>& a, void* workspace, device::Stream stre
 
 template <>
 void launch<1>(const Gather& a, void*, device::Stream stream) {
-  gather_kernel<<<blocks_of(a.problem.k, kBlock), kBlock, 0, stream>>>(a.problem.k, a.indices, a.x, a.factor, a.values);
+  gather_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.x, a.factor, a.values);
   CUDA_LAUNCHED(gather_kernel);
 }
 
 template <>
 void launch<1>(const Take<float>& a, void*, device::Stream stream) {
-  take_kernel<<<blocks_of(a.problem.k, kBlock), kBlock, 0, stream>>>(a.problem.k, a.indices, a.x, a.values);
+  take_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.x, a.values);
   CUDA_LAUNCHED(take_kernel);
 }
 
 template <>
 void launch<1>(const Scatter<float>& a, void*, device::Stream stream) {
-  if (!a.add) CUDA_CALL(cudaMemsetAsync(a.out, 0, static_cast<size_t>(4 * a.problem.count), stream));
-  scatter_kernel<<<blocks_of(a.problem.k, kBlock), kBlock, 0, stream>>>(a.problem.k, a.indices, a.values, a.out, a.add);
+  if (!a.add)
+    launch<1>(Transfer<float>{{a.problem.count}, TransferKind::zero, nullptr, a.out, a.segments}, nullptr, stream);
+  scatter_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.values, a.out, a.add);
   CUDA_LAUNCHED(scatter_kernel);
 }
 

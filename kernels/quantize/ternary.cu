@@ -7,7 +7,7 @@
 //
 // Idea       Sums deviations from the first coordinate and their squares, which gives the variance in one pass over x.
 // Mapping    Scale: one block per chunk of 2048, with one or four bits.h lanes per thread,
-//            then one block over all chunks. Encoding: 256 threads per block.
+//            then one block per tensor. Encoding: 256 threads per block.
 // Traffic    Compulsory, plus 16 bytes per chunk for the scale.
 // Numerics   Bit-exact as specified in ternary.h and bits.h.
 #include "kernels/device/cuda_check.h"
@@ -19,13 +19,17 @@ namespace {
 
 constexpr int kBlock = 256;
 
-// partials [2][chunks] gets the sums of deviations and of their squares if clipping,
+// partials [2][tiles] gets the sums of deviations and of their squares if clipping,
 // and the largest magnitudes otherwise.
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth)
-    ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {
+    ternary_shares_kernel(Segments segments, float clip, const float* x, double* partials) {
   __shared__ double of_warps[2][kWarpsPerBlock];
-  const int64_t begin = blockIdx.x * kChunk, end = min(begin + kChunk, count);
+  const Tile tile = find_tile(segments, kChunk);
+  if (tile.is_idle) return;
+  x += tile.segment.offset;
+  const int64_t count = tile.segment.count, begin = tile.index * kChunk, end = min(begin + kChunk, count);
+  const bool is_clipped = Ternary{count, clip}.is_clipped();
   const float first = x[0];
   double sum_or_largest[kWidth] = {}, squares[kWidth] = {};
 #pragma unroll 1
@@ -54,27 +58,37 @@ __global__ void __launch_bounds__(kLanes / kWidth)
 }
 
 __global__ void __launch_bounds__(kLanes)
-    ternary_scale_kernel(Ternary problem, int64_t chunks, const double* partials, float* scale) {
+    ternary_scale_kernel(Segments segments, float clip, int64_t tiles, const double* partials, float* scale) {
   __shared__ double of_warps[2][kWarpsPerBlock];
+  const Segment segment = segment_at(segments, blockIdx.x);
+  const Ternary problem{segment.count, clip};
+  const int64_t chunks = pieces_of(segment.count, kChunk);
+  partials += segment.first_tile(kChunk);
   uint32_t bits;
   if (problem.is_clipped()) {
     const double sum = lanes_of_block(chunks, partials, of_warps[0], Plus());
-    bits = clipped_scale_bits(sum, lanes_of_block(chunks, partials + chunks, of_warps[1], Plus()), problem.count,
+    bits = clipped_scale_bits(sum, lanes_of_block(chunks, partials + tiles, of_warps[1], Plus()), problem.count,
                               problem.clip);
   } else {
     bits = scale_bits(static_cast<float>(lanes_of_block(chunks, partials, of_warps[0], Larger())));
   }
-  if (threadIdx.x == 0) *scale = __uint_as_float(bits);
+  if (threadIdx.x == 0) scale[blockIdx.x] = __uint_as_float(bits);
 }
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    ternary_encode_kernel(int64_t count, Draws draws, const float* x, const float* limit, const float* scale,
+    ternary_encode_kernel(Segments segments, Draws draws, const float* x, const float* limit, const float* scale,
                           uint32_t* message) {
-  const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
-  const uint32_t bits = agreed_scale_bits(*limit, *scale);
+  const Tile tile = find_tile(segments, kWidth * kBlock);
+  if (tile.is_idle) return;
+  x += tile.segment.offset;
+  draws.first += tile.segment.offset;
+  message += tile.segment.at;
+  const float clip_at = limit[tile.segment.index];
+  const int64_t count = tile.segment.count, unit = tile.index * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
+  const uint32_t bits = agreed_scale_bits(clip_at, scale[tile.segment.index]);
   if (unit == 0) message[0] = bits;
-  const float agreed = __uint_as_float(bits), clip_at = *limit;
+  const float agreed = __uint_as_float(bits);
   uint32_t code[kWidth] = {};
   if (unit < units_of<kWidth>(count) && agreed > 0) {
     const Pack<kWidth> v = load_unit<kWidth>(x, unit, count);
@@ -88,20 +102,20 @@ __global__ void __launch_bounds__(kBlock)
 
 template <int kWidth>
 void scale(const TernaryScale& a, void* workspace, device::Stream stream) {
-  const int64_t count = a.problem.count, chunks = ceil_div(count, kChunk);
+  const Segments segments = segments_of(a);
+  const unsigned tiles = blocks_of(segments, kChunk), threads = lane_threads(ceil_div(a.problem.count, kChunk));
   double* const partials = static_cast<double*>(workspace);
-  ternary_shares_kernel<kWidth>
-      <<<static_cast<unsigned>(chunks), kLanes / kWidth, 0, stream>>>(count, a.problem.is_clipped(), a.x, partials);
+  ternary_shares_kernel<kWidth><<<tiles, kLanes / kWidth, 0, stream>>>(segments, a.problem.clip, a.x, partials);
   CUDA_LAUNCHED(ternary_shares_kernel);
-  ternary_scale_kernel<<<1, lane_threads(chunks), 0, stream>>>(a.problem, chunks, partials, a.scale);
+  ternary_scale_kernel<<<segments.size, threads, 0, stream>>>(segments, a.problem.clip, tiles, partials, a.scale);
   CUDA_LAUNCHED(ternary_scale_kernel);
 }
 
 template <int kWidth>
 void encode(const TernaryEncode& a, device::Stream stream) {
-  const int64_t count = a.problem.count;
-  ternary_encode_kernel<kWidth>
-      <<<blocks_of(count, kWidth * kBlock), kBlock, 0, stream>>>(count, a.draws, a.x, a.limit, a.scale, a.message);
+  const Segments segments = segments_of(a);
+  ternary_encode_kernel<kWidth><<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(
+      segments, a.draws, a.x, a.limit, a.scale, a.message);
   CUDA_LAUNCHED(ternary_encode_kernel);
 }
 

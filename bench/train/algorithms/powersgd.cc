@@ -18,6 +18,7 @@
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/random.h"
 #include "kernels/low_rank/low_rank.h"
+#include "kernels/quantize/segment_table.h"
 
 namespace skewbench::train {
 
@@ -27,10 +28,6 @@ struct FactorPlan {
     int64_t offset, rows, columns;
     int64_t p, q;  ///< offsets in the first and the second message
   };
-  struct Whole {
-    int64_t offset, length;
-    int64_t at;  ///< in the first message
-  };
 
   FactorPlan(const Layout& layout, int64_t exchanged, int64_t rank) {
     for (const Tensor& tensor : layout.tensors()) {
@@ -39,6 +36,7 @@ struct FactorPlan {
       const int64_t in_factors = std::min(rank, tensor.rows) * (tensor.rows + tensor.columns);
       if (tensor.kind != TensorKind::running_statistic && 2 * in_factors < tensor.length) {
         factored.push_back({tensor.offset, tensor.rows, tensor.columns, first_length, second_length});
+        matrices.push_back({tensor.offset, tensor.length, tensor.offset});
         first_length += rank * tensor.rows;
         second_length += rank * tensor.columns;
       } else {
@@ -49,12 +47,18 @@ struct FactorPlan {
   }
 
   std::vector<Factored> factored;
-  std::vector<Whole> whole;
+  std::vector<quantize::Segment> matrices;      ///< the factored tensors, from one flat vector to another
+  std::vector<quantize::Segment> whole;         ///< the others, and their places in the first message
   int64_t first_length = 0, second_length = 0;  ///< elements
 };
 
 template <class T>
 struct PowerSgd : Algorithm {
+  using Product = low_rank::BasicProduct<T>;
+  using Orthonormalise = low_rank::BasicOrthonormalise<T>;
+  using Factored = FactorPlan::Factored;
+  using TransferKind = quantize::TransferKind;
+
   explicit PowerSgd(Context<T>& c) : ctx(c) {
     start(first_mean, plan.first_length);
     if (plan.factored.empty()) return;
@@ -64,6 +68,7 @@ struct PowerSgd : Algorithm {
     std::vector<T> values(static_cast<std::size_t>(plan.second_length));
     for (T& value : values) value = static_cast<T>(random.normal());
     ctx.memory().upload(random_q.data(), values.data(), plan.second_length * int64_t{sizeof(T)});
+    make_groups();
   }
   Context<T>& ctx;
   const int64_t rank = ctx.parameters().count("rank");
@@ -78,6 +83,18 @@ struct PowerSgd : Algorithm {
   T* q = nullptr;  // starts at zero, so the first step takes random_q
   std::optional<all_reduce::AllReduce<T>> first_mean, second_mean;
   const std::vector<double> weights = std::vector<double>(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers());
+  const quantize::SegmentTable matrices{ctx.memory(), plan.matrices}, whole{ctx.memory(), plan.whole};
+
+  // Each group has one problem per factored tensor.
+  std::vector<Block> group_memory;
+  low_rank::Group<Orthonormalise> orthonormalise_p{}, orthonormalise_q{};
+  low_rank::Group<Product> p_times_q{};
+  struct WorkerProducts {
+    low_rank::Group<Product> p, q;
+  };
+  std::vector<WorkerProducts> products =
+      std::vector<WorkerProducts>(static_cast<std::size_t>(ctx.last() - ctx.first()));
+  WorkerProducts& products_of(int i) { return products[static_cast<std::size_t>(i - ctx.first())]; }
 
   int64_t length_of_mean(int64_t) const override { return std::max(plan.first_length, plan.second_length); }
   std::string note() const override {
@@ -87,60 +104,75 @@ struct PowerSgd : Algorithm {
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
-    for (const auto& m : plan.factored)
-      run(low_rank::BasicOrthonormalise<T>{rank, m.columns, q + m.q, random_q.data() + m.q});
+    run(orthonormalise_q);
     ctx.for_each_worker_in_parallel([&](int i) { write_first_message(i); });
     ctx.copy(first_mean->combine(weights, message), first.data(), plan.first_length);
 
-    for (const auto& m : plan.factored)
-      run(low_rank::BasicOrthonormalise<T>{rank, m.rows, first.data() + m.p, nullptr});
-    ctx.for_each_worker_in_parallel([&](int i) { write_second_message(i); });
+    run(orthonormalise_p);
+    ctx.for_each_worker_in_parallel([&](int i) { run(products_of(i).q); });
     if (second_mean) ctx.copy(second_mean->combine(weights, message), q, plan.second_length);
 
-    decompress();
+    transfer(whole, TransferKind::unpack, first.data(), mean_gradient.data());
+    run(p_times_q);
     ctx.for_each_worker([&](int i) {
-      for (const auto& m : plan.factored) add_to_error(i, m, -1, mean_gradient.data());
+      transfer(matrices, TransferKind::subtract, mean_gradient.data(), error(i));
       ctx.copy(mean_gradient.data(), gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
       local.update(i, gradient(i), ctx.x(i));
     });
   }
 
   void write_first_message(int i) {
-    for (const auto& tensor : plan.whole) ctx.copy(gradient(i) + tensor.offset, message(i) + tensor.at, tensor.length);
-    for (const auto& m : plan.factored) {
-      add_to_error(i, m, 1, gradient(i));
-      run(low_rank::BasicProduct<T>{rank, m.columns, m.rows, q_of(m), matrix_of(i, m).transposed(), message(i) + m.p});
+    transfer(whole, TransferKind::pack, gradient(i), message(i));
+    transfer(matrices, TransferKind::add, gradient(i), error(i));
+    run(products_of(i).p);
+  }
+
+  void make_groups() {
+    orthonormalise_q =
+        group([&](const Factored& m) { return Orthonormalise{rank, m.columns, q + m.q, random_q.data() + m.q}; });
+    orthonormalise_p =
+        group([&](const Factored& m) { return Orthonormalise{rank, m.rows, first.data() + m.p, nullptr}; });
+    p_times_q = group([&](const Factored& m) {
+      return Product{m.rows, rank, m.columns, p_of(m).transposed(), q_of(m), mean_gradient.data() + m.offset};
+    });
+    for (int i = ctx.first(); i < ctx.last(); ++i) {
+      products_of(i).p = group([&](const Factored& m) {
+        return Product{rank, m.columns, m.rows, q_of(m), matrix_of(i, m).transposed(), message(i) + m.p};
+      });
+      products_of(i).q = group([&](const Factored& m) {
+        return Product{rank, m.rows, m.columns, p_of(m), matrix_of(i, m), message(i) + m.q};
+      });
     }
   }
 
-  void write_second_message(int i) {
-    for (const auto& m : plan.factored)
-      run(low_rank::BasicProduct<T>{rank, m.rows, m.columns, p_of(m), matrix_of(i, m), message(i) + m.q});
-  }
-
-  void decompress() {
-    T* const g = mean_gradient.data();
-    for (const auto& tensor : plan.whole) ctx.copy(first.data() + tensor.at, g + tensor.offset, tensor.length);
-    for (const auto& m : plan.factored)
-      run(low_rank::BasicProduct<T>{m.rows, rank, m.columns, p_of(m).transposed(), q_of(m), g + m.offset});
+  /// Uploads problem_of(m) for every factored tensor m.
+  template <class ProblemOf, class Problem = std::invoke_result_t<ProblemOf, Factored>>
+  low_rank::Group<Problem> group(ProblemOf problem_of) {
+    std::vector<Problem> problems;
+    int64_t outputs = 0;
+    for (const Factored& m : plan.factored) {
+      problems.push_back(problem_of(m));
+      outputs += problems.back().bytes_written() / 4;
+    }
+    const Block& block = group_memory.emplace_back(ctx.memory(), std::ssize(problems) * int64_t{sizeof(Problem)});
+    ctx.memory().upload(block.data(), problems.data(), block.bytes());
+    return {static_cast<const Problem*>(block.data()), std::ssize(problems), outputs};
   }
 
   // P', Q' and M_i.
-  auto p_of(const FactorPlan::Factored& m) const { return low_rank::row_major<T>(first.data() + m.p, m.rows); }
-  auto q_of(const FactorPlan::Factored& m) const { return low_rank::row_major<T>(q + m.q, m.columns); }
-  auto matrix_of(int i, const FactorPlan::Factored& m) const {
-    return low_rank::row_major<T>(error(i) + m.offset, m.columns);
+  auto p_of(const Factored& m) const { return low_rank::row_major<T>(first.data() + m.p, m.rows); }
+  auto q_of(const Factored& m) const { return low_rank::row_major<T>(q + m.q, m.columns); }
+  auto matrix_of(int i, const Factored& m) const { return low_rank::row_major<T>(error(i) + m.offset, m.columns); }
+
+  void transfer(const quantize::SegmentTable& tensors, TransferKind kind, const T* from, T* to) {
+    const exchange::PhaseTimer timer(ctx.meter(), exchange::Phase::compute);
+    tensors.transfer(kind, from, to);
   }
 
-  void add_to_error(int i, const FactorPlan::Factored& m, double weight, const T* vector) {
+  template <class Problem>
+  void run(const low_rank::Group<Problem>& problems) {
     const exchange::PhaseTimer timer(ctx.meter(), exchange::Phase::compute);
-    ctx.combine_range({{1, error(i)}, {weight, vector}}, error(i), m.offset, m.offset + m.rows * m.columns);
-  }
-
-  template <class Operation>
-  void run(const Operation& operation) {
-    const exchange::PhaseTimer timer(ctx.meter(), exchange::Phase::compute);
-    device::run(ctx.memory(), operation);
+    if (problems.count > 0) device::run(ctx.memory(), problems);
   }
 
   void start(std::optional<all_reduce::AllReduce<T>>& mean, int64_t length) {

@@ -14,6 +14,7 @@
 
 #include "bench/train/step/context.h"
 #include "kernels/device/queue.h"
+#include "kernels/quantize/segment_table.h"
 #include "kernels/quantize/sparse.h"
 
 namespace skewbench::train {
@@ -22,6 +23,8 @@ namespace skewbench::train {
 struct SparsePart {
   int64_t offset, count, k;
   bool is_whole = false;  ///< always dense: k == count
+
+  bool operator==(const SparsePart&) const = default;
 };
 
 template <class T>
@@ -51,17 +54,15 @@ class SparseUpdates {
   /// Moves the largest coordinates of each part from v into the worker's next message, leaving zeros.
   /// Doubles are compared as floats.
   void take_largest(int worker, const std::vector<SparsePart>& parts, T* v) {
-    int32_t* indices = indices_.data();
-    for (const SparsePart& part : parts) {
-      if (part.is_whole) continue;
-      const quantize::Sparse problem{part.count, part.k};
+    arrange(parts);
+    for (const quantize::Segment& s : sparse_.calls()) {
+      int32_t* const indices = indices_.data() + s.indices_at;
       if constexpr (std::is_same_v<T, float>) {
-        device::run(memory_, quantize::TopK{problem, v + part.offset, indices});
+        device::run(memory_, quantize::TopK{{s.count, s.k}, v + s.offset, indices, sparse_.view()});
       } else {
-        const std::vector<float> rounded(v + part.offset, v + part.offset + part.count);
-        quantize::run_host(quantize::TopK{problem, rounded.data(), indices});
+        const std::vector<float> rounded(v + s.offset, v + s.offset + s.count);
+        quantize::run_host(quantize::TopK{{s.count, s.k}, rounded.data(), indices});
       }
-      indices += part.k;
     }
     take(worker, parts, v);
   }
@@ -71,6 +72,8 @@ class SparseUpdates {
   /// Mixed running statistics are always taken.
   void take_significant(int worker, double threshold, const T* w, T* v) {
     const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count;
+    // Growing it later would free device memory, after which all CUDA graphs are captured again.
+    if (memory_.on_device()) of(worker).data.at_least(ctx_.exchanged());
     int64_t found = 0;
     run(quantize::Significant<T>{{count, threshold}, v, w, indices_.data(), found_.data()});
     memory_.download(&found, found_.data(), sizeof found);
@@ -89,9 +92,8 @@ class SparseUpdates {
   /// Zeroes `vector` at the indices in the worker's message.
   void clear_taken(int worker, T* vector) {
     const Message& message = of(worker);
-    walk(message.parts, message.data.data(), [&](const SparsePart& part, const T*, const int32_t* indices) {
-      if (indices) take_out(part, indices, vector, ignored_.data());
-    });
+    arrange(message.parts);
+    take_out(indices_of(message.data.data()), vector, ignored_.data());
   }
 
   void exchange() {
@@ -108,14 +110,13 @@ class SparseUpdates {
                                                : ctx_.exchange().received(channel_, from, to);
       REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
               ctx_.parameters().spelling(), to, from);
-      walk(parts_of(slice.count), slice.as<T>(), [&](const SparsePart& part, const T* values, const int32_t* indices) {
-        if (from == to && !with_own && part.offset < ctx_.layout().statistics_begin()) return;
-        T* const at = out + part.offset;
-        if (!indices)
-          mix({{at, 1, 1}, {values, 1, 1}}, part.count, at);
-        else
-          run(quantize::Scatter<T>{{part.count, part.k}, indices, values, at, true});
-      });
+      arrange(parts_of(slice.count), from == to && !with_own ? ctx_.layout().statistics_begin() : 0);
+      const T* const values = slice.as<T>();
+      whole_.transfer(quantize::TransferKind::add, values, out);
+      for (const quantize::Segment& s : sparse_.calls()) {
+        const int32_t* const indices = indices_of(values) + s.indices_at;
+        run(quantize::Scatter<T>{{s.count, s.k}, indices, values + s.at, out + s.offset, true, sparse_.view()});
+      }
     }
   }
 
@@ -142,43 +143,44 @@ class SparseUpdates {
     return values + (4 * indices + int64_t{sizeof(T)} - 1) / int64_t{sizeof(T)};
   }
 
-  /// action(part, values, indices) for each part with coordinates; indices are null where it is sent whole.
-  template <class Action>
-  static void walk(const std::vector<SparsePart>& parts, const T* message, Action action) {
-    const T* end = message;
-    for (const SparsePart& part : parts) end += part.k;
-    auto indices = reinterpret_cast<const int32_t*>(end);
+  /// Sets the tables and counts for a message with these parts. The tables omit parts before offset `begin`.
+  void arrange(const std::vector<SparsePart>& parts, int64_t begin = 0) {
+    if (parts == arranged_ && begin == arranged_begin_) return;
+    std::vector<quantize::Segment> sparse, whole;
+    value_count_ = 0;
+    index_count_ = 0;
     for (const SparsePart& part : parts) {
-      if (part.k > 0) action(part, message, part.is_whole ? nullptr : indices);
-      message += part.k;
-      if (!part.is_whole) indices += part.k;
+      if (part.k > 0 && part.offset >= begin)
+        (part.is_whole ? whole : sparse).push_back({part.offset, part.count, value_count_, part.k, index_count_});
+      value_count_ += part.k;
+      if (!part.is_whole) index_count_ += part.k;
     }
+    sparse_.assign(std::move(sparse));
+    whole_.assign(std::move(whole));
+    arranged_ = parts;
+    arranged_begin_ = begin;
   }
 
-  void take_out(const SparsePart& part, const int32_t* indices, T* v, T* values) {
-    run(quantize::Take<T>{{part.count, part.k}, indices, v + part.offset, values});
+  const int32_t* indices_of(const T* message) const { return reinterpret_cast<const int32_t*>(message + value_count_); }
+
+  void take_out(const int32_t* indices, T* v, T* values) {
+    for (const quantize::Segment& s : sparse_.calls())
+      run(quantize::Take<T>{{s.count, s.k}, indices + s.indices_at, v + s.offset, values + s.at, sparse_.view()});
   }
 
   /// Builds the message from indices_.
   void take(int worker, std::vector<SparsePart> parts, T* v) {
-    int64_t values = 0, indices = 0;
-    for (const SparsePart& part : parts) {
-      values += part.k;
-      indices += part.is_whole ? 0 : part.k;
-    }
+    arrange(parts);
     Message& message = of(worker);
-    message.length = elements(values, indices);
+    message.length = elements(value_count_, index_count_);
     // Headroom makes reallocation rare.
     if (message.data.size() < message.length)
       message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));
     T* const data = message.data.data();
-    memory_.copy(data + values, indices_.data(), 4 * indices);
-    walk(parts, data, [&](const SparsePart& part, const T* at, const int32_t* chosen) {
-      T* const out = data + (at - data);
-      if (chosen) return take_out(part, chosen, v, out);
-      ctx_.copy(v + part.offset, out, part.count);
-      memory_.zero(v + part.offset, part.count * static_cast<int64_t>(sizeof(T)));
-    });
+    memory_.copy(data + value_count_, indices_.data(), 4 * index_count_);
+    take_out(indices_.data(), v, data);
+    whole_.transfer(quantize::TransferKind::pack, v, data);
+    whole_.transfer<T>(quantize::TransferKind::zero, nullptr, v);
     message.parts = std::move(parts);
   }
 
@@ -189,6 +191,11 @@ class SparseUpdates {
   Buffer<T> ignored_;
   std::vector<Message> messages_;  // [local worker]
   int channel_;
+
+  // Set by arrange().
+  std::vector<SparsePart> arranged_;
+  int64_t arranged_begin_ = 0, value_count_ = 0, index_count_ = 0;
+  quantize::SegmentTable sparse_{memory_}, whole_{memory_};
 };
 
 }  // namespace skewbench::train

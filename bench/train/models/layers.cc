@@ -166,13 +166,12 @@ struct Dropout : Layer<T>, LayerContext {
     if (pass.is_evaluation)
       copy(a.y, a.x, a.n * shape.size());
     else
-      run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y});
+      run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y, pass.uploaded_before});
   }
   void backward(const LayerCall<T>& a) override {
-    if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx});
+    if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx, last_pass.uploaded_before});
   }
   bool gradient_in_place() const override { return true; }
-  bool depends_on_position() const override { return true; }
 };
 
 int Architecture::dropout(const std::string& name, int input, double probability) {

@@ -38,6 +38,8 @@ struct Pass {
   int worker = 0;
   int64_t before = 0;   ///< samples that the worker has drawn before these
   double progress = 0;  ///< completed fraction of the run
+  /// In a pass that may become a CUDA graph, the low 32 bits of `before` in device memory. Otherwise null.
+  const uint32_t* uploaded_before = nullptr;
 };
 
 /// The arrays of one forward or backward call on n samples, in the backend's memory.
@@ -67,7 +69,7 @@ class Layer {
   virtual void parameters_changed() {}  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
   virtual bool can_accumulate() const { return false; }  ///< can add to dx, which saves a pass if x has several readers
-  /// Whether it reads Pass::worker, before or progress, which a graph would freeze.
+  /// Whether it passes Pass::before or progress to a kernel, which a graph would freeze. Workers share no graphs.
   virtual bool depends_on_position() const { return false; }
 };
 

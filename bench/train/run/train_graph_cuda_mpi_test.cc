@@ -131,6 +131,28 @@ TEST(GraphCuda, FollowsEveryChange) {
   expect_graphs_to_follow_every_change({});
 }
 
+TEST(GraphCuda, DropoutDrawsTheHostsMasksWithoutNewCaptures) {
+  NEEDS_DEVICE();
+  const Case c{"", "none", {3, 3, 4}};
+  Architecture net(c.input, find_norm("none"), 2, false);
+  net.linear("output", net.dropout("dropout", net.linear("hidden", 0, {.outputs = 24}), 0.5), {.outputs = 10});
+  net.finish();
+  OnDevice on(c, net, {}, /*uses_graphs=*/true);
+  Network host(net, transform_of(c), Kernels::ref);
+  const auto x = network_cases::random_parameters<float>(host.layout(), 0);
+  for (int step = 0; step < 12; ++step) {
+    const std::vector<float> got = on.run({.worker = step % 2, .before = 2 * step});
+    const ExampleSamples samples(c, 2, static_cast<uint32_t>(on.calls));
+    const LabelledImages<float> batch{
+        2, samples.images.data(), samples.labels.data(), nullptr, nullptr, {}, step % 2, 2 * step};
+    std::vector<float> want(x.size());
+    double loss = 0;
+    host.enqueue_gradient(x.data(), batch, want.data(), loss);
+    for (std::size_t i = 0; i < want.size(); ++i) ASSERT_NEAR(got[i], want[i], 1e-4) << "step " << step;
+  }
+  EXPECT_EQ(on.queue.counts().captures, 4) << "two staging buffers for each of two workers";
+}
+
 // The reference waits for each gradient and passes the optimiser's options as kernel arguments. The emulator runs work
 // as late as it may, so the graphs read the wrong batch and rate if the host reuses a staging buffer too early.
 TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
