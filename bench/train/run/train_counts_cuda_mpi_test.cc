@@ -62,10 +62,11 @@ class RoundCountsCuda : public testing::Test {
   void TearDown() override { cuda_on_cpu::skips_kernels = false; }
 };
 
+// DGC runs without its warm-up stages, each of which uploads new tables once.
 TEST_F(RoundCountsCuda, WithoutACodec) {
   expect_few_calls({"ring", "d_psgd"});
-  expect_few_calls({"double_binary_trees", "relaysgd"});
-  for (const char* algorithm : {"all_reduce_sgd", "powersgd", "dgc", "dgc:form=official"})
+  expect_few_calls({"binary_tree", "relaysgd"});
+  for (const char* algorithm : {"all_reduce_sgd", "powersgd", "dgc:stage=0", "dgc:form=official,stage=0"})
     expect_few_calls({"complete", algorithm});
 }
 
@@ -78,7 +79,7 @@ TEST_F(RoundCountsCuda, WithEveryCodec) {
 
 TEST_F(RoundCountsCuda, WithRunningStatistics) {
   expect_few_calls({"ring", "choco", "/codec=top_k/running-stats=mixed"}, /*reads_results=*/false, "batch");
-  expect_few_calls({"complete", "dgc", "/running-stats=mixed"}, /*reads_results=*/false, "batch");
+  expect_few_calls({"complete", "dgc:stage=0", "/running-stats=mixed"}, /*reads_results=*/false, "batch");
 }
 
 }  // namespace skewbench::train::train_counts_cuda_mpi_test
