@@ -222,7 +222,8 @@ __device__ uint64_t count_chunk(const float* words, uint32_t mask, uint32_t thre
   return tree_of_block(mine, of_warps, Plus());
 }
 
-// counts[tile] = the counts of all earlier chunks of its tensor. A block counts the chunk before its own, which is whole.
+// counts[tile] = the counts of all earlier chunks of its tensor.
+// A block counts the chunk before its own, which is whole.
 template <int version>
 __global__ void __launch_bounds__(kBlock)
     select_count_kernel(RadixSelect a, SelectState<version>* states, uint64_t* counts) {
