@@ -67,6 +67,7 @@ run: ## set up, build, train a first sweep, time communication
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
+	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.gpu.first_run $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
 	printf '%s\n' '' 'Next, train a case of your own, or follow jobs/tutorial.md:' \
 	  '  export PATH="$(if $(filter /%,$(BUILD)),,$$PWD/)$(BUILD)/bin:$$PATH"' \
 	  '  skewbench train --model mlp --topology ring --skew dirichlet:0.1'

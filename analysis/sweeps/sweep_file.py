@@ -84,6 +84,13 @@ class SweepFile:
         copy.overrides = self.overrides | copy.overrides
         return copy
 
+    def on_gpus(self) -> SweepFile:
+        """Returns a copy in which the cases that name no device run on GPUs."""
+        copy = self.with_overrides([])
+        copy.defaults = {"device": "cuda"} | self.defaults
+        copy.content = self.content | {"defaults": copy.defaults}
+        return copy
+
     def rate_key(self, choice: dict) -> str | None:
         """Returns a choice's key in the rates file, such as "algorithm=d2 skew=iid", or None if its rate is fixed."""
         if "tune" not in self.content or "lr" in choice or "lr" in self.overrides:

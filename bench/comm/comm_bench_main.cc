@@ -14,6 +14,7 @@
 #include <omp.h>
 
 #include <algorithm>
+#include <cstring>
 #include <map>
 #include <optional>
 
@@ -94,6 +95,11 @@ double patience_of(int argc, char** argv) {
   } catch (const CLI::ParseError&) {
   }
   return patience;
+}
+
+/// Whether --memory or a case may name the device. This must be known before MPI starts, and so before parsing.
+bool may_use_gpu(int argc, char** argv) {
+  return std::any_of(argv + 1, argv + argc, [](const char* word) { return strcasestr(word, "device") != nullptr; });
 }
 
 /// Rejoins codec parameters that were split at their commas, such as "gossip:qsgd:levels=3" and "norm=two".
@@ -260,7 +266,8 @@ int main(int argc, char** argv) {
   CLI::App app("Verifies and times the communication rounds of decentralized learning.", "comm_bench");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   try {
-    const exchange::MpiSession session(&argc, &argv, bench_comm::patience_of(argc, argv));
+    const exchange::MpiSession session(&argc, &argv, bench_comm::patience_of(argc, argv),
+                                       bench_comm::may_use_gpu(argc, argv));
     const exchange::Communicator communicator;
     line.axes.ranks = {communicator.size()};
     bench_comm::add_options(app, line);

@@ -50,13 +50,14 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
     set_bytes += round_up(bytes, kArrayAlignment);
   };
   for (const Array& array : contest.arrays) reserve(array.bytes);
-  if (contestant.workspace_bytes > 0) reserve(contestant.workspace_bytes);
+  const int64_t workspace_bytes = contestant.workspace_bytes();
+  if (workspace_bytes > 0) reserve(workspace_bytes);
   std::byte* const memory = allocate(set_bytes * copies);
   for (int copy = 0; copy < copies; ++copy) {
     std::vector<void*> addresses;
     for (const int64_t offset : offsets) addresses.push_back(memory + copy * set_bytes + offset);
     void* workspace = nullptr;
-    if (contestant.workspace_bytes > 0) {
+    if (workspace_bytes > 0) {
       workspace = addresses.back();
       addresses.pop_back();
     }

@@ -15,6 +15,8 @@ constexpr std::size_t kPeriod = 65537;
 
 // tf32 operands have 10 mantissa bits instead of 23. 3xtf32 compensates for this; plain tf32 does not.
 constexpr double kPlainTf32 = 1 << 13;
+// An allowance for the rounding errors of FFT and Winograd, for which cuDNN states no bound.
+constexpr double kTransformed = 1 << 8;
 
 }  // namespace
 
@@ -71,9 +73,12 @@ Contestant& Contest::add_onednn(const std::string& idea, std::function<void(cons
 
 Contestant& Contest::on_device(int version, const std::string& idea) {
   contestants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", idea});
-  if (idea == "cudnn_tf32") contestants.back().version = "tf32";
-  if (idea == "tf32" || idea == "cudnn_tf32") contestants.back().tolerance_factor = kPlainTf32;
-  return contestants.back();
+  Contestant& added = contestants.back();
+  if (idea.starts_with("cudnn_")) added.version = idea.substr(idea.find('_') + 1);
+  added.may_transform = idea.starts_with("cudnn_fastest");
+  if (added.may_transform) added.tolerance_factor = kTransformed;
+  if (idea == "tf32" || idea.ends_with("_tf32")) added.tolerance_factor = kPlainTf32;
+  return added;
 }
 
 }  // namespace skewbench::bench_kernels

@@ -61,10 +61,12 @@ struct Contestant {
   std::string version{};  ///< "v2", or "" if there is only one
   std::string idea{};
   std::string why_not{};  ///< why it rejects this problem, or ""
-  int64_t workspace_bytes = 0;
+  /// Called only for rows that run, because cuDNN may time its algorithms first.
+  std::function<int64_t()> workspace_bytes = [] { return int64_t{0}; };
   std::function<void(const Addresses&, device::Stream)> run{};
   double tolerance_factor = 1;  ///< widens the tolerances for deliberately coarse arithmetic
   double least_tolerance = 0;   ///< lower bound of all tolerances, if one output inherits another's error
+  bool may_transform = false;   ///< may use FFT or Winograd, which save an unknown share of the multiplications
 
   std::string name() const;  ///< "device/hand.v2"
 };

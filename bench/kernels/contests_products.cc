@@ -4,7 +4,7 @@
 // The filter gradient of such a batch is that of the three samples, each weighted by its number of copies.
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
-#include "kernels/conv2d/conv2d.h"
+#include "kernels/conv2d/conv2d_versions.h"
 #include "kernels/linear/linear.h"
 
 namespace skewbench::bench_kernels {

@@ -105,11 +105,14 @@ struct Contests {
     const auto add_version = [&](const device::Version<Arguments>& version) {
       Contestant& contestant = contest.on_device(version.number, version.idea);
       contestant.why_not = version.why_not(sizes);
-      if (contestant.why_not.empty()) contestant.workspace_bytes = version.workspace_bytes(sizes);
+      contestant.workspace_bytes = [&version, sizes] { return version.workspace_bytes(sizes); };
       contestant.run = [&version](const Addresses& at, device::Stream stream) {
         version.launch(at.as<Arguments>(), at.workspace(), stream);
       };
     };
+    if constexpr (requires { fastest_vendor_of(sizes, false); })
+      for (const bool allows_tf32 : {false, true})
+        if (const auto* fastest = fastest_vendor_of(sizes, allows_tf32)) add_version(*fastest);
     const auto versions = versions_of(sizes);
     if (versions.vendor()) add_version(*versions.vendor());
     if constexpr (requires { tf32_vendor_of(sizes); })

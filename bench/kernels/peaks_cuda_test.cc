@@ -5,6 +5,7 @@
 
 #include "bench/kernels/operations.h"
 #include "bench/kernels/timer.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::bench_kernels::peaks_cuda_test {
@@ -45,6 +46,7 @@ TEST(PeaksCuda, EveryFusedMultiplyAddIsDone) {
 // A result element is therefore half the sum of a left row, which four lanes hold with two columns each.
 TEST(PeaksCuda, EveryTensorProductIsDone) {
   NEEDS_DEVICE();
+  if (const std::string reason = device::why_no_tf32(); !reason.empty()) GTEST_SKIP() << reason;
   constexpr int kBlocks = 2, kThreads = 256, kRounds = 3, kProducts = 4, kElements = 4;
   DeviceArray<float> out(kBlocks * kThreads);
   EXPECT_EQ(train::launch_tensor(out.data(), kBlocks, kRounds, nullptr),

@@ -27,6 +27,7 @@ Row describe(const Contest& contest, const Contestant& contestant, bool is_cold)
   row.is_cold = is_cold;
   row.flops = contest.flops;
   row.skippable_flops = contestant.on_device ? contest.skippable_flops : contest.skippable_host_flops;
+  if (contestant.may_transform) row.skippable_flops = contest.flops;
   row.least_bytes_read = contest.bytes_read;
   row.least_bytes_written = contest.bytes_written;
   row.name = contest.name() + "/" + contestant.name() + (is_cold ? "/cold" : "/hot");

@@ -88,7 +88,7 @@ int run(int argc, char** argv) {
   }
 
   listen_for_requests();
-  const exchange::MpiSession session(&argc, &argv, line.patience);
+  const exchange::MpiSession session(&argc, &argv, line.patience, line.options.text("device") == "cuda");
   const exchange::Communicator communicator;
   try {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers

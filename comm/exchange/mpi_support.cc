@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "comm/exchange/progress_beacon.h"
+#include "kernels/device/device.h"
 
 // Open MPI 4's query only tells how the library was built (open-mpi/ompi#7963).
 // This is its run-time switch, which conda-forge turns off.
@@ -46,6 +47,22 @@ void avoid_tcp_handshakes() {
   for (const char* name : kLimits) setenv(name, std::to_string(kUsualPieceBytes + kHeaderBytes).c_str(), 0);
 }
 
+/// Selects a GPU by the host-local rank that the launcher states, because asking MPI for it would be a collective.
+/// Programs select their GPU again later. That covers other launchers, and reports errors on all ranks together.
+void select_gpu_by_launcher() {
+  // Slurm comes last, because the ranks of mpirun inherit the value of its daemon.
+  for (const char* name : {"OMPI_COMM_WORLD_LOCAL_RANK", "MPI_LOCALRANKID", "MV2_COMM_WORLD_LOCAL_RANK",
+                           "PALS_LOCAL_RANKID", "SLURM_LOCALID"}) {
+    const char* const local_rank = std::getenv(name);
+    if (!local_rank) continue;
+    try {
+      device::select(std::atoi(local_rank));
+    } catch (const Error&) {
+    }
+    return;
+  }
+}
+
 }  // namespace
 
 void check_mpi(int code, const char* call, const char* file, int line) {
@@ -56,7 +73,7 @@ void check_mpi(int code, const char* call, const char* file, int line) {
   fail("{} failed at {}:{}: {}", call, file, line, std::string(text, static_cast<std::size_t>(length)));
 }
 
-MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(patience) {
+MpiSession::MpiSession(int* argc, char*** argv, double patience, bool uses_gpu) : watchdog_(patience) {
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
   // A process without a launcher would insist on ssh, and never use it.
   setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);
@@ -68,6 +85,7 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   int thread_level = MPI_THREAD_SINGLE;
   // There are other threads, but they never call MPI.
   MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED, &thread_level));
+  if (uses_gpu) select_gpu_by_launcher();
   REQUIRE(thread_level >= MPI_THREAD_FUNNELED,
           "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));

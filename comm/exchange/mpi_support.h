@@ -34,7 +34,8 @@ inline constexpr int64_t kUsualPieceBytes = 1 << 20;
 /// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.
 class MpiSession {
  public:
-  MpiSession(int* argc, char*** argv, double patience = kPatience);
+  /// With `uses_gpu`, it selects this rank's GPU before any communication, as CUDA-aware MPI requires.
+  MpiSession(int* argc, char*** argv, double patience = kPatience, bool uses_gpu = false);
   ~MpiSession();
   MpiSession(const MpiSession&) = delete;
   MpiSession& operator=(const MpiSession&) = delete;

@@ -56,8 +56,13 @@ std::unique_ptr<Transport> make_shared_memory(const Communicator& communicator, 
 
 std::unique_ptr<Transport> make_auto(const Communicator& communicator, Memory memory) {
   if (communicator.size() == 1) return make_mpi(communicator, memory);
-  if (needs_staging(memory) && !device::properties().is_on_cpu && why_no_nccl(communicator, memory).empty())
-    return make_nccl_transport(communicator, memory);
+  if (memory.on_device()) {
+    const Communicator host(communicator.handle(), Ranks::of_this_host);
+    if (!device::properties().is_on_cpu && prefers_nccl(communicator, memory, host))
+      return make_nccl_transport(communicator, memory);
+    // Even CUDA-aware Open MPI does not promise that neighbour collectives accept device memory.
+    return make_neighbours_transport(communicator, memory, /*is_staged=*/true);
+  }
   try {
     if (memory.arena()) return make_shared_memory(communicator, memory);
   } catch (const Error&) {  // thrown on every rank, so all fall back together
@@ -81,7 +86,8 @@ struct TransportEntry {
 
 // To add a transport, implement Transport in a file of its own and add a line here.
 constexpr TransportEntry kTransports[] = {
-    {"auto", "The available transport with the fewest copies", Supports::both, ArenaUse::optional, make_auto},
+    {"auto", "Shared memory or NCCL on one host, neighbours between hosts", Supports::both, ArenaUse::optional,
+     make_auto},
     {"shared", "Shared memory within a host, neighbours between hosts (host only)", Supports::host, ArenaUse::required,
      make_shared_memory},
     {"neighbours", "MPI neighbour collectives, CUDA-aware if available (or neighbors)", Supports::both, ArenaUse::none,
@@ -156,6 +162,10 @@ std::string why_unavailable(const Communicator& communicator, Memory memory, con
     return error.what();
   }
   return entry.why_not ? entry.why_not(communicator, memory) : "";
+}
+
+bool prefers_nccl(const Communicator& communicator, Memory memory, const Communicator& host) {
+  return host.size() == communicator.size() && why_no_nccl(communicator, memory).empty();
 }
 
 std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus) {

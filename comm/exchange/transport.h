@@ -116,7 +116,7 @@ std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::s
 std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& name);
 
 /// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size
-/// limit does not apply. Tests may lower it, equally on all ranks.
+/// limit does not apply. Tests may lower it, equally on all ranks. Device messages are not split below 1 GiB.
 int64_t& piece_bytes();
 
 /// Collective. Transport::sum_over_ranks() for values that MPI can read now.
@@ -127,6 +127,9 @@ bool has_nccl();
 
 /// Collective. Returns why NCCL cannot connect these ranks, or an empty string. All ranks get the same answer.
 std::string why_no_nccl(const Communicator& communicator, Memory memory);
+
+/// Collective. Whether `auto` takes NCCL on GPUs: all ranks are in `host`, and each has its own GPU.
+bool prefers_nccl(const Communicator& communicator, Memory memory, const Communicator& host);
 
 /// The part of why_no_nccl() that detects shared GPUs. `gpus` holds the unique name of each rank's GPU.
 std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus);

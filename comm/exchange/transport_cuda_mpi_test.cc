@@ -27,6 +27,15 @@ TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   EXPECT_TRUE(transport->name().starts_with(expected)) << transport->name();
 }
 
+TEST(AutoCuda, PrefersNcclOnlyWithinAHost) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  const Communicator& world = *test_communicator();
+  if (const std::string reason = why_no_nccl(world, Memory(queue)); !reason.empty()) GTEST_SKIP() << reason;
+  EXPECT_TRUE(prefers_nccl(world, Memory(queue), /*host=*/world));
+  EXPECT_EQ(prefers_nccl(world, Memory(queue), /*host=*/Communicator(MPI_COMM_SELF)), world.size() == 1);
+}
+
 /// The emulator runs work only when something waits for it, and one operation per query.
 /// Stale data thus proves that nothing has waited.
 class Overlap : public testing::Test {
@@ -84,6 +93,26 @@ TEST_F(Overlap, MpiStartsAfterQueuedWorkWithoutBlockingTheHost) {
       while (transport->progress() != kWhole) sched_yield();
       EXPECT_EQ(last_of(is_staged ? memory : Memory(), from + kMessages), round);
     }
+  }
+}
+
+TEST_F(Overlap, LongMessagesTravelWhole) {
+  constexpr int64_t kBytes = 2 * kUsualPieceBytes;
+  const int me = world.rank(), next = (me + 1) % world.size(), previous = (me + world.size() - 1) % world.size();
+  device::Queue queue;
+  const Memory memory(queue);
+  Buffer<std::byte> from(memory, kBytes), to(memory, kBytes);
+  for (const char* name : {"mpi", "neighbours"}) {
+    const auto transport = make_transport(world, memory, name);
+    receives = {{previous, to.data(), kBytes, {previous, me}, 0}};
+    transport->begin_along({{&plan, kBytes, true}}, {{next, from.data(), kBytes, {me, next}, 0}}, receives);
+    if (me == 0) {  // the other ranks have not called MPI yet
+      while (transport->missing().empty()) transport->progress();
+      for (const PendingMessage& message : transport->missing()) EXPECT_EQ(message.bytes, kBytes) << name;
+    }
+    MPI_CALL(MPI_Barrier(world.handle()));
+    transport->await();
+    memory.wait();
   }
 }
 

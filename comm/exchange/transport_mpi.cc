@@ -1,6 +1,6 @@
 // The transports that use MPI. mpi and staged send non-blocking point-to-point messages.
 // neighbours sends the messages that follow a graph with neighbour collectives (rank_graph.h),
-// and the others point to point. All split long messages into pieces.
+// and the others point to point. All split long host messages into pieces.
 #include <algorithm>
 #include <climits>
 #include <deque>
@@ -66,8 +66,6 @@ class Staging {
 };
 
 constexpr int64_t kLongestPiece = INT_MAX / 2;  // bytes
-
-int64_t piece_length() { return std::min(piece_bytes(), kLongestPiece); }
 
 /// Returns at most `length` bytes of a message, from `begin` on.
 Message piece_of(Message message, int64_t begin, int64_t length) {
@@ -174,6 +172,9 @@ class MpiTransport : public Transport {
   struct Round {
     std::vector<Message> sends, receives;
   };
+
+  /// Device messages travel whole, as far as MPI's counts allow.
+  int64_t piece_length() const { return memory().on_device() ? kLongestPiece : std::min(piece_bytes(), kLongestPiece); }
 
   void end_overlap() final {
     if (!deferred_) return;

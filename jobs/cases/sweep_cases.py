@@ -20,6 +20,17 @@ from skewbench.jobs.cases.expansion import expand
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
+GPU_REQUEST = re.compile(r"(?<!\S)(--gres[= ]\S*gpu|--gpus|-G)")  # among the options of sbatch
+
+
+def as_submitted(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
+    """Returns the sweep on GPUs if its latest Slurm job reserved some, so that status and report find these cases."""
+    scripts = [path for path in (RUNS / file.name).glob("slurm/*.sh") if path.stem.isdigit()]
+    if not scripts:
+        return file
+    latest = max(scripts, key=lambda path: int(path.stem)).read_text(errors="replace")
+    options = " ".join(re.findall(r"^#SBATCH (.*)", latest, re.MULTILINE))
+    return file.on_gpus() if GPU_REQUEST.search(options) else file
 
 
 def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
@@ -28,7 +39,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     The driver names the cases. Without it, or without the dataset, only the cases that have a run are returned.
     """
     if not isinstance(file, sweep_file.SweepFile):
-        file = sweep_file.load(file)
+        file = as_submitted(sweep_file.load(file))
     folder = RUNS / file.name
     try:
         expected = expand(file).cases

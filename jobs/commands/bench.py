@@ -80,7 +80,7 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
     \b
         skewbench bench kernels --networks resnet20 --batches 32 --only conv2d
 
-    The kernels run on the host, unless --place says otherwise.
+    The kernels run on the host, or on a GPU that --cluster reserves. --place overrides that.
     """
     return compute.kernels(target, list(options))
 

@@ -24,7 +24,7 @@ from skewbench.analysis.report import layout
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import paper_runs, sweep_cases
 from skewbench.jobs.commands import shared
-from skewbench.jobs.run import launch, papers
+from skewbench.jobs.run import launch, papers, slurm
 from skewbench.jobs.run.progress import advise, say
 from skewbench.jobs.run.runner import Runner, Settings
 
@@ -78,6 +78,8 @@ def run(
     table = published.load_table(name)
     name = table.name
     files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
+    if cluster and slurm.read_cluster(cluster).reserves_gpus:
+        files = [file.on_gpus() for file in files]
     parts = papers.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
     if cluster:
         papers.submit_table(parts, cluster, dry_run)

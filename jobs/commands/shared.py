@@ -99,7 +99,7 @@ ranks = click.option(
     "--ranks",
     type=POSITIVE,
     metavar="N",
-    help="MPI processes per case, at most its workers. [from the file, else cores or GPUs / jobs]",
+    help="MPI processes per case, at most its workers. [from the file, else cores / jobs, or one GPU]",
 )
 only = click.option(
     "--only", default="", metavar="REGEX", callback=check_pattern, help="Take the cases whose case string matches."

@@ -10,6 +10,7 @@ import click
 from skewbench import Error
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.jobs.cases.expansion import check_tasks
+from skewbench.jobs.cases.sweep_cases import as_submitted
 from skewbench.jobs.commands import shared
 from skewbench.jobs.run import slurm, sweeps
 from skewbench.jobs.run.progress import advise, say
@@ -73,7 +74,7 @@ def run(
     Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
-    sweep = sweeps.load(file, only, overrides)
+    sweep = sweeps.load(sweep_file.load(file, overrides), only)
     runner = Runner(Settings(jobs, ranks, timeout, again="" if again == "all" else again, store=store))
     sweeps.run(runner, sweep, dry_run)
     if not (dry_run or sweep.brief or runner.is_stopped):
@@ -87,7 +88,7 @@ def run(
 @shared.overrides
 def status(file: str, only: str, overrides: list[str]) -> None:
     """Count the cases by state, and say why some have failed."""
-    sweeps.status(sweeps.load(file, only, overrides))
+    sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), only))
 
 
 @command.command()
@@ -140,4 +141,7 @@ def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bo
 
     Cases that are running or queued are skipped, so the same command resumes.
     """
-    slurm.submit_sweep(sweeps.load(file, only, overrides), cluster, dry_run)
+    grid = sweep_file.load(file, overrides)
+    if slurm.read_cluster(cluster).reserves_gpus:
+        grid = grid.on_gpus()
+    slurm.submit_sweep(sweeps.load(grid, only), cluster, dry_run)

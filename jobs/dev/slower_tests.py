@@ -12,6 +12,7 @@ PATTERNS = (
     "jobs/tests/measure/bench_train_test.py",
     "jobs/tests/measure/commands_test.py",
     "jobs/tests/measure/cuda_report_test.py",
+    "jobs/tests/measure/first_gpu_test.py",
     "jobs/tests/measure/gpu_day_test.py",
     "jobs/tests/measure/hosts_test.py",
     "jobs/tests/measure/reframe_test.py",

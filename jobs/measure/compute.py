@@ -37,8 +37,9 @@ GPU_TIMING_PHASES = "kernels,steps,pytorch,ncu"
 
 
 def kernels(target: Target, options: list[str]) -> int:
-    """Times the kernels that bench_kernels' `options` choose, by default on the host. Returns the exit code."""
-    defaults = {"--shapes": ROOT / "bench/kernels/shapes", "--place": "host", "--out": target.stem}
+    """Times the kernels that bench_kernels' `options` choose. Returns the exit code."""
+    place = "device" if target.cluster and target.cluster.reserves_gpus else "host"
+    defaults = {"--shapes": ROOT / "bench/kernels/shapes", "--place": place, "--out": target.stem}
     command = [target.program("bench_kernels"), *options]
     for name, value in defaults.items():
         if not option_value(options, name):
@@ -48,6 +49,8 @@ def kernels(target: Target, options: list[str]) -> int:
 
 def training(target: Target, parts: list[str], ranks: int, data: str | None) -> int:
     """Measures the chosen parts. A missed requirement is only reported, and a wrong result gives exit code 1."""
+    if target.cluster and target.cluster.reserves_gpus:
+        print("note: this leaves the reserved GPUs idle; `skewbench bench gpu` times them", file=sys.stderr)
     bench = target.program("bench_train")
     data_options = ["--data", os.path.abspath(data)] if data else []
     steps = []
@@ -109,7 +112,7 @@ def task_python() -> str:
 def beside_pytorch(target: Target, models: list[str], device: str | None, batch: int, repetitions: int) -> int:
     """Starts pytorch.py in the interpreter of tasks, by default on a GPU if there is one. Returns the exit code."""
     if not device:
-        has_gpu = target.cluster.gpus_per_rank if target.cluster else launch.gpus()
+        has_gpu = target.cluster.reserves_gpus if target.cluster else launch.gpus()
         device = "cuda" if has_gpu else "host"
     script = ROOT / "jobs/measure/pytorch.py"
     command = [task_python(), script, target.program("bench_train"), device, batch, repetitions, *models]

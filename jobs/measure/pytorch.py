@@ -142,6 +142,8 @@ def main(bench: str, device: str, batch: str, repetitions: str, *models: str) ->
 
     if device == "cuda" and not torch.cuda.is_available():
         sys.exit(f"PyTorch {torch.__version__} cannot use this GPU or its driver; name another with SKEWBENCH_PYTHON")
+    if device == "cuda" and torch.cuda.get_device_capability() < (8, 0):
+        PRECISIONS[device] = ("fp32",)  # TF32 needs Ampere
 
     print(f"# {name}; PyTorch {torch.__version__} in two layouts")
     print(f"# one thread each, batch {batch}, alternating, medians of {repetitions}")

@@ -37,6 +37,12 @@ def gpus() -> int:
     return int(found[1]) if found else 0
 
 
+def query_gpus(field: str) -> list[float]:
+    """Returns major.minor of nvidia-smi's compute_cap or driver_version for each GPU of this machine."""
+    answer = output_of("nvidia-smi", f"--query-gpu={field}", "--format=csv,noheader")
+    return [float(number) for number in re.findall(r"^\d+\.\d+", answer, re.M)]
+
+
 def default_ranks(on_device: bool, threads: int = 1) -> int:
     """One rank per GPU, or on the host per `threads` cores. At least one, which then reports a missing GPU."""
     return max(1, gpus() if on_device else cores() // threads)

@@ -183,7 +183,7 @@ class Runner:
         threads = int(case.options.get("threads", 1))
         available = launch.default_ranks(case.on_device, threads)
         share = max(1, available // sharers)
-        default = task.ranks or share
+        default = task.ranks or (1 if case.on_device else share)
         if sharers > 1:
             default = min(default, share)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))

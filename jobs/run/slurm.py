@@ -69,6 +69,7 @@ class Cluster:
     ranks_per_node: int = 1
     threads_per_rank: int = 1
     gpus_per_rank: int = 0
+    gpus_per_case: int = 1
     binding: str = "core"
     modules: list = field(default_factory=list)
     launcher: str = "mpirun"
@@ -90,6 +91,17 @@ class Cluster:
     def clusters(self) -> str:
         """The clusters to which the `sbatch` list sends the jobs, or "" for the local one."""
         return case_state.named_clusters("".join(f"#SBATCH {option}\n" for option in self.sbatch))
+
+    @property
+    def reserves_gpus(self) -> bool:
+        """Whether its jobs get GPUs, by `gpus-per-rank` or by the `sbatch` list."""
+        return bool(self.gpus_per_rank or self.sbatch_option(sweep_cases.GPU_REQUEST))
+
+    def default_ranks(self, case: Case) -> int:
+        """Returns the ranks for a case with enough workers, unless its sweep states them."""
+        if case.on_device and not case.nodes:
+            return self.gpus_per_case
+        return (case.nodes or self.nodes) * self.ranks_per_node
 
     def sbatch_option(self, pattern: str | re.Pattern) -> str:
         """Returns the first match in the `sbatch` list, or an empty string."""
@@ -189,7 +201,7 @@ def read_cluster(path: str | Path) -> Cluster:
             raise unknown(f"option in {path}", name, list(kinds))
         if not _is_of_kind(value, kinds[name]):
             raise Error(f"{path}: '{name}' must be {KINDS[kinds[name]]}, not {value!r}")
-        if name in ("nodes", "ranks-per-node", "threads-per-rank") and value == 0:
+        if name in ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-case") and value == 0:
             raise Error(f"{path}: '{name}' must be at least 1, not 0")
     cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
     if not cluster.time:
@@ -381,7 +393,7 @@ def _job_arrays(
     """Puts the cases that need the same resources into one array, or several if the site limits their size."""
     groups: dict[Allocation, list[tuple[Case, int]]] = {}
     for case in cases:
-        available = most_ranks or (case.nodes or cluster.nodes) * cluster.ranks_per_node
+        available = most_ranks or cluster.default_ranks(case)
         ranks = case.ranks or min(available, int(case.config["workers"]))
         alone = cluster.allocation(ranks, case.nodes)
         full = dataclasses.replace(alone, cases=_capacity(case, cluster, alone))
@@ -462,6 +474,9 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
         raise Error("squeue does not answer, so cases might be submitted twice: is this a login node of the cluster?")
     if cluster.fixed_amount():
         _note(f"{cluster.fixed_amount()} limits each job to one case; see jobs/slurm.md")
+    on_cpus = sum(not case.on_device for case in due)
+    if on_cpus and cluster.reserves_gpus:
+        _note(f"{_count(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
 
     files = JobFiles(due, folder / "slurm")
     arrays = _job_arrays(due, cluster, folder, sweep.ranks, files)

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from skewbench import Error
 from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.waiting import Waiting
 from skewbench.jobs.cases import case_state, sweep_cases
@@ -46,12 +45,12 @@ class Part:
         return bool(re.search(self.only, case.name, re.IGNORECASE))
 
 
-def load(path: str, only: str, overrides: list[str]) -> Sweep:
+def load(file: SweepFile, only: str) -> Sweep:
     """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or a rate is missing."""
     with Waiting("Preparing the cases"):
-        sweep = Part(sweep_file.load(path, overrides), only).sweep(untuned="refuse")
+        sweep = Part(file, only).sweep(untuned="refuse")
     if not sweep.cases:
-        raise Error(f"no case of {path} matches '{only}'")
+        raise Error(f"no case of {file.path} matches '{only}'")
     return sweep
 
 

@@ -13,11 +13,15 @@ from pathlib import Path
 
 from skewbench import Error
 from skewbench.jobs.run.launch import output
+from skewbench.jobs.run.processors import query_gpus
 from skewbench.paths import BUILD, ROOT
 
 SETUP = ROOT / "jobs/setup"
 PIP_INSTALL = "-I -m pip install -q --disable-pip-version-check --no-input --no-compile --no-user --prefer-binary"
 NO_DEVICE = 100  # CUDA's error code
+# PyPI's PyTorch is built with CUDA 13, which needs at least these. Other machines get PyTorch's own build for CUDA 12.
+CUDA_13_ARCHITECTURE, CUDA_13_DRIVER = 75, 580
+CUDA_12_BUILD = "cu126"
 
 
 def stub_function(name: str) -> str:
@@ -54,19 +58,63 @@ def build_cuda_stub(site: Path) -> None:
         (folder / name).symlink_to("none.so")
 
 
+def cuda_version(installed: str) -> str:
+    """Returns "CUDA 12", "CUDA 13" or "" for the GPUs of CUDA_ARCH, by default those of this machine.
+
+    `installed` is the stamp of the last installation. Its GPU support is kept, also on a login node.
+    """
+    stated = os.environ.get("CUDA_ARCH", " ".join(map(str, query_gpus("compute_cap"))))
+    architectures = [int(number) for number in re.findall(r"\d+", stated.replace(".", ""))]
+    has_old_driver = any(version < CUDA_13_DRIVER for version in query_gpus("driver_version"))
+    needs_12 = architectures and (min(architectures) < CUDA_13_ARCHITECTURE or has_old_driver)
+    if needs_12 or installed.endswith("CUDA 12"):
+        return "CUDA 12"
+    return "CUDA 13" if architectures or installed.endswith("CUDA 13") else ""
+
+
+def install_for_gpu(pip: list[str], site: Path, cuda: str) -> None:
+    """Installs PyTorch with NVIDIA's libraries, and removes what is left of their stubs."""
+    requirements = (SETUP / "pytorch.txt").read_text()
+    if cuda == "CUDA 12":
+        requirements = re.sub(r"(?m)^torch==[\d.]+", rf"\g<0>+{CUDA_12_BUILD}", requirements)
+        requirements += f"\n--extra-index-url https://download.pytorch.org/whl/{CUDA_12_BUILD}\n"
+    output(*pip, "-c", SETUP / "requirements.txt", "-r", "/dev/stdin", input=requirements)
+    for library in site.glob("nvidia/*/lib/*"):
+        if library.resolve().name == "none.so":
+            library.unlink()
+
+
 def install_pytorch() -> None:
-    """Installs PyTorch for the CPU and what tasks need, unless the environment has these very versions."""
+    """Installs PyTorch and what tasks need, unless the environment has these very versions."""
     stamp = Path(sys.prefix, "pytorch")
-    wanted = (SETUP / "pytorch.txt").read_text() + (SETUP / "pytorch_tasks.txt").read_text()
-    if stamp.exists() and stamp.read_text() == wanted:
+    installed = stamp.read_text() if stamp.exists() else ""
+    cuda = cuda_version(installed)
+    wanted = (SETUP / "pytorch.txt").read_text() + (SETUP / "pytorch_tasks.txt").read_text() + cuda
+    if installed == wanted:
         return
-    print(f"python: installing PyTorch into {os.path.relpath(sys.prefix)} (600 MB to download)", flush=True)
+    size = f"for {cuda}: several GB" if cuda else "600 MB"
+    print(f"python: installing PyTorch into {os.path.relpath(sys.prefix)} ({size} to download)", flush=True)
     pip = [sys.executable, *PIP_INSTALL.split()]
-    output(*pip, "--no-deps", "-r", SETUP / "pytorch.txt")
+    site = Path(sysconfig.get_path("platlib"))
+    if cuda:
+        install_for_gpu(pip, site, cuda)
+    else:
+        output(*pip, "--no-deps", "-r", SETUP / "pytorch.txt")
+        build_cuda_stub(site)
     output(*pip, "-c", SETUP / "requirements.txt", "-r", SETUP / "pytorch_tasks.txt")
-    build_cuda_stub(Path(sysconfig.get_path("platlib")))
     output(sys.executable, "-I", "-c", "import torch")
     stamp.write_text(wanted)
+
+
+def warn_of_unusable_gpu() -> None:
+    """Prints a warning if this machine has a GPU on which PyTorch cannot run a kernel."""
+    if not query_gpus("compute_cap"):
+        return
+    try:
+        output(sys.executable, "-I", "-c", "import torch; torch.ones(1, device='cuda').item()")
+    except Error as error:
+        reasons = re.findall(r"\w+Error: (.*)", str(error)) or [str(error)]
+        print(f"python: this PyTorch cannot use the GPU, so tasks need --device cpu:\n  {reasons[-1]}")
 
 
 def set_up() -> None:
@@ -79,6 +127,7 @@ def set_up() -> None:
     elif not importlib.util.find_spec("torch"):
         wrapper.unlink(missing_ok=True)
         raise Error("there is no PyTorch, and PIP=no forbids installing it")
+    warn_of_unusable_gpu()
     wrapper.parent.mkdir(exist_ok=True)
     partial = shutil.copy(SETUP / "start.sh", wrapper.with_suffix(".partial"))
     os.replace(partial, wrapper)  # a running job may be starting it

@@ -356,7 +356,7 @@ __global__ void __launch_bounds__(kBlock)
 // Returns the shared memory size for `arrays` arrays of rows, and raises the kernel's limit to allow it.
 template <class Kernel>
 unsigned shared_bytes(Kernel kernel, int64_t rows, int arrays) {
-  CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
+  CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, max_shared_bytes()));
   return static_cast<unsigned>(rows * arrays * sizeof(float4));
 }
 

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 
+#include "kernels/device/capabilities.h"
 #include "kernels/device/versions.h"
 
 namespace skewbench::batch_norm {
@@ -90,9 +91,8 @@ inline auto versions_of(const Backward& a) {
 SKEWBENCH_LAUNCHERS(launch, Backward);
 SKEWBENCH_LAUNCHERS(launch_frozen, Backward);
 
-/// Shared memory limit of v4 for its channels' rows. Together with the reductions it stays below the 99 KiB per block
-/// that every GPU from sm_80 on provides.
-inline constexpr int64_t kMostSharedBytes = 96 * 1024;
+/// Shared memory limit of v4 for its channels' rows. The rest is left for the reductions.
+inline int max_shared_bytes() { return device::shared_bytes_per_block() - 3 * 1024; }
 
 /// cuDNN's versions. The address is null in programs without cuDNN.
 SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardTraining> kCudnnTraining;

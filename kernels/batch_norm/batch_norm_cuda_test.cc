@@ -29,8 +29,8 @@ std::vector<Case> all_cases() {
   add(600, 40);
   add(3000, 4);
   add(17000, 5);
-  add(6144, 4);
-  add(3072, 4);
+  add(max_shared_bytes() / 16, 4);
+  add(max_shared_bytes() / 32, 4);
   for (const double mean : {1e4, -1e4}) {
     all.push_back({300, 12, false, false, mean, 1});
     all.push_back({333, 7, false, false, mean, 1});
@@ -329,12 +329,15 @@ TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
   EXPECT_EQ(why(2, {8}, 65535 * 512 + 1), "33553921 rows are more than 65535 blocks of 512 rows");
   for (const int version : {3, 4, 5})
     EXPECT_EQ(why(version, {6}, 10), "6 channels: 16-byte accesses need a multiple of 4");
-  EXPECT_EQ(why(4, {8}, 3072), "");
-  EXPECT_EQ(why(4, {8}, 3073), "|3073 rows of 4 channels take 98336 bytes of shared memory, more than 98304");
-  EXPECT_EQ(why(4, {8}, 6144), "|6144 rows of 4 channels take 196608 bytes of shared memory, more than 98304");
-  EXPECT_EQ(why(4, {8}, 6145),
-            "6145 rows of 4 channels take 98320 bytes of shared memory, more than 98304|"
-            "6145 rows of 4 channels take 196640 bytes of shared memory, more than 98304");
+  const int limit = max_shared_bytes(), max_rows = limit / 16;
+  const auto too_large = [&](int rows, int bytes) {
+    return fmt::format("{} rows of 4 channels take {} bytes of shared memory, more than {}", rows, bytes, limit);
+  };
+  EXPECT_EQ(why(4, {8}, max_rows / 2), "");
+  EXPECT_EQ(why(4, {8}, max_rows / 2 + 1), "|" + too_large(max_rows / 2 + 1, limit + 32));
+  EXPECT_EQ(why(4, {8}, max_rows), "|" + too_large(max_rows, 2 * limit));
+  EXPECT_EQ(why(4, {8}, max_rows + 1),
+            too_large(max_rows + 1, limit + 16) + "|" + too_large(max_rows + 1, 2 * limit + 32));
   EXPECT_EQ(forward_inference_versions()[2].why_not({{8}, 1, {}, {}, {}, reinterpret_cast<float*>(20), {}, {}, {}}),
             "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
 }

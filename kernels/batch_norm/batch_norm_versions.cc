@@ -41,9 +41,9 @@ std::string check_quads(const Backward& a) {
 
 std::string check_fits(int64_t rows, int64_t arrays) {
   const int64_t bytes = product({rows, arrays, 16});
-  if (bytes <= kMostSharedBytes) return "";
+  if (bytes <= max_shared_bytes()) return "";
   return fmt::format("{} rows of 4 channels take {} bytes of shared memory, more than {}", rows, bytes,
-                     kMostSharedBytes);
+                     max_shared_bytes());
 }
 
 template <class Arguments>

@@ -108,6 +108,7 @@ TEST(Conv2dCuda, InputGradientAccumulates) {
     run_ref(BackwardInput{at.problem, at.n, in.dy.data(), in.filter.data(), of_reference.data(), nullptr, true});
     EXPECT_EQ(of_reference, want);
     for (const auto& version : backward_input_versions()) {
+      if (std::string_view(version.idea).ends_with("tf32") && !device::why_no_tf32().empty()) continue;
       DeviceArray<float> dy(in.dy), filter(in.filter), dx(in.x);
       test_arrays::run_version(version, "product",
                                BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data(), nullptr, true});

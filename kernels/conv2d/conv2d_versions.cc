@@ -1,5 +1,6 @@
 #include "kernels/conv2d/conv2d_versions.h"
 
+#include "kernels/device/capabilities.h"
 #include "kernels/products/convolution_cudnn.h"
 
 namespace skewbench::conv2d {
@@ -43,6 +44,11 @@ std::string tiled(const Arguments& a) {
                      a.problem.c, a.problem.k, cut.blocks(), cut.most_blocks());
 }
 
+template <int version, class Arguments>
+std::string on_tensor_cores(const Arguments& a) {
+  return device::first_of(device::why_no_tf32(), tiled<version>(a));
+}
+
 // Scratch memory for the bias gradient's column sums.
 int64_t bias_bytes(const Forward&) { return 0; }
 int64_t bias_bytes(const BackwardInput&) { return 0; }
@@ -58,7 +64,7 @@ template <class Arguments>
 const device::Version<Arguments> kVersions[] = {
     {1, "direct", direct, bias_bytes, launch<1>},         {2, "shared_tiles", tiled<2>, parts<2>, launch<2>},
     {3, "register_tiles", tiled<3>, parts<3>, launch<3>}, {4, "async_copies", tiled<4>, parts<4>, launch<4>},
-    {5, "tf32", tiled<5>, parts<5>, launch<5>},           {6, "3xtf32", tiled<6>, parts<6>, launch<6>},
+    {5, "tf32", on_tensor_cores<5>, parts<5>, launch<5>}, {6, "3xtf32", on_tensor_cores<6>, parts<6>, launch<6>},
 };
 // The mapping to cuDNN.
 template <class Arguments>
@@ -110,6 +116,15 @@ const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
 const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&) {
   return device::cudnn_version<BackwardFilter, direct, by_cudnn, true>();
 }
+
+template <class Arguments>
+const device::Version<Arguments>* fastest_vendor_of(const Arguments&, bool allows_tf32) {
+  if (allows_tf32) return device::cudnn_version<Arguments, direct, by_cudnn, true, /*is_timed=*/true>();
+  return device::cudnn_version<Arguments, direct, by_cudnn, false, /*is_timed=*/true>();
+}
+template const device::Version<Forward>* fastest_vendor_of(const Forward&, bool);
+template const device::Version<BackwardInput>* fastest_vendor_of(const BackwardInput&, bool);
+template const device::Version<BackwardFilter>* fastest_vendor_of(const BackwardFilter&, bool);
 
 const device::Registered kRegistered(forward_versions(), backward_input_versions(), backward_filter_versions());
 

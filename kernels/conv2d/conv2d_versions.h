@@ -11,6 +11,11 @@
 
 namespace skewbench::conv2d {
 
+/// Returns cuDNN with the algorithm that it times as the fastest, or null without cuDNN.
+/// It is for benchmarks: results may vary between calls, and the first workspace_bytes() of a shape does the timing.
+template <class Arguments>
+const device::Version<Arguments>* fastest_vendor_of(const Arguments&, bool allows_tf32);
+
 // Each direction is an implicit matrix product C[rows, columns] = sum over depth of A * B.
 // The matrices are never materialised: views (conv2d_views.cuh) read elements directly from the images.
 //

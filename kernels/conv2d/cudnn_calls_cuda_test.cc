@@ -1,8 +1,9 @@
-// Checks the stream, math type and blend factor that cuDNN receives.
+// Checks the stream, math type, algorithm and blend factor that cuDNN receives.
 // own program: it replaces cuDNN's functions, and so needs no GPU
+#include <algorithm>
 #include <deque>
 
-#include "kernels/conv2d/conv2d.h"
+#include "kernels/conv2d/conv2d_versions.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace {
@@ -16,12 +17,18 @@ struct Offer {
   int algorithm = 1, status = 0;
   float time = 0;
   std::size_t memory = 0;
-  int is_deterministic = 1;
+  int is_deterministic = 1, math = kDefaultMath;
+  int reserved[3] = {};
 };
+// Sorted by time. Algorithm 2 has failed, 3 is fast only with TF32, and 5 is not deterministic.
+constexpr Offer kTimed[] = {{.algorithm = 2, .status = 1},
+                            {.algorithm = 3},
+                            {.algorithm = 5, .is_deterministic = 0},
+                            {.algorithm = 3, .math = kFmaMath}};
 struct Convolved {
   const Stream* handle;
   Stream stream;
-  int math;
+  int math, algorithm;
   float beta;
 } last;
 
@@ -39,17 +46,22 @@ int create(T** made) {
 #define DESCRIPTOR(kind)                                                 \
   int cudnnCreate##kind##Descriptor(int** made) { return create(made); } \
   IGNORE(Destroy##kind##Descriptor)
-#define DIRECTION(name)                                                                                              \
-  int cudnnGetConvolution##name##Algorithm_v7(Stream*, int*, int*, int*, int*, int, int* count, Offer* offer) {      \
-    *count = 1;                                                                                                      \
-    *offer = {};                                                                                                     \
-    return 0;                                                                                                        \
-  }                                                                                                                  \
-  int cudnnConvolution##name(Stream* handle, float*, int*, float*, int*, float*, int* math, int, void*, std::size_t, \
-                             float* beta) {                                                                          \
-    last = {handle, *handle, *math, *beta};                                                                          \
-    return 0;                                                                                                        \
-  }                                                                                                                  \
+#define DIRECTION(name)                                                                                           \
+  int cudnnGetConvolution##name##Algorithm_v7(Stream*, int*, int*, int*, int*, int, int* count, Offer* offer) {   \
+    *count = 1;                                                                                                   \
+    *offer = {};                                                                                                  \
+    return 0;                                                                                                     \
+  }                                                                                                               \
+  int cudnnFindConvolution##name##Algorithm(Stream*, int*, int*, int*, int*, int, int* count, Offer* offers) {    \
+    *count = std::size(kTimed);                                                                                   \
+    std::ranges::copy(kTimed, offers);                                                                            \
+    return 0;                                                                                                     \
+  }                                                                                                               \
+  int cudnnConvolution##name(Stream* handle, float*, int*, float*, int*, float*, int* math, int algorithm, void*, \
+                             std::size_t, float* beta) {                                                          \
+    last = {handle, *handle, *math, algorithm, *beta};                                                            \
+    return 0;                                                                                                     \
+  }                                                                                                               \
   IGNORE(GetConvolution##name##WorkspaceSize)
 
 extern "C" {
@@ -88,6 +100,12 @@ void expect_calls(const Arguments& a, float beta) {
   EXPECT_EQ(first.math, kFmaMath);
   EXPECT_EQ(last.math, kDefaultMath);
   EXPECT_EQ(last.beta, beta);
+  EXPECT_EQ(last.algorithm, 1);
+  for (const bool allows_tf32 : {false, true}) {
+    fastest_vendor_of(a, allows_tf32)->launch(a, nullptr, one.get());
+    EXPECT_EQ(last.algorithm, allows_tf32 ? 3 : 5);
+    EXPECT_EQ(last.math, allows_tf32 ? kDefaultMath : kFmaMath);
+  }
 }
 
 TEST(ConvolutionCudnn, FirstLaunchHasItsStreamAndPrecision) {

@@ -1,5 +1,6 @@
 // Fallback for device.h in programs that are linked without CUDA.
 #include "kernels/base/error.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 #include "kernels/device/ipc.h"
 #include "kernels/device/nvtx.h"
@@ -7,6 +8,9 @@
 namespace skewbench::device {
 
 std::string why_unusable() { return "this program was built without CUDA; use 'make build' with nvcc"; }
+
+int shared_bytes_per_block() { return kAmpereSharedBytes; }
+std::string why_no_tf32() { return ""; }
 
 [[noreturn]] static void fail_without_cuda() { fail("{}", why_unusable()); }
 

@@ -1,5 +1,6 @@
 #include "kernels/device/device.h"
 
+#include <algorithm>
 #include <atomic>
 #include <bit>
 #include <cstring>
@@ -9,6 +10,7 @@
 #include <optional>
 
 #include "kernels/base/error.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/device/counters.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/host_wait.h"
@@ -49,10 +51,26 @@ StreamCounters& stream_counters() {
   return *all;
 }
 
+/// Returns an attribute of the selected device, or `fallback` if there is none.
+int attribute_or(cudaDeviceAttr attribute, int fallback) {
+  int index = 0, value = 0;
+  if (cudaGetDevice(&index) == cudaSuccess && cudaDeviceGetAttribute(&value, attribute, index) == cudaSuccess)
+    return value;
+  (void)cudaGetLastError();
+  return fallback;
+}
+
+/// Returns 75 for compute capability 7.5.
+int architecture() {
+  return 10 * attribute_or(cudaDevAttrComputeCapabilityMajor, 8) + attribute_or(cudaDevAttrComputeCapabilityMinor, 0);
+}
+
 }  // namespace
 
 void cuda_failed(const char* call, cudaError_t error, const char* file, int line) {
   (void)cudaGetLastError();  // clear a non-sticky error so that the next check does not see it
+  if (error == cudaErrorNoKernelImageForDevice || error == cudaErrorUnsupportedPtxVersion)
+    fail("the kernels were not compiled for this GPU; run 'make build CUDA_ARCH={}'", architecture());
   const std::string& context = error_context();
   fail("{} failed: {} ({}) at {}:{}{}{}", call, cudaGetErrorString(error), cudaGetErrorName(error), file, line,
        context.empty() ? "" : ", ", context);
@@ -78,13 +96,27 @@ std::string why_unusable() {
     int major = 0, minor = 0;
     CUDA_CALL(cudaDeviceGetAttribute(&major, cudaDevAttrComputeCapabilityMajor, i));
     CUDA_CALL(cudaDeviceGetAttribute(&minor, cudaDevAttrComputeCapabilityMinor, i));
-    if (major < 8)
+    if (major < 7)
       return fmt::format(
-          "CUDA device {} has compute capability {}.{}, but the kernels need 8.0 (Ampere); hide it with "
+          "CUDA device {} has compute capability {}.{}, but the kernels need 7.0 (V100); hide it with "
           "CUDA_VISIBLE_DEVICES",
           i, major, minor);
+    if (CUDART_VERSION >= 13000 && major == 7 && minor < 5)
+      return fmt::format(
+          "CUDA device {} has compute capability {}.{}, but the kernels need 7.5 with CUDA {}; build with CUDA 12", i,
+          major, minor, CUDART_VERSION / 1000);
   }
   return "";
+}
+
+int shared_bytes_per_block() {
+  return std::min(kAmpereSharedBytes, attribute_or(cudaDevAttrMaxSharedMemoryPerBlockOptin, kAmpereSharedBytes));
+}
+
+std::string why_no_tf32() {
+  const int found = architecture();
+  if (found >= 80) return "";
+  return fmt::format("tf32 needs compute capability 8.0 (Ampere), but the GPU has {}.{}", found / 10, found % 10);
 }
 
 int count() {

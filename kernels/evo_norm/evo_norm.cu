@@ -339,7 +339,7 @@ __global__ void __launch_bounds__(kMaxThreads)
 template <int version, class Kernel>
 int shared_bytes(Kernel kernel, const Slab& slab, int arrays) {
   if constexpr (version == 3)
-    CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
+    CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, max_shared_bytes()));
   return version == 3 ? slab.items * arrays * static_cast<int>(sizeof(float4)) : 0;
 }
 

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <numeric>
 
+#include "kernels/device/capabilities.h"
 #include "kernels/device/versions.h"
 
 namespace skewbench::evo_norm {
@@ -66,8 +67,7 @@ struct BasicBackward {
 };
 SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// Shared memory limit of v3 for a slab. Together with the reductions it stays below the 99 KiB per block that every
-/// GPU from sm_80 on provides.
-inline constexpr int64_t kMostSharedBytes = 88 * 1024;
+/// Shared memory limit of v3 for a slab. The rest is left for the reductions.
+inline int max_shared_bytes() { return device::shared_bytes_per_block() - 11 * 1024; }
 
 }  // namespace skewbench::evo_norm

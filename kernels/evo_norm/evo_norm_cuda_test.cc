@@ -175,8 +175,8 @@ TEST_P(EvoNormCudaBackward, UnrequestedOutputsAreNotWritten) {
 
 TEST(EvoNormCuda, TheLargestSlabThatFitsIntoSharedMemory) {
   NEEDS_DEVICE();
-  EXPECT_TRUE(expect_forward(forward_versions()[2], {{5632, 4, 4}}));
-  EXPECT_TRUE(expect_backward(backward_versions()[2], {{2816, 4, 4}}));
+  EXPECT_TRUE(expect_forward(forward_versions()[2], {{max_shared_bytes() / 16, 4, 4}}));
+  EXPECT_TRUE(expect_backward(backward_versions()[2], {{max_shared_bytes() / 32, 4, 4}}));
 }
 
 TEST(EvoNormCuda, RejectsInvalidArguments) {
@@ -207,9 +207,12 @@ TEST(EvoNormCuda, RejectsInvalidArguments) {
     EXPECT_EQ(forward(version, {4, 8, 2}, 1, 20),
               "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
   }
-  EXPECT_EQ(forward(2, {5633, 4, 4}, 1),
-            "5633 pixels of 4 channels take 90128 bytes of shared memory, more than 90112");
-  EXPECT_EQ(backward(2, {2817, 8, 2}), "2817 pixels of 4 channels take 90144 bytes of shared memory, more than 90112");
+  const int limit = max_shared_bytes();
+  const auto too_large = [&](int pixels, int bytes) {
+    return fmt::format("{} pixels of 4 channels take {} bytes of shared memory, more than {}", pixels, bytes, limit);
+  };
+  EXPECT_EQ(forward(2, {limit / 16 + 1, 4, 4}, 1), too_large(limit / 16 + 1, limit + 16));
+  EXPECT_EQ(backward(2, {limit / 32 + 1, 8, 2}), too_large(limit / 32 + 1, limit + 32));
 }
 
 }  // namespace skewbench::evo_norm::evo_norm_cuda_test

@@ -37,9 +37,9 @@ std::string quads(const Arguments& a, std::initializer_list<const void*> arrays)
 // A slab is a group, or four channels where groups are smaller.
 std::string fits(const Problem& p, int64_t arrays) {
   const int64_t bytes = product({p.pixels, std::max<int64_t>(p.c / p.groups, 4), arrays, 4});
-  if (bytes <= kMostSharedBytes) return "";
+  if (bytes <= max_shared_bytes()) return "";
   return fmt::format("{} pixels of {} channels take {} bytes of shared memory, more than {}", p.pixels,
-                     std::max<int64_t>(p.c / p.groups, 4), bytes, kMostSharedBytes);
+                     std::max<int64_t>(p.c / p.groups, 4), bytes, max_shared_bytes());
 }
 
 std::string pairs(const Forward&) { return ""; }

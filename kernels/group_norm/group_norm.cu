@@ -406,7 +406,7 @@ void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, i
     grid = dim3(static_cast<unsigned>(min(min(n * problem.groups, kBlocks), device::max_grid_stride_blocks)));
   if constexpr (version >= 4) {
     bytes = static_cast<int>(shape.pixels * shape.packs * arrays * static_cast<int64_t>(sizeof(float4)));
-    CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
+    CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, max_shared_bytes()));
   }
   kernel<<<grid, version == 1 ? kMaxThreads : threads_for(shape), bytes, stream>>>(parameters...);
   CUDA_LAUNCHED(group_norm_kernel);

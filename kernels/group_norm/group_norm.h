@@ -10,6 +10,7 @@
 
 #include <cstdint>
 
+#include "kernels/device/capabilities.h"
 #include "kernels/device/versions.h"
 
 namespace skewbench::group_norm {
@@ -73,8 +74,7 @@ struct BasicBackward {
 };
 SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// Shared memory limit of v4 and v5 for a group. Together with 8 KiB for reductions it stays below the 99 KiB per block
-/// that every GPU from sm_80 on provides.
-inline constexpr int64_t kMostSharedBytes = 90 * 1024;
+/// Shared memory limit of v4 and v5 for a group. The rest is left for the reductions.
+inline int max_shared_bytes() { return device::shared_bytes_per_block() - 9 * 1024; }
 
 }  // namespace skewbench::group_norm

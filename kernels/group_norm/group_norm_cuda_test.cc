@@ -253,8 +253,8 @@ TEST(GroupNormCuda, MoreGroupsThanPersistentBlocks) {
 
 TEST(GroupNormCuda, TheLargestGroupThatFitsIntoSharedMemory) {
   NEEDS_DEVICE();
-  EXPECT_TRUE(expect_forward(forward_versions()[4], {problem(5760, 4, 1)}));
-  EXPECT_TRUE(expect_backward(backward_versions()[4], {problem(2880, 4, 1)}));
+  EXPECT_TRUE(expect_forward(forward_versions()[4], {problem(max_shared_bytes() / 16, 4, 1)}));
+  EXPECT_TRUE(expect_backward(backward_versions()[4], {problem(max_shared_bytes() / 32, 4, 1)}));
 }
 
 TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
@@ -290,13 +290,16 @@ TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
     EXPECT_EQ(forward(version, problem(4, 6, 2)), why);
     EXPECT_EQ(backward(version, problem(4, 6, 2)), why);
   }
+  const int limit = max_shared_bytes();
+  const auto too_large = [&](int pixels, int bytes) {
+    return fmt::format("a group of {} pixels and 4 channels takes {} bytes of shared memory, more than {}", pixels,
+                       bytes, limit);
+  };
   for (const int version : {4, 5}) {
-    EXPECT_EQ(forward(version, problem(5760, 4, 1)), "");
-    EXPECT_EQ(forward(version, problem(5761, 4, 1)),
-              "a group of 5761 pixels and 4 channels takes 92176 bytes of shared memory, more than 92160");
-    EXPECT_EQ(backward(version, problem(2880, 4, 1)), "");
-    EXPECT_EQ(backward(version, problem(2881, 4, 1)),
-              "a group of 2881 pixels and 4 channels takes 92192 bytes of shared memory, more than 92160");
+    EXPECT_EQ(forward(version, problem(limit / 16, 4, 1)), "");
+    EXPECT_EQ(forward(version, problem(limit / 16 + 1, 4, 1)), too_large(limit / 16 + 1, limit + 16));
+    EXPECT_EQ(backward(version, problem(limit / 32, 4, 1)), "");
+    EXPECT_EQ(backward(version, problem(limit / 32 + 1, 4, 1)), too_large(limit / 32 + 1, limit + 32));
   }
   EXPECT_EQ(forward_versions()[2].why_not({problem(4, 8, 2), 1, {}, {}, {}, {}, reinterpret_cast<float*>(20), {}, {}}),
             "the address 0x14 is not a multiple of 16, which 16-byte accesses need");

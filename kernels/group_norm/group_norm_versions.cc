@@ -40,9 +40,9 @@ std::string check_quads(const Problem& p, std::initializer_list<const void*> poi
 
 std::string check_fits(const Problem& p, int64_t arrays) {
   const int64_t bytes = product({p.pixels, p.c / p.groups, arrays, 4});
-  if (bytes <= kMostSharedBytes) return "";
+  if (bytes <= max_shared_bytes()) return "";
   return fmt::format("a group of {} pixels and {} channels takes {} bytes of shared memory, more than {}", p.pixels,
-                     p.c / p.groups, bytes, kMostSharedBytes);
+                     p.c / p.groups, bytes, max_shared_bytes());
 }
 
 std::string check_quads(const Forward& a) {

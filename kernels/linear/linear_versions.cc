@@ -1,5 +1,6 @@
 #include "kernels/linear/linear_versions.h"
 
+#include "kernels/device/capabilities.h"
 #include "kernels/products/convolution_cudnn.h"
 #include "kernels/products/plan.h"
 
@@ -33,6 +34,11 @@ std::string tiled(const Arguments& a) {
                                           : "";
 }
 
+template <class Arguments>
+std::string on_tensor_cores(const Arguments& a) {
+  return device::first_of(device::why_no_tf32(), tiled(a));
+}
+
 // Scratch memory for the bias gradient's column sums.
 int64_t bias_bytes(const Forward&) { return 0; }
 int64_t bias_bytes(const BackwardInput&) { return 0; }
@@ -46,8 +52,8 @@ template <class Arguments>
 const device::Version<Arguments> kVersions[] = {{1, "direct", direct, bias_bytes, launch<1>},
                                                 {2, "register_tiles", tiled, parts, launch<2>},
                                                 {3, "async_copies", tiled, parts, launch<3>},
-                                                {4, "3xtf32", tiled, parts, launch<4>},
-                                                {5, "tf32", tiled, parts, launch<5>}};
+                                                {4, "3xtf32", on_tensor_cores, parts, launch<4>},
+                                                {5, "tf32", on_tensor_cores, parts, launch<5>}};
 // cuDNN runs the layer as a convolution of 1x1 images with a 1x1 filter.
 template <class Arguments>
 device::ConvolutionShape shape(const Arguments& a) {

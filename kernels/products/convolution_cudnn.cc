@@ -19,6 +19,11 @@ using ActivationDescriptor =
 
 constexpr float kOne = 1, kZero = 0;
 
+/// CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION, it never converts to half precision.
+cudnnMathType_t math_type(const ConvolutionShape& shape) {
+  return shape.allows_tf32 ? CUDNN_DEFAULT_MATH : CUDNN_FMA_MATH;
+}
+
 /// Descriptors shared by the three directions of a shape.
 struct Operands {
   TensorDescriptor x, y, bias;
@@ -35,9 +40,7 @@ struct Operands {
                                           size(of.r), size(of.s)));
     CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride),
                                                size(of.stride), 1, 1, CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
-    // CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION,
-    // it never converts to half precision.
-    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), of.allows_tf32 ? CUDNN_DEFAULT_MATH : CUDNN_FMA_MATH));
+    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), math_type(of)));
   }
 };
 
@@ -50,13 +53,29 @@ struct Chosen {
   std::size_t bytes;
 };
 
+/// Picks the first usable algorithm of `timed`, which is sorted by time. cuDNN also times other math types than the
+/// requested one. Such an entry counts only if its algorithm has none with `math`.
+template <class Algorithm, class Performance, class BytesOf>
+Chosen<Algorithm> choose_fastest(const char* what, cudnnMathType_t math, const std::vector<Performance>& timed,
+                                 BytesOf&& bytes_of) {
+  for (const auto& entry : timed) {
+    const auto replaces_entry = [&](const auto& other) { return other.algo == entry.algo && other.mathType == math; };
+    if (entry.mathType != math && std::ranges::any_of(timed, replaces_entry)) continue;
+    std::size_t bytes = 0;
+    if (entry.status == CUDNN_STATUS_SUCCESS && bytes_of(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)
+      return {entry.algo, bytes};
+  }
+  fail("cuDNN {} has no algorithm for this {}", cudnnGetVersion(), what);
+}
+
 /// Picks the first algorithm in cuDNN's ranking that is deterministic, is listed in `sums` and supports the operands.
 /// The ranking includes tensor core variants and their workspace sizes regardless of the math type,
 /// so bytes_of(algorithm, bytes) queries the size again.
 /// FFT and Winograd are excluded because they have larger rounding errors and are inexact on integers.
 template <class Algorithm, class Performance, class BytesOf>
-Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums,
+Chosen<Algorithm> choose(const ConvolutionShape& shape, const char* what, std::initializer_list<Algorithm> sums,
                          const std::vector<Performance>& offered, BytesOf&& bytes_of) {
+  if (shape.is_timed) return choose_fastest<Algorithm>(what, math_type(shape), offered, bytes_of);
   for (const auto& entry : offered) {
     const bool is_sum = std::find(sums.begin(), sums.end(), entry.algo) != sums.end();
     std::size_t bytes = 0;
@@ -67,7 +86,7 @@ Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums
   fail("cuDNN {} has no deterministic float32 algorithm for this {}", cudnnGetVersion(), what);
 }
 
-/// Returns the algorithms listed by a cudnnGetConvolution*Algorithm_v7 call.
+/// Returns the algorithms listed by a cudnnGetConvolution*Algorithm_v7 or cudnnFindConvolution*Algorithm call.
 template <class Performance, class Call>
 std::vector<Performance> listed(Call&& call) {
   std::vector<Performance> offered(kMaxAlgorithms);
@@ -82,14 +101,14 @@ struct ForwardPlan : Operands {
   explicit ForwardPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionForwardAlgorithm_v7(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms,
-                                                    count, offered);
+      const auto rank = of.is_timed ? cudnnFindConvolutionForwardAlgorithm : cudnnGetConvolutionForwardAlgorithm_v7;
+      return rank(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
       return cudnnGetConvolutionForwardWorkspaceSize(on, x.get(), filter.get(), operation.get(), y.get(), algorithm,
                                                      bytes);
     };
-    chosen = choose("convolution",
+    chosen = choose(of, "convolution",
                     {CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_GEMM, CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_PRECOMP_GEMM,
                      CUDNN_CONVOLUTION_FWD_ALGO_GEMM},
                     listed<cudnnConvolutionFwdAlgoPerf_t>(list), bytes_of);
@@ -101,14 +120,15 @@ struct InputPlan : Operands {
   explicit InputPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardDataAlgorithm_v7(on, filter.get(), y.get(), operation.get(), x.get(),
-                                                         kMaxAlgorithms, count, offered);
+      const auto rank =
+          of.is_timed ? cudnnFindConvolutionBackwardDataAlgorithm : cudnnGetConvolutionBackwardDataAlgorithm_v7;
+      return rank(on, filter.get(), y.get(), operation.get(), x.get(), kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
       return cudnnGetConvolutionBackwardDataWorkspaceSize(on, filter.get(), y.get(), operation.get(), x.get(),
                                                           algorithm, bytes);
     };
-    chosen = choose("convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1},
+    chosen = choose(of, "convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1},
                     listed<cudnnConvolutionBwdDataAlgoPerf_t>(list), bytes_of);
   }
 };
@@ -118,14 +138,15 @@ struct FilterPlan : Operands {
   explicit FilterPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardFilterAlgorithm_v7(on, x.get(), y.get(), operation.get(), filter.get(),
-                                                           kMaxAlgorithms, count, offered);
+      const auto rank =
+          of.is_timed ? cudnnFindConvolutionBackwardFilterAlgorithm : cudnnGetConvolutionBackwardFilterAlgorithm_v7;
+      return rank(on, x.get(), y.get(), operation.get(), filter.get(), kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
       return cudnnGetConvolutionBackwardFilterWorkspaceSize(on, x.get(), y.get(), operation.get(), filter.get(),
                                                             algorithm, bytes);
     };
-    chosen = choose("convolution's filter gradient", {CUDNN_CONVOLUTION_BWD_FILTER_ALGO_1},
+    chosen = choose(of, "convolution's filter gradient", {CUDNN_CONVOLUTION_BWD_FILTER_ALGO_1},
                     listed<cudnnConvolutionBwdFilterAlgoPerf_t>(list), bytes_of);
   }
 };
@@ -166,6 +187,7 @@ std::string CudnnConvolution::why_not() const {
   for (const void* array : {left, right, bias, static_cast<const float*>(out), static_cast<const float*>(dbias)})
     if (!is_aligned(array))
       return fmt::format("cuDNN may read 16 bytes at once, and the address {} is not a multiple of 16", array);
+  if (shape.is_timed) return error_message_of([&] { (void)Operands(shape); });  // planning would take long
   return error_message_of([&] { (void)workspace_bytes(); });
 }
 

@@ -7,6 +7,7 @@
 #include <functional>
 #include <string_view>
 
+#include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 #include "kernels/testing/device_arrays.h"
 
@@ -249,6 +250,11 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     std::function<void()> body;
   };
   const auto add = [&](const std::string& name, std::function<void()> test) {
+    if (name.ends_with("tf32") || name.find("Tf32") != name.npos)
+      test = [on_tensor_cores = test] {
+        if (const std::string reason = device::why_no_tf32(); !reason.empty()) GTEST_SKIP() << reason;
+        on_tensor_cores();
+      };
     ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, file, line, [=] { return new Made(test); });
   };
   for (const auto& version : versions) {

@@ -9,6 +9,7 @@
 #include "bench/train/models/models.h"
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 #include "kernels/testing/device_arrays.h"
 
@@ -66,6 +67,7 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
   for (const auto& [operation, summary] : device::operations())
     for (const std::string& idea : summary.ideas) {
       if (number++ % world.size() != world.rank()) continue;
+      if (idea.ends_with("tf32") && !device::why_no_tf32().empty()) continue;
       const std::string name = operation + "=" + idea;
       const Trained trained = network_with(operation, idea);
       try {

@@ -10,6 +10,7 @@
 #include "bench/train/run/evaluation.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 
 namespace skewbench::train {
@@ -28,6 +29,8 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
     const std::string reason = device::why_unusable();
     REQUIRE(reason.empty(), "--device cuda: {}", reason);
     device::select(local);
+    const std::string no_tf32 = settings.kernels.precision.ends_with("tf32") ? device::why_no_tf32() : "";
+    REQUIRE(no_tf32.empty(), "--precision {}: {}", settings.kernels.precision, no_tf32);
     const std::string no_vendor = settings.kernels.vendor ? device::why_no_cudnn() : "";
     REQUIRE(no_vendor.empty(), "--kernels vendor: {}", no_vendor);
     queue = std::make_unique<device::Queue>(settings.kernels);

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "bench/train/speed/device_peaks.h"
+#include "kernels/device/capabilities.h"
 #include "kernels/squared_distance/squared_distance.h"
 
 namespace skewbench::train {
@@ -46,7 +47,8 @@ Peaks device_peaks() {
   });
   peaks.bytes_per_second = std::max(triad_rate, read_rate);
   peaks.flops_per_second = best_rate([&] { return launch_fma(sums.data(), blocks, 4096, nullptr); });
-  peaks.tensor_flops_per_second = best_rate([&] { return launch_tensor(sums.data(), blocks, 2048, nullptr); });
+  if (device::why_no_tf32().empty())
+    peaks.tensor_flops_per_second = best_rate([&] { return launch_tensor(sums.data(), blocks, 2048, nullptr); });
   peaks.measure = device_peaks;
   return peaks;
 }

@@ -12,6 +12,7 @@
 #include "bench/train/speed/device_peaks.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/speed/verdict.h"
+#include "kernels/device/capabilities.h"
 
 namespace skewbench::train {
 namespace {
@@ -205,6 +206,8 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
     cases.emplace_back(c, std::move(settings));
   }
   device::select(0);
+  const std::string no_tf32 = options.precision.ends_with("tf32") ? device::why_no_tf32() : "";
+  REQUIRE(no_tf32.empty(), "--precision {}: {}", options.precision, no_tf32);
   const device::Properties gpu = device::properties();
   REQUIRE(!gpu.is_on_cpu || !options.takes_turns, "the CUDA device is emulated, so its times cannot be compared");
   const Peaks measured = gpu.is_on_cpu ? Peaks() : device_peaks();

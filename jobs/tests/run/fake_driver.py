@@ -18,12 +18,13 @@ TRAIN = r"""#!/bin/bash
 here=$(dirname "$0")
 [ -e "$here/built" ] || here=$SKEWBENCH_BUILD/bin  # a copy of this driver
 read_options() {
-  lr=0.05 workers=16 skew=iid seed=1 out= variant=
+  lr=0.05 workers=16 skew=iid seed=1 out= variant= device=
   while [ $# -gt 0 ]; do
     case $1 in
       --lr) lr=$2; shift 2 ;;
       --workers) workers=$2; shift 2 ;;
       --skew) skew=$2; shift 2 ;;
+      --device) device=${2#cpu}; shift 2 ;;
       --epochs) shift 2 ;;
       --seed) seed=$2; shift 2 ;;
       --out) out=$2; shift 2 ;;
@@ -33,10 +34,11 @@ read_options() {
   done
   case_string="train:fashion_mnist/lenet/group/ring/n$workers/$skew/d_psgd/seed$seed"
   [ $lr = 0.05 ] || case_string+="/lr=$lr"
+  case_string+=${device:+/device=$device}
 }
 if [ "$1" = --list ]; then
   printf 'model\tlenet\ta network\n'
-  for name in lr workers skew epochs seed trajectory; do printf 'option\t%s\tsomething\n' $name; done
+  for name in lr workers skew epochs seed trajectory device; do printf 'option\t%s\tsomething\n' $name; done
   exit 0
 fi
 if [ "$1" = --show-configs ]; then
@@ -44,6 +46,7 @@ if [ "$1" = --show-configs ]; then
     read_options "${words[@]}"
     if [ "$skew" = impossible ]; then printf "error\tthe skew 'impossible' is impossible\n\n"; continue; fi
     printf 'case\t%s\nbuild\t%s\nlr\t%s\nskew\t%s\n' "$case_string" "$(<"$here/built")" $lr $skew
+    [ -z "$device" ] || printf 'device\t%s\n' $device
     printf 'workers\t%s\nalgorithm\td_psgd\nnorm\tgroup\ntopology\tring\nepochs\t3\nseed\t%s\n\n' $workers $seed
   done
   exit 0

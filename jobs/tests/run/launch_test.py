@@ -167,7 +167,7 @@ class Machines(FolderTest):
         self.assertEqual(launched("", "train", "--device", "cuda"), "1 any")
         self.assertEqual(launched("0,1,2,3,4", "train", "--device=cuda", "--workers", "4"), "4 any")
         self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, launch.cores())} ob1")
-        self.assertEqual(launched("0,1,2,3,4", "sweep", "run", self.folder / "gpu.toml"), "5 any")
+        self.assertEqual(launched("0,1,2,3,4", "sweep", "run", self.folder / "gpu.toml"), "1 any")
         self.assertEqual(launched("0,2,5", "bench", "comm", "--memory", "host,device"), "3 any")
 
 

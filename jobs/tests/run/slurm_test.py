@@ -264,6 +264,16 @@ def test_a_job_takes_as_many_cases_as_fit(work, stated, cluster, jobs, wanted):
     assert wanted in output
 
 
+@pytest.mark.parametrize("request_gpus, jobs", [("gpus-per-rank = 1", 3), ('sbatch = ["--gres=gpu:a100:1"]', 9)])
+def test_reserved_gpus_run_one_case_each(site, request_gpus, jobs):
+    cluster = f"nodes = 2\nranks-per-node = 4\n{request_gpus}"
+    submit(site, cluster)
+    assert len(re.findall(r"-np 1 .* --device cuda ", (site.results / "slurm/1.txt").read_text())) == 9
+    assert f"--array=1-{jobs}\n" in (site.results / "slurm/1.sh").read_text()
+    assert "9 queued" in site.sweep("status").lower()
+    assert "9 cases with device=cpu will leave" in submit(site, cluster, "--set", "device=cpu", "--dry-run")
+
+
 def test_cases_of_a_job_get_their_own_cores_and_gpus(work):
     # The node has 256 cores with two hardware threads each, numbered alternately by socket. The job has half of them.
     node = "".join(f"{cpu % 2},{cpu % 2},{cpu % 256},{cpu}\n" for cpu in range(512))
@@ -275,7 +285,7 @@ def test_cases_of_a_job_get_their_own_cores_and_gpus(work):
     for name, text in tools.items():
         write_file(work.bin / name, f"#!/bin/sh\n{text}\n", executable=True)
     work.write(f'[[grid]]\nskew = "fail"\nworkers = 2\nseed = {list(range(8))}\n')
-    submit(work, "ranks-per-node = 16\nthreads-per-rank = 8\ngpus-per-rank = 1\n")
+    submit(work, "ranks-per-node = 16\nthreads-per-rank = 8\ngpus-per-rank = 1\ngpus-per-case = 2\n")
     job = {
         "SLURM_ARRAY_JOB_ID": "7",
         "SLURM_ARRAY_TASK_ID": "1",
@@ -348,7 +358,7 @@ def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
         workers = [4, 32]
         """
     )
-    submit(work, 'nodes = 2\nranks-per-node = 8\ngpus-per-rank = 1\nmarch = "v3"\n')
+    submit(work, 'nodes = 2\nranks-per-node = 8\ngpus-per-rank = 1\ngpus-per-case = 16\nmarch = "v3"\n')
     scripts = list(work.results.glob("slurm/*.sh"))
     assert len(scripts) == 5, "cases that need the same share a job array"
     jobs = {}
@@ -358,7 +368,7 @@ def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
         for line in script.with_suffix(".txt").read_text().splitlines():
             name = re.search(r"([^/]*)-\w{8}\.h5", line)[1]
             with_original_build = re.sub(r"\S*/slurm/(\S+)-\w{8}/", r"\1/", line)
-            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(variant|workers)", with_original_build)[0]
+            jobs[name] = f"{nodes}x{ranks} " + re.split(" --(device|variant|workers)", with_original_build)[0]
     tcp = "--bind-to core env UCX_TLS=tcp,self build-v3/bin/train"
     assert jobs == {
         "n16-ranks1-tcp": f"1x1 mpirun -np 1 {tcp}",

@@ -232,7 +232,7 @@ def test_jobs_share_the_cores_and_are_not_pinned(launch_lines):
 
 
 def test_each_job_has_gpus_of_its_own(launch_lines):
-    found = re.findall(r"CUDA_VISIBLE_DEVICES=(\S+) \S+ -np 2 ", launch_lines(jobs=2, device="cuda"))
+    found = re.findall(r"CUDA_VISIBLE_DEVICES=(\S+) \S+ -np 1 ", launch_lines(jobs=2, device="cuda"))
     assert found == ["4,5", "6,7", "4,5"]
     with pytest.raises(Error, match="--jobs 5 needs a GPU for each job, but only 4"):
         launch_lines(jobs=5, device="cuda")

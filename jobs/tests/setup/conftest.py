@@ -11,7 +11,7 @@ import pytest
 from skewbench.paths import ROOT
 
 NOT_INHERITED = re.compile(
-    r"MAKE|MFLAGS|SKEWBENCH_(BUILD|WORK|PYTHON)|(BUILD|ONLY|NVCC|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
+    r"MAKE|MFLAGS|SKEWBENCH_(BUILD|WORK|PYTHON)|(BUILD|ONLY|NVCC|CUDA_ARCH|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
 )
 SOURCES = "analysis bench comm jobs kernels partitions results/published results/stored results/summaries"
 
@@ -73,5 +73,18 @@ def compiler_without(tmp_path):
         script.write_text(f'#!/bin/sh\ncase "$*" in {refusal} esac\nexec c++ "$@"\n')
         script.chmod(0o755)
         return str(script)
+
+    return write
+
+
+@pytest.fixture
+def path_with_gpu(tmp_path):
+    """Returns a PATH whose nvidia-smi reports this compute capability and driver."""
+
+    def write(capability, driver="580.65.06"):
+        script = tmp_path / "nvidia-smi"
+        script.write_text(f'#!/bin/sh\ncase $1 in *compute_cap) echo "{capability}" ;; *) echo {driver} ;; esac\n')
+        script.chmod(0o755)
+        return f"{tmp_path}:{os.environ['PATH']}"
 
     return write

@@ -41,6 +41,17 @@ def test_run_leaves_cuda_out_and_build_compiles_the_same_objects(call, plan):
     assert ".cu.o" in plan("run"), "a driver that has CUDA keeps it"
 
 
+@pytest.mark.cuda
+def test_cuda_arch_follows_the_gpu_and_keeps_the_emulators_ptx(clone, call, path_with_gpu):
+    target, kept = "build/obj/bench/train/speed/peaks_cuda.cu.o", clone / "build/cuda/bench/train/speed/peaks_cuda"
+    assert "CUDA_ARCH 61 is left out" in call("make", target, PATH=path_with_gpu("8.9\n7.5\n6.1"))
+    assert set(re.findall(r"'sm_(\d+)'", (kept / "ptxas.txt").read_text())) == {"75", "80", "89", "90"}
+    assert "mma.sync" in (kept / "peaks_cuda.ptx").read_text()
+    assert (kept / "peaks_cuda.sm_80.cubin").exists()
+    assert "NVCC" not in call("make", target, PATH=path_with_gpu("No devices were found")), "a login node keeps them"
+    assert "sm_75" not in call("make", "-n", target, "CUDA_ARCH=86", PATH=path_with_gpu("7.5"))
+
+
 def test_run_ends_with_commands_that_can_be_pasted(plan):
     ending = "printf '%s" + plan("run").rpartition("printf '%s")[2]
     printed = subprocess.run(ending, shell=True, capture_output=True, text=True).stdout.splitlines()

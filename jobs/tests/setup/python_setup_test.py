@@ -20,7 +20,8 @@ def write_wheel(folder, name, version, needs=""):
         wheel.writestr(f"{info}/RECORD", "")
 
 
-def test_packages_are_added_once_and_none_is_replaced(clone, call):
+def test_packages_are_added_once_and_none_is_replaced(clone, call, path_with_gpu, monkeypatch):
+    monkeypatch.setenv("PATH", path_with_gpu("No devices were found"))
     pytest.importorskip("ensurepip")
     write_wheel(clone, "torch", 1, "Requires-Dist: nvidia-cudnn\n")
     write_wheel(clone, "pandas", 2, "Requires-Dist: numpy>=2\n")
@@ -31,6 +32,30 @@ def test_packages_are_added_once_and_none_is_replaced(clone, call):
     call("make", "python", f"PYTHON3={sys.executable}", PIP_NO_INDEX="1", PIP_FIND_LINKS=clone.as_uri())
     assert "installing" not in call("make", "python", PIP_NO_INDEX="1")
     assert call("build/bin/python", "-c", "import skewbench, torch, numpy, pandas") == "torch 1\nnumpy 1\npandas 1\n"
+
+    # With a GPU, NVIDIA's libraries replace the stubs. An old driver gets another build.
+    write_wheel(clone, "nvidia_cudnn", 9)
+    stub = next(clone.glob("build/venv/lib/*/site-packages")) / "nvidia/cu13/lib/libcudnn.so.9"
+    stub.parent.mkdir(parents=True)
+    stub.symlink_to("none.so")
+    for driver, version in (("580.65.06", "1"), ("550.54.15", "1+cu126")):
+        write_wheel(clone, "torch", version, "Requires-Dist: nvidia-cudnn\n")
+        path = path_with_gpu("7.5", driver)
+        assert "cannot use the GPU" in call(
+            "make", "python", PATH=path, PIP_NO_INDEX="1", PIP_FIND_LINKS=clone.as_uri()
+        )
+        assert call("build/bin/python", "-c", "import torch, nvidia_cudnn") == f"torch {version}\nnvidia_cudnn 9\n"
+        assert not stub.is_symlink()
+
+
+@pytest.mark.parametrize(
+    "architecture, installed, wanted",
+    [("", "", ""), ("", "CUDA 13", "CUDA 13"), ("8.0", "", "CUDA 13"), ("70 90", "", "CUDA 12")],
+)
+def test_a_login_node_follows_cuda_arch_and_keeps_gpu_support(monkeypatch, architecture, installed, wanted):
+    monkeypatch.setattr(python_setup, "query_gpus", lambda _: [])
+    monkeypatch.setenv("CUDA_ARCH", architecture)
+    assert python_setup.cuda_version(installed) == wanted
 
 
 def test_the_pytorch_of_a_cluster_module_is_kept(clone, call):

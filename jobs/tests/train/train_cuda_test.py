@@ -1,12 +1,14 @@
 """Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
 import h5py
+import numpy as np
 import pytest
 
 from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, words
 from skewbench.paths import BUILD
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
+T4 = {"SKEWBENCH_CUDA_CAPABILITY": "7.5"}
 SMALL = {
     "dataset": "synthetic:6x6x1,3,60,20",
     "model": "mlp",
@@ -105,6 +107,21 @@ class Runs(CudaTest):
             )
             self.assertEqual([key for key in BITS if key != "consensus_distance" and device[key] != host[key]], [])
 
+    def test_resnet20_trains_with_each_norm_on_a_t4(self):
+        one_step = {
+            "model": "resnet20",
+            "dataset": "synthetic:4x4x1,2,2,2",
+            "workers": "1",
+            "batch": "2",
+            "eval-samples": "2",
+        }
+        for norm in ("group", "batch", "batch_renorm", "evo"):
+            losses = []
+            for device in ("cuda", "host"):
+                bits, _ = self.result(one_step | {"norm": norm, "device": device, "lr": "0.001"}, 1, **T4)
+                losses.append(np.frombuffer(bits["loss"]))
+            np.testing.assert_allclose(*losses, rtol=1e-2, equal_nan=False, err_msg=norm)
+
     def test_a_version_can_be_named(self):
         first, _ = self.result({"kernels": "hand:linear=direct,mix=strided"}, 1)
         self.assertEqual(first["payload_bytes"], self.result({}, 1)[0]["payload_bytes"])
@@ -122,6 +139,11 @@ class Refusals(CudaTest):
             ranks=1,
             SKEWBENCH_CUDA_DRIVER="11.0",
         )
+
+    def test_what_older_gpus_lack(self):
+        for options in ({"precision": "3xtf32"}, {"kernels": "hand:linear=tf32"}):
+            self.refuse(r"tf32 needs compute capability 8\.0 .* has 7\.5", options, ranks=1, **T4)
+        self.refuse(r"6\.1, but the kernels need 7\.0", {}, SKEWBENCH_CUDA_CAPABILITY="6.1")
 
     def test_not_enough_device_memory(self):
         self.refuse(

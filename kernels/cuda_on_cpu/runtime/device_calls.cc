@@ -3,6 +3,7 @@
 
 #include <cstdio>
 #include <cstring>
+#include <optional>
 
 #include "kernels/cuda_on_cpu/machine/block.h"
 #include "kernels/cuda_on_cpu/machine/findings.h"
@@ -96,10 +97,15 @@ constexpr DeviceAttribute kAttributes[] = {
     {cudaDevAttrGPUDirectRDMASupported, 0},
 };
 
-const int* find_attribute(cudaDeviceAttr attribute) {
+std::optional<int> find_attribute(cudaDeviceAttr attribute) {
+  if (const int capability = settings().capability; capability < 8000) {
+    if (attribute == cudaDevAttrComputeCapabilityMajor) return capability / 1000;
+    if (attribute == cudaDevAttrComputeCapabilityMinor) return capability % 1000 / 10;
+    if (attribute == cudaDevAttrMaxSharedMemoryPerBlockOptin) return (capability == 7000 ? 96 : 64) << 10;  // V100, T4
+  }
   for (const DeviceAttribute& known : kAttributes)
-    if (known.attribute == attribute) return &known.value;
-  return nullptr;
+    if (known.attribute == attribute) return known.value;
+  return std::nullopt;
 }
 
 cudaDeviceProp all_properties() {
@@ -110,8 +116,9 @@ cudaDeviceProp all_properties() {
   std::memcpy(p.uuid.bytes, &owner, sizeof owner);
   p.totalGlobalMem = device_bytes_total();
   for (const DeviceAttribute& known : kAttributes) {
-    if (known.number != nullptr) p.*known.number = known.value;
-    if (known.bytes != nullptr) p.*known.bytes = static_cast<std::size_t>(known.value);
+    const int value = *find_attribute(known.attribute);
+    if (known.number != nullptr) p.*known.number = value;
+    if (known.bytes != nullptr) p.*known.bytes = static_cast<std::size_t>(value);
   }
   for (int i = 0; i < 3; ++i) {
     p.maxThreadsDim[i] = *find_attribute(cudaDeviceAttr(cudaDevAttrMaxBlockDimX + i));  // Y and Z follow
@@ -225,8 +232,8 @@ cudaError_t cudaGetDeviceProperties(cudaDeviceProp* properties, int device) {
 }
 cudaError_t cudaDeviceGetAttribute(int* value, cudaDeviceAttr attribute, int device) {
   ENTER_CALL();
-  const int* const found = find_attribute(attribute);
-  if (value == nullptr || found == nullptr) return finish(cudaErrorInvalidValue);
+  const std::optional<int> found = find_attribute(attribute);
+  if (value == nullptr || !found) return finish(cudaErrorInvalidValue);
   if (device != 0) return finish(cudaErrorInvalidDevice);
   *value = *found;
   return finish(cudaSuccess);

@@ -156,8 +156,9 @@ cudaError_t cudaFuncSetAttribute(const void* host_function, cudaFuncAttribute at
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
   if (attribute == cudaFuncAttributePreferredSharedMemoryCarveout) return finish(cudaSuccess);
   if (attribute != cudaFuncAttributeMaxDynamicSharedMemorySize) return finish(cudaErrorInvalidValue);
-  if (value < 0 || shared_begin(*kernel) + static_cast<uint32_t>(value) > kMaxSharedBytes)
-    return finish(cudaErrorInvalidValue);
+  int available = 0;
+  RETURN_IF_FAILED(cudaDeviceGetAttribute(&available, cudaDevAttrMaxSharedMemoryPerBlockOptin, 0));
+  if (value < 0 || int64_t{shared_begin(*kernel)} + value > available) return finish(cudaErrorInvalidValue);
   functions()[host_function].opted_in_shared = static_cast<uint32_t>(value);
   return finish(cudaSuccess);
 }
