@@ -58,7 +58,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
         target.cluster = dataclasses.replace(
             target.cluster, ranks_per_node=gpus_per_node, gpus_per_rank=1, threads_per_rank=1
         )
-    if target.cluster and target.cluster.gpus_per_rank:
+    if target.cluster and target.cluster.reserves_gpus:
         if has_axes or not has_cases:
             options = _with_gpu_defaults(options, has_axes)
         if not _uses_gpus(options):
