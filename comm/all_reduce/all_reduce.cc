@@ -36,38 +36,15 @@ template <class T>
 void AllReduce<T>::send_result(int rank, Range range) {
   if (range.length == 0) return;
   const int64_t bytes = range.length * int64_t{sizeof(T)};
-  sends_.push_back({rank, result_.data() + range.begin, bytes, {placement_.first(), placement_.first_of(rank)}});
+  round_.sends.push_back({rank, result_.data() + range.begin, bytes, {placement_.first(), placement_.first_of(rank)}});
 }
 
 template <class T>
 void AllReduce<T>::receive_result(int rank, Range range) {
   if (range.length == 0) return;
   const int64_t bytes = range.length * int64_t{sizeof(T)};
-  receives_.push_back({rank, result_.data() + range.begin, bytes, {placement_.first_of(rank), placement_.first()}});
-}
-
-/// Counts the wire bytes of sends_, starts them, and waits for receives_.
-template <class T>
-void AllReduce<T>::begin_round() {
-  if (sends_.empty() && receives_.empty()) return;
-  for (const exchange::Message& message : sends_) meter_.ledger.to_all(message.edge.from).wire += message.bytes;
-  transport_.begin(sends_, receives_);
-  transport_.await();
-}
-
-/// Waits until the other ranks have read sends_, whose memory may then change.
-template <class T>
-void AllReduce<T>::end_round() {
-  if (sends_.empty() && receives_.empty()) return;
-  transport_.await_release();
-  sends_.clear();
-  receives_.clear();
-}
-
-template <class T>
-void AllReduce<T>::transfer() {
-  begin_round();
-  end_round();
+  round_.receives.push_back(
+      {rank, result_.data() + range.begin, bytes, {placement_.first_of(rank), placement_.first()}});
 }
 
 template <class T>
@@ -78,7 +55,7 @@ void AllReduce<T>::sum_into_result(const Inputs& inputs, Range range) {
 }
 
 /// Sends each rank of the group its slice of every local vector, without packing. Returns this rank's slices of the
-/// group's vectors, by ascending worker. The caller must call end_round().
+/// group's vectors, by ascending worker. The caller must call round_.end().
 template <class T>
 auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<int>& members,
                                     const std::vector<double>& weight, const exchange::VectorOf<const T>& source)
@@ -99,16 +76,16 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
     const Range theirs = groups.slice_of(rank);
     for (const int i : members_on(placement_.rank()))
       if (theirs.length > 0)
-        sends_.push_back(
+        round_.sends.push_back(
             {rank, const_cast<T*>(source(i)) + theirs.begin, theirs.length * size, {i, placement_.first_of(rank)}});
     for (const int i : members_on(rank))
-      if (own.length > 0) receives_.push_back({rank, nullptr, own.length * size, {i, placement_.first()}});
+      if (own.length > 0) round_.receives.push_back({rank, nullptr, own.length * size, {i, placement_.first()}});
     if (!is_in_place(rank)) to_receive += own.length * std::ssize(members_on(rank));
   }
   T* arrival = buffer_.at_least(to_receive);
-  for (exchange::Message& message : receives_)
+  for (exchange::Message& message : round_.receives)
     if (!is_in_place(message.rank)) message.data = std::exchange(arrival, arrival + own.length);
-  begin_round();
+  round_.begin();
 
   Inputs slices;
   if (own.length == 0) return slices;
@@ -117,7 +94,7 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
   for (std::size_t k = 0; k < members.size(); ++k) {
     const int i = members[k];
     if (i < first || i >= last) continue;
-    const T* data = placement_.hosts(i) ? source(i) + own.begin : static_cast<const T*>(receives_[remote++].data);
+    const T* data = placement_.hosts(i) ? source(i) + own.begin : static_cast<const T*>(round_.receives[remote++].data);
     slices.push_back({data, 1, static_cast<T>(weight[k])});
   }
   return slices;
@@ -142,13 +119,13 @@ void AllReduce<T>::pass_running_sum(const RankGroups& groups, const Inputs& slic
   const int own = groups.own(), last = groups.count() - 1;
   for (int k = 0; k <= last; ++k) {
     if (own > 0) receive_result(groups.partner_in(own - 1), groups.piece(k));
-    transfer();  // also sends the piece before
+    round_.transfer();  // also sends the piece before
     add_piece(groups, slices, groups.piece(k));
     const int receiver = own < last ? own + 1 : k;
     if (receiver != own) send_result(groups.partner_in(receiver), groups.piece(k));
   }
   if (own < last) receive_result(groups.partner_in(last), groups.piece(own));
-  transfer();
+  round_.transfer();
 }
 
 /// Completes this rank's slice of the result from the pieces of all groups.
@@ -159,7 +136,7 @@ void AllReduce<T>::gather_between_groups(const RankGroups& groups) {
     send_result(groups.partner_in(group), groups.piece(groups.own()));
     receive_result(groups.partner_in(group), groups.piece(group));
   }
-  transfer();
+  round_.transfer();
 }
 
 /// Completes the result from the slices of the group's ranks.
@@ -170,7 +147,7 @@ void AllReduce<T>::gather_in_group(const RankGroups& groups) {
     send_result(rank, groups.own_slice());
     receive_result(rank, groups.slice_of(rank));
   }
-  transfer();
+  round_.transfer();
 }
 
 /// With several groups, every group must have a member.
@@ -179,7 +156,7 @@ void AllReduce<T>::sum_in_fixed_order(const RankGroups& groups, const std::vecto
                                       const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   const Inputs slices = scatter_in_group(groups, members, weight, source);
   if (groups.count() == 1) sum_into_result(slices, groups.own_slice());
-  end_round();
+  round_.end();
   if (groups.count() > 1) {
     pass_running_sum(groups, slices);
     gather_between_groups(groups);
@@ -225,7 +202,7 @@ const T* AllReduce<T>::combine_among(const std::vector<int>& members, const std:
   const int64_t bytes = count_ * static_cast<int64_t>(sizeof(T));
   for (const int i : members)
     if (placement_.hosts(i)) meter_.ledger.to_all(i).payload += 2 * bytes;
-  meter_.clock.run_mean_among(members, static_cast<double>(bytes));
+  meter_.clock.run_mean_among(members, static_cast<double>(bytes), static_cast<double>(bytes));
   return result_.data();
 }
 

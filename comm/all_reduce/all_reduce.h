@@ -10,6 +10,7 @@
 
 #include "comm/all_reduce/method.h"
 #include "comm/all_reduce/rank_groups.h"
+#include "comm/all_reduce/rank_round.h"
 #include "comm/exchange/meter.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/transport.h"
@@ -56,9 +57,6 @@ class AllReduce {
   void count_payload();
   void send_result(int rank, Range range);
   void receive_result(int rank, Range range);
-  void begin_round();
-  void end_round();
-  void transfer();
 
   exchange::Transport& transport_;
   const exchange::Placement& placement_;
@@ -66,9 +64,9 @@ class AllReduce {
   int64_t count_;
   std::optional<Method> method_;
   std::vector<int> everyone_;
-  std::vector<exchange::Message> sends_, receives_;  // of the next round
-  Buffer<T> buffer_;                                 // this rank's slices of other ranks' vectors, unless read in place
-  Buffer<T> result_;                                 // [count]
+  RankRound round_{transport_, meter_};
+  Buffer<T> buffer_;  // this rank's slices of other ranks' vectors, unless read in place
+  Buffer<T> result_;  // [count]
 };
 
 /// The same sum for all workers in one process.

@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "comm/exchange/testing/scheme_vectors.h"
@@ -165,6 +166,40 @@ TEST(AllReduce, TheLedgerHasOneEntryPerWorker) {
   const int elements[] = {4 + 99 * 16, 16 + 99 * 4, 20};  // of workers 0, 1 and all others
   for (int i = placement.first(); i < placement.last(); ++i)
     EXPECT_EQ(meter.ledger.sent_by(i).payload, 4 * elements[std::min(i, 2)] + 99 * 8) << "worker " << i;
+}
+
+void expect_encoded_bits(low_precision::NumberType type, int workers, const std::string& transport_name) {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const auto arena = exchange::make_arena(communicator, transport_name);
+  const auto transport = exchange::make_transport(communicator, arena ? Memory(*arena) : Memory(), transport_name);
+  const exchange::Placement placement(workers, communicator.size(), communicator.rank());
+  for (const int64_t count : {1, 101, 5003}) {  // empty slices, and slices of several blocks
+    const low_precision::Encoding encoding(type, count, count - count / 5);
+    exchange::Meter meter;
+    EncodedAllReduce<float> all_reduce(*transport, placement, meter, encoding);
+    const auto x = random_vectors<float>(workers, count, count);
+    const auto expect = [&](const float* got, const std::vector<float>& want) {
+      const Comparison same = compare_bits(std::span(got, want.size()), std::span(want));
+      EXPECT_TRUE(same.ok) << workers << " workers, " << count << " elements: " << same.summary;
+    };
+    std::vector<double> weight;
+    for (int i = 0; i < workers; ++i) weight.push_back((i + 1.0) / workers);
+    expect(all_reduce.combine(weight, by_worker(x)), encoded_all_reduce_ref(encoding, weight, x));
+    if (placement.ranks() == workers) {
+      const exchange::EdgeBytes sent = meter.ledger.sent_by(placement.first());
+      EXPECT_EQ(sent.payload, sent.wire);
+    }
+    std::vector uploads = {x[1], x[6]};
+    for (std::vector<float>& upload : uploads) round_ref(with_slices(encoding, workers), upload.data());
+    expect(all_reduce.combine_among({1, 6}, {0.3, 0.7}, by_worker(x)), all_reduce_ref({0.3, 0.7}, uploads));
+  }
+}
+
+TEST(EncodedAllReduce, MatchesTheReferenceBitwise) {
+  for (const auto type : {low_precision::NumberType::bf16, low_precision::NumberType::int8}) {
+    expect_encoded_bits(type, 8, "mpi");
+    expect_encoded_bits(type, 13, "auto");
+  }
 }
 
 }  // namespace skewbench::all_reduce::all_reduce_mpi_test

@@ -1,6 +1,7 @@
 #include <cmath>
 
 #include "comm/all_reduce/all_reduce.h"
+#include "comm/all_reduce/encoded_all_reduce.h"
 
 namespace skewbench::all_reduce {
 
@@ -15,6 +16,18 @@ std::vector<T> all_reduce_ref(const std::vector<double>& weight, const std::vect
   return result;
 }
 
+template <class T>
+std::vector<T> encoded_all_reduce_ref(const low_precision::Encoding& encoding, const std::vector<double>& weight,
+                                      std::vector<std::vector<T>> x) {
+  const low_precision::Encoding sliced = with_slices(encoding, static_cast<int>(x.size()));
+  for (std::vector<T>& vector : x) round_ref(sliced, vector.data());
+  std::vector<T> result = all_reduce_ref(weight, x);
+  round_ref(sliced, result.data());
+  return result;
+}
+
+template std::vector<float> encoded_all_reduce_ref(const low_precision::Encoding&, const std::vector<double>&,
+                                                   std::vector<std::vector<float>>);
 template std::vector<float> all_reduce_ref(const std::vector<double>&, const std::vector<std::vector<float>>&);
 template std::vector<double> all_reduce_ref(const std::vector<double>&, const std::vector<std::vector<double>>&);
 

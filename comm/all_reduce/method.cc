@@ -73,9 +73,9 @@ double time_of_running_sum(const std::vector<int>& groups, const std::vector<int
 
 }  // namespace
 
-int64_t slice_begin(int part, int parts, int64_t count) {
-  return std::min(part * round_up(ceil_div(count, parts), kLine), count);
-}
+int64_t slice_length(int parts, int64_t count) { return round_up(ceil_div(count, parts), kLine); }
+
+int64_t slice_begin(int part, int parts, int64_t count) { return std::min(part * slice_length(parts, count), count); }
 
 Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
                      int64_t element_bytes, bool on_device) {

@@ -22,6 +22,7 @@ struct Method {
 /// Returns the first of `count` elements that belongs to a part, if there are `parts`. They are whole cache lines,
 /// so the last ones may be empty.
 int64_t slice_begin(int part, int parts, int64_t count);
+int64_t slice_length(int parts, int64_t count);  ///< of a full part
 
 /// Returns a group for each host if that is predicted to be clearly faster than a single group, for `count` elements
 /// of `element_bytes` each. `hosts` is as from Communicator::hosts(). The answer is the same on every rank.

@@ -10,7 +10,17 @@ namespace skewbench::codec {
 namespace {
 
 constexpr int64_t kHeaderWords = sizeof(Header) / 4;
-constexpr int64_t kBlockElements = 4096;  // a multiple of the 32 coordinates that the kernels decode together
+constexpr int64_t kBlockElements = 4096;  // a multiple of the 32 or 256 coordinates that kernels decode together
+
+/// The scale blocks of bf16 and int8 ignore tensor boundaries, so these codecs get all parameters as one tensor.
+std::vector<skewbench::Tensor> tensors_for(const Choice& choice, const Layout& layout, int64_t exchanged) {
+  if (!choice.is_low_precision()) return layout.tensors();
+  std::vector<skewbench::Tensor> joined = {
+      {.name = "parameters", .length = std::min(exchanged, layout.statistics_begin())}};
+  for (const skewbench::Tensor& tensor : layout.tensors())
+    if (tensor.kind == TensorKind::running_statistic) joined.push_back(tensor);
+  return joined;
+}
 
 /// FNV-1a.
 uint32_t hash(std::string_view text) {
@@ -26,7 +36,7 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
     : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory),
       rounded_(memory), scales_(memory) {
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
-  for (const skewbench::Tensor& tensor : layout.tensors()) {
+  for (const skewbench::Tensor& tensor : tensors_for(choice, layout, exchanged)) {
     if (tensor.offset >= exchanged) break;
     const bool is_raw = !tensor_codec_ || tensor.kind == TensorKind::running_statistic;
     parts_.push_back({tensor.offset, tensor.length, words_, is_raw});

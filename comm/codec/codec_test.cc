@@ -2,6 +2,7 @@
 #include "comm/codec/codec.h"
 
 #include "kernels/base/names.h"
+#include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"
 #include "kernels/quantize/ternary.h"
@@ -19,7 +20,7 @@ Layout example() {
   return layout;
 }
 
-/// Normals where the layout has tensors; NaN in the gaps, which no codec may see.
+/// Normals where the layout has tensors; NaN in the gaps, which only bf16 and int8 read.
 template <class T>
 AlignedVector<T> values(const Layout& layout, uint32_t stream) {
   const AlignedVector<T> normals = test_arrays::normals<T>(layout.size(), stream);
@@ -38,6 +39,8 @@ struct Coded {
   Coded(const char* choice, const Layout& layout, int64_t exchanged)
       : codec(Choice(choice), layout, exchanged, Memory(), kSeed) {
     for (uint32_t i = 0; i < kWorkers; ++i) x.push_back(values<T>(layout, i));
+    if (!Choice(choice).is_low_precision()) return;
+    for (AlignedVector<T>& vector : x) std::ranges::replace_if(vector, [](T value) { return std::isnan(value); }, T(0));
   }
   std::vector<uint32_t> encode(int64_t round, int worker) {
     std::vector<float> scales(static_cast<std::size_t>(kWorkers * codec.scales()));
@@ -60,6 +63,8 @@ struct Length {
 // Tensors of 1100, 17 and 1 coordinates: 35 + 1 + 1 groups of 32.
 const Length kLengths[] = {
     {"none", 1100 + 17 + 1},
+    {"bf16", 1152 / 2},  // with the gaps
+    {"int8", 1152 / 4 + 5},
     {"qsgd", (3 + 1 + 1) + 4 * (35 + 1 + 1)},  // buckets of 512; 7 levels and a sign are 4 bits
     {"qsgd:levels=1,bucket=128", (9 + 1 + 1) + 2 * (35 + 1 + 1)},
     {"qsgd:levels=8,norm=two,estimate=contractive", (3 + 1 + 1) + 5 * (35 + 1 + 1)},
@@ -137,6 +142,7 @@ template <class T>
 void expect_references() {
   const Layout layout = example();
   for (const Description& codec : list_codecs()) {
+    if (Choice(codec.name).is_low_precision()) continue;  // see the test below
     SCOPED_TRACE(codec.name);
     Coded<T> coded(codec.name.c_str(), layout, layout.statistics_begin());
     for (const int64_t round : {3, 4}) {
@@ -163,9 +169,21 @@ void expect_references() {
 TEST(Codec, MatchesTheReference) { expect_references<float>(); }
 TEST(Codec, SeesDoublesRoundedToFloat) { expect_references<double>(); }
 
+TEST(Codec, LowPrecisionRoundsTheFlatVector) {
+  const Layout layout = example();
+  for (const char* name : {"bf16", "int8"}) {
+    Coded<float> coded(name, layout, layout.size());
+    AlignedVector<float> want = coded.x[1], got(want.size());
+    low_precision::round_ref({Choice(name).number_type(), layout.size(), layout.statistics_begin()}, want.data());
+    coded.codec.decode(0, coded.encode(0, 1), got.data());
+    EXPECT_TRUE(compare_bits(got, want).ok) << name;
+  }
+}
+
 TEST(Codec, DecodesWhereTheLayoutHasTensorsAndNowhereElse) {
   const Layout layout = example();
   for (const Description& codec : list_codecs()) {
+    if (Choice(codec.name).is_low_precision()) continue;
     SCOPED_TRACE(codec.name);
     Coded<double> coded(codec.name.c_str(), layout, layout.size());
     const auto message = coded.encode(0, 2);
@@ -204,7 +222,7 @@ void expect_blocks_equal_the_whole(const char* choice) {
   const auto message = coded.encode(3, 1);
   AlignedVector<T> whole(static_cast<std::size_t>(layout.size())), joined;
   coded.codec.decode(3, message, whole.data());
-  ASSERT_EQ(coded.codec.blocks().size(), 6u);
+  ASSERT_EQ(coded.codec.blocks().size(), Choice(choice).is_low_precision() ? 5u : 6u);
   for (const Range block : coded.codec.blocks()) {
     const T* const decoded = coded.codec.decode_block(3, message, block);
     joined.insert(joined.end(), decoded, decoded + block.size());

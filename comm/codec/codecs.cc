@@ -7,6 +7,7 @@
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "kernels/device/queue.h"
+#include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/ranges.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"
@@ -16,6 +17,7 @@ namespace skewbench::codec {
 namespace {
 
 using namespace quantize;
+using low_precision::NumberType;
 
 const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
                              "Scaling of the estimate; error feedback and choco need contractive"};
@@ -168,6 +170,24 @@ class RandomKCodec : public TensorCodec {
   std::map<int64_t, std::pair<int64_t, Buffer<int32_t>>> drawn_;  // by the tensor's offset: round, indices
 };
 
+/// Codec gives it all parameters as one tensor, and asks for ranges that begin with a scale block.
+template <NumberType kType>
+class LowPrecisionCodec : public TensorCodec {
+ public:
+  explicit LowPrecisionCodec(const Parameters&) {}
+  int64_t words(int64_t count) const override { return encoding(count).words(); }
+  void encode(const Tensor& t, const float* x, uint32_t* message) override {
+    device::run(t.memory, low_precision::Encode{encoding(t.count), x, message});
+  }
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
+    const low_precision::WeightedMessage<float> blocks{message + words(range.begin), 1};
+    device::run(t.memory, low_precision::DecodeSum{encoding(range.size()), {&blocks, 1}, nullptr, out});
+  }
+
+ private:
+  static low_precision::Encoding encoding(int64_t count) { return {kType, count, count}; }
+};
+
 template <class Codec>
 std::unique_ptr<TensorCodec> make(const Parameters& parameters) {
   return std::make_unique<Codec>(parameters);
@@ -176,6 +196,7 @@ std::unique_ptr<TensorCodec> make(const Parameters& parameters) {
 struct CodecEntry {
   Description description;
   std::unique_ptr<TensorCodec> (*make)(const Parameters&);
+  std::optional<NumberType> number_type{};
 };
 
 const std::vector<CodecEntry>& table() {
@@ -186,6 +207,12 @@ const std::vector<CodecEntry>& table() {
     contractive.standard = "contractive";
     std::vector<CodecEntry> all = {
         {{"none", "No compression", {}}, nullptr},
+        {{"bf16", "Rounding to bfloat16; also for gossip, RelaySGD, FedAvg and DiLoCo", {}},
+         make<LowPrecisionCodec<NumberType::bf16>>,
+         NumberType::bf16},
+        {{"int8", "Rounding to 8 bits, with a scale for every 256 values; for the same algorithms as bf16", {}},
+         make<LowPrecisionCodec<NumberType::int8>>,
+         NumberType::int8},
         {{"qsgd",
           "Stochastic quantisation relative to each bucket's norm (Alistarh et al., 2017)",
           {{"levels", "7", "1 ..", "Number of positive levels; 2^q - 1 levels take q + 1 bits"},
@@ -203,7 +230,7 @@ const std::vector<CodecEntry>& table() {
         {{"random_k", "Random coordinates, the same on all workers (Stich et al., 2018)", {share, contractive}},
          make<RandomKCodec>}};
     for (CodecEntry& line : all)
-      if (line.make)
+      if (line.make && !line.number_type)
         line.description.parameters.push_back(
             {"feedback", "auto", "auto | on | off", "Error feedback; auto enables it for contractive codecs"});
     return all;
@@ -222,12 +249,14 @@ std::vector<Description> list_codecs() {
 Choice::Choice(std::string_view text) {
   const auto [name, argument, has_argument] = split_argument(text);
   std::vector<std::string> known;
-  for (const auto& [description, make] : table()) {
+  for (const auto& [description, make, number_type] : table()) {
     known.push_back(description.name);
     if (description.name != name) continue;
     parameters_ = Parameters(name, description.parameters, argument);
     if (!make) return;
     make_ = make;
+    number_type_ = number_type;
+    if (number_type) return;
     is_contractive_ = this->make()->is_contractive();
     const std::string& feedback = parameters_.word("feedback");
     has_feedback_ = feedback == "on" || (feedback == "auto" && is_contractive_);

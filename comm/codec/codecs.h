@@ -12,6 +12,10 @@
 #include "kernels/base/philox.h"
 #include "kernels/device/memory.h"
 
+namespace skewbench::low_precision {
+enum class NumberType;
+}
+
 namespace skewbench::codec {
 
 /// One tensor of a worker's vector in one round.
@@ -72,6 +76,9 @@ class Choice {
   const std::string& spelling() const { return parameters_.spelling(); }
   const Parameters& parameters() const { return parameters_; }
   bool is_none() const { return !make_; }
+  /// Whether it is bf16 or int8. Gossip, RelaySum and all-reduce support these two themselves, without error feedback.
+  bool is_low_precision() const { return number_type_.has_value(); }
+  low_precision::NumberType number_type() const { return number_type_.value(); }  ///< only of those two
   /// See TensorCodec::is_contractive(). True for `none`.
   bool is_contractive() const { return is_contractive_; }
   /// Whether to use error feedback (comm/compressed). It is the default for contractive codecs.
@@ -84,6 +91,7 @@ class Choice {
  private:
   Parameters parameters_;
   std::unique_ptr<TensorCodec> (*make_)(const Parameters&) = nullptr;
+  std::optional<low_precision::NumberType> number_type_;
   bool is_contractive_ = true, has_feedback_ = false;
 };
 

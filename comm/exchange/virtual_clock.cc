@@ -4,7 +4,17 @@
 
 namespace skewbench::exchange {
 
+namespace {
+
 using EventKind = topology::Timetable::Kind;
+
+EventKind event_of(topology::Collective collective, Waiting waiting) {
+  if (collective == topology::Collective::gather) return EventKind::gather;
+  if (collective == topology::Collective::encoded_mean) return EventKind::encoded_mean;
+  return waiting == Waiting::now ? EventKind::mean : EventKind::start_mean;
+}
+
+}  // namespace
 
 void VirtualClock::start(StateTable& state, const Communicator& communicator, const Placement& placement,
                          const Speeds& speeds) {
@@ -114,10 +124,7 @@ const topology::TimedRoute& VirtualClock::route_of(topology::Collective collecti
 
 void VirtualClock::run_collective(topology::Collective collective, double bytes, Waiting waiting) {
   if (!runs()) return;
-  if (timetable_) {
-    const EventKind of_mean = waiting == Waiting::now ? EventKind::mean : EventKind::start_mean;
-    timetable_->add({collective == topology::Collective::mean ? of_mean : EventKind::gather, {bytes}});
-  }
+  if (timetable_) timetable_->add({event_of(collective, waiting), {bytes}});
   const double end = start_of_collective() + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
     if (waiting == Waiting::now)
@@ -133,15 +140,16 @@ void VirtualClock::await_collective() {
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
 }
 
-void VirtualClock::run_mean_among(const std::vector<int>& members, double bytes) {
+void VirtualClock::run_mean_among(const std::vector<int>& members, double up, double down) {
   if (!runs()) return;
   if (timetable_) {
-    std::vector<double> numbers = {bytes};
-    numbers.insert(numbers.end(), members.begin(), members.end());
-    timetable_->add({EventKind::mean_among, numbers});
+    topology::Timetable::Event event{EventKind::mean_among, {up}};
+    if (up != down) event = {EventKind::encoded_mean_among, {up, down}};
+    for (const int i : members) event.numbers.push_back(i);
+    timetable_->add(event);
   }
-  const int hub = route_of(topology::Collective::mean, bytes).route.hub.value_or(0);  // a single worker has no route
-  const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, bytes);
+  const int hub = route_of(topology::Collective::mean, down).route.hub.value_or(0);  // a single worker has no route
+  const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, up, down);
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
 }
 

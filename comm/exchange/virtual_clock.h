@@ -64,11 +64,12 @@ class VirtualClock {
   /// Collective. Lets the workers' times travel beside the messages of a collective. Call it before those are sent,
   /// and run_collective() or run_mean_among() after them. The workers must not compute in between.
   void announce_times();
-  /// Collective. Waits for the last worker, then adds the time of the collective.
+  /// Collective. Waits for the last worker, then adds the time of the collective. Only an exact mean can wait later.
   void run_collective(topology::Collective collective, double bytes, Waiting waiting = Waiting::now);
   void await_collective();
   /// Collective. The same for a mean of some workers, through the hub of the speeds' route. The other workers wait too.
-  void run_mean_among(const std::vector<int>& members, double bytes);
+  /// Each member sends `up` bytes and receives `down`.
+  void run_mean_among(const std::vector<int>& members, double up, double down);
 
   /// Adds computations, messages and collectives to the timetable from now on. This rank must host all workers.
   void record_into(topology::Timetable& timetable) { timetable_ = &timetable; }

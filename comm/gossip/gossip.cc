@@ -19,6 +19,14 @@ Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topol
 }
 
 template <class T>
+void Gossip<T>::encode_as(const low_precision::Encoding& encoding) {
+  REQUIRE(encoding.count() == count_, "gossip of {} elements cannot encode {}", count_, encoding.count());
+  REQUIRE(!exchange_.loses_messages(), "gossip in bf16 or int8 does not tolerate message loss");
+  const int lanes = exchange_.topology().lanes;
+  for (int lane = 0; lane < lanes; ++lane) encodings_.push_back(encoding.strided(lane, lanes));
+}
+
+template <class T>
 void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Averaged<T>> vectors,
                         std::optional<int64_t> phase, exchange::VectorOf<double> number) {
   const int64_t of = phase.value_or(exchange_.rounds());
@@ -34,6 +42,11 @@ void Gossip<T>::open_channels() {
     const int64_t length = exchange::lane_length(count_, lane, lanes);
     exchange::Channel channel{
         .name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true};
+    if (!encodings_.empty()) {
+      channel.element_bytes = 4;
+      channel.bound = encodings_[lane].words();
+      for (int i = 0; i < exchange_.placement().local(); ++i) encoded_.emplace_back(exchange_.memory(), channel.bound);
+    }
     if (is_absent_) {
       channel.addressing = exchange::Addressing::per_edge;
       channel.fixed_length = false;
@@ -71,6 +84,34 @@ void Gossip<T>::post_vectors() {
 }
 
 template <class T>
+Buffer<uint32_t>& Gossip<T>::encoded(int vector, int lane, int worker) {
+  return encoded_[at(vector, lane) * exchange_.placement().local() + (worker - exchange_.placement().first())];
+}
+
+/// The sources of workers without remote receivers are ready only at end().
+template <class T>
+void Gossip<T>::encode_vectors(bool with_remote_receivers) {
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
+  const int lanes = exchange_.topology().lanes;
+  for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i) {
+    if (exchange_.crosses(phase_, i) != with_remote_receivers) continue;
+    for (int v = 0; v < std::ssize(vectors_); ++v)
+      for (int lane = 0; lane < lanes; ++lane)
+        device::run(exchange_.memory(), low_precision::BasicEncode<T>{encodings_[lane], vectors_[v].source(i) + lane,
+                                                                      encoded(v, lane, i).data(), lanes});
+  }
+}
+
+template <class T>
+void Gossip<T>::post_encoded() {
+  encode_vectors(/*with_remote_receivers=*/true);
+  for (int v = 0; v < std::ssize(vectors_); ++v)
+    for (int lane = 0; lane < exchange_.topology().lanes; ++lane)
+      for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
+        post(channels_[at(v, lane)], lane, i, {encoded(v, lane, i).data(), encodings_[lane].words()});
+}
+
+template <class T>
 void Gossip<T>::post(int channel, int lane, int from, exchange::Slice message) {
   if (!is_absent_) return exchange_.post(channel, from, message);
   for (const int to : exchange_.topology().graph(phase_, lane).out(from))
@@ -83,7 +124,10 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   vectors_ = std::move(vectors);
   number_ = std::move(number);
   open_channels();
-  post_vectors();
+  if (encodings_.empty())
+    post_vectors();
+  else
+    post_encoded();
   const exchange::Placement& placement = exchange_.placement();
   std::vector<int> channels(channels_.begin(),
                             channels_.begin() + static_cast<std::ptrdiff_t>(at(static_cast<int>(vectors_.size()), 0)));
@@ -169,8 +213,29 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   sums_.form();
 }
 
+/// The only negative term comes last, so a running variance stays non-negative.
+template <class T>
+void Gossip<T>::mix_encoded(int vector, int lane, int i) {
+  const topology::MixingRow& weights = row(lane, i);
+  std::vector<low_precision::WeightedMessage<T>> messages;
+  double own = -1;
+  for (std::size_t k = 0; k < weights.worker.size(); ++k) {
+    if (weights.worker[k] == i) {
+      own += weights.weight[k];
+      continue;
+    }
+    const exchange::Slice message = exchange_.received(channels_[at(vector, lane)], weights.worker[k], i);
+    messages.push_back({message.as<uint32_t>(), static_cast<T>(weights.weight[k])});
+  }
+  messages.push_back({encoded(vector, lane, i).data(), static_cast<T>(own)});
+  const auto& [source, destination] = vectors_[vector];
+  device::run(exchange_.memory(), low_precision::BasicDecodeSum<T>{encodings_[lane], messages, source(i) + lane,
+                                                                   destination(i) + lane, exchange_.topology().lanes});
+}
+
 template <class T>
 void Gossip<T>::mix_numbers() {
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
   const exchange::Placement& placement = exchange_.placement();
   std::vector<double> next;  // local neighbours still need the old values
   for (int i = placement.first(); i < placement.last(); ++i) {
@@ -187,18 +252,33 @@ void Gossip<T>::mix_numbers() {
 }
 
 template <class T>
-void Gossip<T>::end() {
-  const auto timed = [&](auto action) {
-    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
-    action();
-  };
+void Gossip<T>::await_and_mix() {
   for (int64_t begin = 0; begin < count_;) {  // mix each piece as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
-    timed([&] { mix_vectors(begin, end); });
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
+    mix_vectors(begin, end);
     begin = end;
   }
   exchange_.end();
-  if (number_) timed([&] { mix_numbers(); });
+}
+
+template <class T>
+void Gossip<T>::await_and_mix_encoded() {
+  encode_vectors(/*with_remote_receivers=*/false);
+  exchange_.end();
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::decode);
+  for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
+    for (int v = 0; v < std::ssize(vectors_); ++v)
+      for (int lane = 0; lane < exchange_.topology().lanes; ++lane) mix_encoded(v, lane, i);
+}
+
+template <class T>
+void Gossip<T>::end() {
+  if (encodings_.empty())
+    await_and_mix();
+  else
+    await_and_mix_encoded();
+  if (number_) mix_numbers();
   exchange_.release();
   const exchange::Placement& placement = exchange_.placement();
   for (const auto& [source, destination] : vectors_)

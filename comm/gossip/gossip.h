@@ -15,6 +15,10 @@
 // Column-stochastic weights (topology::push_weights) and a scalar `number` give push-sum
 // (Kempe, Dobra, Gehrke, "Gossip-based computation of aggregate information", FOCS 2003).
 // x_i / number_i converges to the mean on any strongly connected graph.
+//
+// With bf16 or int8, workers send q_j = Q(x_j), and x_i <- x_i + sum_j w_ij q_j - q_i (Carli et al., "Average consensus
+// on networks with transmission noise or quantization", ECC 2007). Subtracting q_i preserves the mean, and with it all
+// updates that are smaller than the rounding error.
 #pragma once
 
 #include <functional>
@@ -24,6 +28,7 @@
 #include "comm/exchange/exchange.h"
 #include "comm/exchange/worker_vectors.h"
 #include "kernels/mix/mix.h"
+#include "kernels/quantize/low_precision.h"
 
 namespace skewbench::gossip {
 
@@ -48,6 +53,10 @@ class Gossip {
   /// Messages then go by edge, and are empty if either end is.
   void leave_out(std::function<bool(int worker)> is_absent) { is_absent_ = std::move(is_absent); }
 
+  /// Before the first round: sends the `count` elements in this format. Each lane has scale blocks of its own.
+  /// Throws if the exchange loses messages.
+  void encode_as(const low_precision::Encoding& encoding);
+
   /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are
   /// in flight. The phase defaults to the exchange's round count.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors,
@@ -71,6 +80,12 @@ class Gossip {
   mix::Input<T> input(int vector, int lane, int from, int to, int64_t begin, T weight) const;
   void mix_vectors(int64_t begin, int64_t end);
   void mix_numbers();
+  Buffer<uint32_t>& encoded(int vector, int lane, int worker);
+  void encode_vectors(bool with_remote_receivers);
+  void post_encoded();
+  void mix_encoded(int vector, int lane, int worker);
+  void await_and_mix();
+  void await_and_mix_encoded();
 
   exchange::Exchange& exchange_;
   int64_t count_, length_;
@@ -85,6 +100,9 @@ class Gossip {
   topology::MixingRow present_;            // the result of row_without_absent()
   topology::MixingRow arrived_;            // the result of row() after message loss
   mix::Sums<T> sums_{exchange_.memory()};  // empty between calls; a member, so that short rounds need not allocate
+
+  std::vector<low_precision::Encoding> encodings_;  // [lane]; empty without encode_as()
+  std::vector<Buffer<uint32_t>> encoded_;           // [vector][lane][local worker]
 };
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.
@@ -92,5 +110,10 @@ template <class T>
 void gossip_ref(const topology::Topology& topology, int64_t phase, const std::vector<std::vector<T>>& x,
                 std::vector<std::vector<T>>& mixed,
                 const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
+
+/// The same after encode_as(). Returns the mixed vectors.
+template <class T>
+std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
+                                               const low_precision::Encoding& encoding, std::vector<std::vector<T>> x);
 
 }  // namespace skewbench::gossip

@@ -148,4 +148,33 @@ TEST(GossipReference, KeepsTheMeanAndContractsByTheSpectralRate) {
   }
 }
 
+TEST(EncodedGossip, MatchesTheReferenceBitwiseAndPreservesTheMean) {
+  constexpr int64_t kCount = 603;
+  for (const auto type : {low_precision::NumberType::bf16, low_precision::NumberType::int8})
+    for (const exchange::TestTopology& example : kCases) {
+      const low_precision::Encoding encoding(type, kCount, /*rounded=*/591);
+      exchange::TestWorld world(example, "auto");
+      Gossip<float> gossip(world.exchange, kCount);
+      gossip.encode_as(encoding);
+      for (int64_t step = 0; step < 2; ++step) {
+        const auto x = random_vectors<float>(example.workers, step, kCount);
+        auto source = std::vector(x.size(), std::vector<float>(kCount, NAN)), got = source;
+        gossip.average([&](int i) { source[i] = x[i]; }, {{by_worker(source), by_worker(got)}});
+        const auto want = encoded_gossip_ref(world.topology, step, encoding, x);
+        expect_local_bits(world.placement, got, want, example.name);
+
+        auto exact = x;
+        gossip_ref(world.topology, step, x, exact);
+        for (const int64_t e : {0, 589, 590, 591, 602}) {
+          double drift = 0;
+          for (int i = 0; i < example.workers; ++i) {
+            EXPECT_NEAR(want[i][e], exact[i][e], e < encoding.rounded() ? 0.04 : 1e-5) << example.name;
+            drift += want[i][e] - x[i][e];
+          }
+          EXPECT_NEAR(drift, 0, 1e-5) << example.name;
+        }
+      }
+    }
+}
+
 }  // namespace skewbench::gossip::gossip_mpi_test

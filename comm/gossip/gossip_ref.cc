@@ -34,6 +34,35 @@ void gossip_ref(const topology::Topology& topology, int64_t step, const std::vec
   }
 }
 
+template <class T>
+std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
+                                               const low_precision::Encoding& encoding, std::vector<std::vector<T>> x) {
+  std::vector<std::vector<T>> sent = x;
+  for (int lane = 0; lane < topology.lanes; ++lane) {
+    for (std::vector<T>& vector : sent)
+      round_ref(encoding.strided(lane, topology.lanes), vector.data() + lane, topology.lanes);
+    for (int i = 0; i < topology.workers; ++i) {
+      const topology::MixingRow& row = topology.mixing(phase, lane).rows[i];
+      double own = -1;
+      const auto add = [&](int j, double weight) {
+        for (int64_t e = lane; e < encoding.count(); e += topology.lanes)
+          x[i][e] = std::fma(static_cast<T>(weight), sent[j][e], x[i][e]);
+      };
+      for (std::size_t k = 0; k < row.worker.size(); ++k) {
+        if (row.worker[k] == i)
+          own += row.weight[k];
+        else
+          add(row.worker[k], row.weight[k]);
+      }
+      add(i, own);
+    }
+  }
+  return x;
+}
+
+template std::vector<std::vector<float>> encoded_gossip_ref(const topology::Topology&, int64_t,
+                                                            const low_precision::Encoding&,
+                                                            std::vector<std::vector<float>>);
 template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<float>>&,
                          std::vector<std::vector<float>>&, const std::function<bool(int, int, int)>&);
 template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<double>>&,

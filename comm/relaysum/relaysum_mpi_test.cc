@@ -11,6 +11,7 @@
 
 #include "comm/exchange/testing/scheme_vectors.h"
 #include "comm/exchange/testing/test_world.h"
+#include "comm/relaysum/encoded_relaysum.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::relaysum::relaysum_mpi_test {
@@ -127,6 +128,45 @@ TEST(RelaySum, RejectsCycles) {
   EXPECT_EQ(refusal([] { require_trees(topology::make_topology("ring", 6)); }),
             "relaysum needs a tree, but ring of 6 workers has 12 directed edges where a tree has 10");
   EXPECT_THROW(require_trees(topology::make_topology("exponential_one_peer", 8)), Error);
+}
+
+/// The values stay the same, so the estimates must converge to the exact messages.
+void expect_encoded_relay(const exchange::TestTopology& tree, const codec::Choice& choice, bool has_reference) {
+  SCOPED_TRACE(choice.spelling() + " on " + tree.name);
+  Layout layout;
+  layout.add("weight", TensorKind::weight, 1, 528);
+  layout.add("variance", TensorKind::running_statistic, 1, 16);
+  const int64_t count = layout.size(), rounded = layout.statistics_begin();
+  const auto origin = random_vector<float>(999, 0, count);
+  const auto value = random_vectors<float>(tree.workers, 1, count);
+  const auto reference = random_vectors<float>(has_reference ? tree.workers : 0, 2, count);
+  exchange::VectorOf<const float> missing;
+  if (has_reference) missing = by_worker(reference);
+
+  exchange::TestWorld world(tree, "auto");
+  EncodedRelaySum<float> relay(world.exchange, choice, layout, count, /*seed=*/1, origin.data());
+  EncodedRelaySumReference<float> one_process(world.topology, {choice.number_type(), count, rounded}, origin);
+  RelaySumReference<float> without_codec(world.topology);
+  for (int round = 0; round <= 11; ++round) {
+    auto source = std::vector(value.size(), std::vector<float>(count, NAN)), got = source, want = source,
+         exact = source;
+    world.exchange.overlap(
+        0, [&](int i) { source[i] = value[i]; }, [&] { relay.begin(by_worker(source)); },
+        [&] { relay.end(by_worker(got), missing); });
+    one_process.step(value, reference, want);
+    expect_local_bits(world.placement, got, want, fmt::format("round {}", round));
+    without_codec.step(value, reference, exact);
+    const std::span<const float> encoded(want[0]), unrounded(exact[0]);
+    EXPECT_TRUE(compare(encoded, unrounded, round < 11 ? 0.05 : 1e-5, 0).ok) << "round " << round;
+    EXPECT_TRUE(compare_bits(encoded.subspan(rounded), unrounded.subspan(rounded)).ok) << "running statistics";
+  }
+}
+
+TEST(EncodedRelaySum, MatchesTheReferenceBitwiseAndConvergesToTheExactMean) {
+  for (const exchange::TestTopology tree : {exchange::TestTopology{"chain", 8}, {"double_binary_trees", 9}}) {
+    expect_encoded_relay(tree, codec::Choice("bf16"), /*has_reference=*/false);
+    expect_encoded_relay(tree, codec::Choice("int8"), /*has_reference=*/true);
+  }
 }
 
 }  // namespace skewbench::relaysum::relaysum_mpi_test

@@ -1,5 +1,6 @@
 #include <cmath>
 
+#include "comm/relaysum/encoded_relaysum.h"
 #include "comm/relaysum/relaysum.h"
 
 namespace skewbench::relaysum {
@@ -59,6 +60,62 @@ void RelaySumReference<T>::step(const std::vector<std::vector<T>>& value, const 
   }
 }
 
+template <class T>
+EncodedRelaySumReference<T>::EncodedRelaySumReference(const topology::Topology& topology,
+                                                      const low_precision::Encoding& encoding, std::vector<T> origin)
+    : topology_(topology), encoding_(encoding), origin_(std::move(origin)), estimates_(topology.lanes) {
+  require_trees(topology_);
+  origin_.resize(encoding.rounded());  // that of the running statistics is zero
+  origin_.resize(encoding.count());
+  for (int lane = 0; lane < topology.lanes; ++lane)
+    for (const topology::Edge& edge : topology.graph(0, lane).edges())
+      estimates_[lane][edge].hat.resize(encoding.count());
+}
+
+template <class T>
+void EncodedRelaySumReference<T>::relay(int lane, const Vectors& value) {
+  const int64_t length = encoding_.count(), lanes = topology_.lanes;
+  const std::map<topology::Edge, Estimate> before = estimates_[lane];
+  for (auto& [edge, estimate] : estimates_[lane]) {
+    std::vector<T> change(length);
+    for (int64_t e = lane; e < length; e += lanes) {
+      if (e >= encoding_.rounded()) estimate.hat[e] = 0;
+      change[e] = value[edge.from][e] - origin_[e] - estimate.hat[e];
+    }
+    estimate.count = 1;
+    for (const int k : topology_.graph(0, lane).in(edge.from)) {
+      if (k == edge.to) continue;
+      const Estimate& relayed = before.at({k, edge.from});
+      for (int64_t e = lane; e < length; e += lanes) change[e] += relayed.hat[e];
+      estimate.count += relayed.count;
+    }
+    round_ref(encoding_.strided(lane, topology_.lanes), change.data() + lane, lanes);
+    for (int64_t e = lane; e < length; e += lanes) estimate.hat[e] += change[e];
+  }
+}
+
+template <class T>
+void EncodedRelaySumReference<T>::step(const Vectors& value, const Vectors& reference, Vectors& average) {
+  average = value;
+  for (int lane = 0; lane < topology_.lanes; ++lane) {
+    relay(lane, value);
+    for (int i = 0; i < topology_.workers; ++i) {
+      const auto add = [&](T weight, const std::vector<T>& x) {
+        for (int64_t e = lane; e < encoding_.count(); e += topology_.lanes)
+          average[i][e] = std::fma(weight, x[e], average[i][e]);
+      };
+      T count = 1;
+      for (const int j : topology_.graph(0, lane).in(i)) count += static_cast<T>(estimates_[lane].at({j, i}).count);
+      const T all = reference.empty() ? count : static_cast<T>(topology_.workers);
+      for (int64_t e = lane; e < encoding_.count(); e += topology_.lanes) average[i][e] *= 1 / all;
+      for (const int j : topology_.graph(0, lane).in(i)) add(1 / all, estimates_[lane].at({j, i}).hat);
+      add((count - 1) / all, origin_);
+      if (count < all) add((all - count) / all, reference[i]);
+    }
+  }
+}
+
+template class EncodedRelaySumReference<float>;
 template class RelaySumReference<float>;
 template class RelaySumReference<double>;
 

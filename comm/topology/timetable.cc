@@ -16,8 +16,9 @@ namespace {
 using Kind = Timetable::Kind;
 using Event = Timetable::Event;
 
-const std::vector<std::string> kEventNames = {"compute", "send",       "round", "mean",
-                                              "gather",  "start_mean", "await", "mean_among"};
+const std::vector<std::string> kEventNames = {
+    "compute",    "send",  "round",      "mean",         "gather",
+    "start_mean", "await", "mean_among", "encoded_mean", "encoded_mean_among"};
 
 /// A line of a timetable's text.
 struct Line {
@@ -52,6 +53,8 @@ bool is_valid(const Event& event, int workers) {
       return numbers.size() % 2 == 1 && is_index(numbers[0], workers) && are_workers(1, 2);
     case Kind::mean_among:
       return !numbers.empty() && are_workers(1, 1);
+    case Kind::encoded_mean_among:
+      return numbers.size() >= 2 && are_workers(2, 1);
     case Kind::round:
     case Kind::await:
       return numbers.empty();
@@ -103,7 +106,11 @@ class Clocks {
       case Kind::await:
         return await();
       case Kind::mean_among:
-        return mean_among(numbers);
+        return mean_among(numbers[0], numbers[0], std::span(numbers).subspan(1));
+      case Kind::encoded_mean:
+        return set_all(now_, end_of(Collective::encoded_mean, numbers[0]));
+      case Kind::encoded_mean_among:
+        return mean_among(numbers[0], numbers[1], std::span(numbers).subspan(2));
     }
   }
 
@@ -134,10 +141,10 @@ class Clocks {
     return latest() + routed_.collective_seconds(collective, bytes);
   }
 
-  void mean_among(const std::vector<double>& numbers) {
+  void mean_among(double up, double down, std::span<const double> workers) {
     std::vector<int> members;
-    for (std::size_t at = 1; at < numbers.size(); ++at) members.push_back(placed(numbers[at]));
-    set_all(now_, latest() + routed_.partial_mean_seconds(members, numbers[0]));
+    for (const double worker : workers) members.push_back(placed(worker));
+    set_all(now_, latest() + routed_.partial_mean_seconds(members, up, down));
   }
 
   RoutedNetwork& routed_;
@@ -189,12 +196,12 @@ double RoutedNetwork::collective_seconds(Collective collective, double bytes) {
   return seconds_[key];
 }
 
-double RoutedNetwork::partial_mean_seconds(const std::vector<int>& members, double bytes) {
-  if (!hubs_.contains(bytes)) {
+double RoutedNetwork::partial_mean_seconds(const std::vector<int>& members, double up, double down) {
+  if (!hubs_.contains(down)) {
     const Route through_hub{Route::Kind::hub, route_.hub};
-    hubs_[bytes] = time_collective(network_, workers_, Collective::mean, bytes, through_hub).route.hub.value_or(0);
+    hubs_[down] = time_collective(network_, workers_, Collective::mean, down, through_hub).route.hub.value_or(0);
   }
-  return hub_seconds(network_, hubs_[bytes], members, bytes);
+  return hub_seconds(network_, hubs_[down], members, up, down);
 }
 
 Placement identity_placement(int workers) {

@@ -9,6 +9,8 @@
 //   mean 4000             an exact mean of that many bytes; `gather` is an all-gather
 //   start_mean 4000       the same, but the workers go on until `await`
 //   mean_among 4000 0 1   a mean of the listed workers, through a hub
+//   encoded_mean 1016     a mean in bf16 or int8, which takes the direct route in every replay
+//   encoded_mean_among 1016 4000 0 1     like mean_among, with the bytes to the hub and those from it
 //   cycle 0 0 1           the kinds of the run's steps; the list repeats
 #pragma once
 
@@ -31,7 +33,7 @@ class RoutedNetwork {
   const Network& network() const { return network_; }
   double collective_seconds(Collective collective, double bytes);
   /// Returns the seconds of a mean of some workers, through the hub that a mean of all would take.
-  double partial_mean_seconds(const std::vector<int>& members, double bytes);
+  double partial_mean_seconds(const std::vector<int>& members, double up, double down);
 
  private:
   Network network_;
@@ -47,7 +49,18 @@ Placement identity_placement(int workers);
 
 class Timetable {
  public:
-  enum class Kind { compute, send, round, mean, gather, start_mean, await, mean_among };
+  enum class Kind {
+    compute,
+    send,
+    round,
+    mean,
+    gather,
+    start_mean,
+    await,
+    mean_among,
+    encoded_mean,
+    encoded_mean_among
+  };
   struct Event {
     Kind kind;
     std::vector<double> numbers{};  ///< as in the text

@@ -108,6 +108,7 @@ TEST(Timetable, APlacementRenumbersTheWorkers) {
 TEST(Timetable, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
   RoutedNetwork routed(kNetwork, {Route::Kind::best}, 4);
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 4), 1 + 3 * 0.4);
+  EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::encoded_mean, 4), 2 * (1 + 3 * 0.1));  // has no choice
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
 }
 

@@ -187,6 +187,8 @@ Route parse_route(const std::string& text, int workers) {
 TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
                            const Route& allowed) {
   using Kind = Route::Kind;
+  if (collective == Collective::encoded_mean)
+    return time_collective(network, workers, Collective::mean, bytes, {Kind::direct});
   if (workers == 1) return {allowed.kind == Kind::fastest ? Route{Kind::ring} : allowed, 0};
   const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
   if (allowed.kind == Kind::direct) return {allowed, timer.direct()};
@@ -210,13 +212,13 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
   return best;
 }
 
-double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double bytes) {
-  const double at_hub = bytes * static_cast<double>(std::ssize(members) - std::ranges::count(members, hub));
+double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double up, double down) {
+  const auto others = static_cast<double>(std::ssize(members) - std::ranges::count(members, hub));
   double there = 0, back = 0;
   for (const int i : members) {
     if (i == hub) continue;
-    there = std::max(there, message_seconds(network, i, hub, bytes, bytes, at_hub));
-    back = std::max(back, message_seconds(network, hub, i, bytes, at_hub, bytes));
+    there = std::max(there, message_seconds(network, i, hub, up, up, up * others));
+    back = std::max(back, message_seconds(network, hub, i, down, down * others, down));
   }
   return there + back;
 }

@@ -78,8 +78,9 @@ struct Route {
 Route parse_route(const std::string& text, int workers);
 
 enum class Collective {
-  mean,    ///< of one vector of `bytes` from each worker
-  gather,  ///< every worker gets the `bytes` of every other
+  mean,          ///< of one vector of `bytes` from each worker
+  gather,        ///< every worker gets the `bytes` of every other
+  encoded_mean,  ///< a mean in bf16 or int8; it is always direct, because other routes would round differently
 };
 
 struct TimedRoute {
@@ -92,6 +93,7 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
                            const Route& allowed = {});
 
 /// Returns the seconds of a mean of some workers' vectors through a hub, which need not be one of them.
-double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double bytes);
+/// Each member sends `up` bytes and receives `down`.
+double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double up, double down);
 
 }  // namespace skewbench::topology

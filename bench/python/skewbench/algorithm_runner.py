@@ -30,9 +30,9 @@ from skewbench import Error
 from skewbench.rank import bytes_at, tensor_at
 from skewbench.shared_files import SharedFiles
 from skewbench.shared_variables import SharedVariables
-from skewbench.worker import Mean, Run, Twin, Worker, checksum_of_turn, describe_value
+from skewbench.worker import MEAN_CODECS, Mean, Run, Twin, Worker, checksum_of_turn, describe_value
 
-END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)
+END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)  # a mean adds the index of its codec
 CHECKED_PER_TURN = 20  # objects of the shared state for each turn of a worker, so that large tables cost little
 WORD = 8  # bytes; a checkpoint stores words
 
@@ -45,13 +45,14 @@ class Message:
     def __init__(self, value: object, mean_type: torch.dtype) -> None:
         self.kind = TO_NEIGHBOURS
         if isinstance(value, Mean):
-            self.kind, value = MEAN, value.value
+            self.kind = MEAN + MEAN_CODECS.index(value.codec)
+            value = value.value
         self.is_tuple = isinstance(value, (tuple, list))
         self.tensors: list[Tensor] = list(value) if isinstance(value, (tuple, list)) else [value]
         for tensor in self.tensors:
             if not isinstance(tensor, Tensor) or tensor.layout != torch.strided:
                 raise Error(f"an algorithm must yield dense tensors, not {describe_value(tensor)}")
-            if self.kind == MEAN and tensor.dtype != mean_type:
+            if self.kind >= MEAN and tensor.dtype != mean_type:
                 raise Error(f"w.mean() needs tensors of the type {mean_type}, not {describe_value(tensor)}")
         self.bytes = sum(tensor.numel() * tensor.element_size() for tensor in self.tensors)
         if self.bytes == 0:
@@ -61,6 +62,8 @@ class Message:
         text = ", ".join(map(describe_value, self.tensors))
         if self.kind == MEAN:
             return f"w.mean({text})"
+        if self.kind > MEAN:
+            return f"w.mean({text}, codec={MEAN_CODECS[self.kind - MEAN]!r})"
         return f"({text})" if self.is_tuple else text
 
     def write(self, memory: Tensor) -> None:

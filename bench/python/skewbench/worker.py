@@ -12,6 +12,8 @@ from skewbench import Error
 from skewbench.contents import Contents
 from skewbench.rank import Connection
 
+MEAN_CODECS = ("none", "bf16", "int8")  # in the order of Yield::Kind in python_algorithm.cc
+
 
 @dataclass
 class Run:
@@ -35,6 +37,7 @@ class Mean:
     """The request of `yield w.mean(...)`."""
 
     value: object
+    codec: str = "none"
 
 
 def describe_value(value: object) -> str:
@@ -160,12 +163,21 @@ class Worker:
                 self._unchanged[name] = state.flatten()[0].item()
         return self._state[name]
 
-    def mean(self, *tensors: Tensor) -> Mean:
-        """`yield w.mean(h)` returns the exact mean of h over all workers, by an all-reduce on any topology.
+    def mean(self, *tensors: Tensor, codec: str = "none") -> Mean:
+        """`yield w.mean(h)` returns the mean of h over all workers, by an all-reduce on any topology.
 
         Several tensors travel together, and come back as a tuple. They may have any shape, but the type of `x`.
+
+        Args:
+            codec: "bf16" or "int8" rounds the messages and the mean. int8 joins the tensors and shares a scale among
+                256 consecutive values, so a tensor of a very different magnitude needs its own call.
+
+        Raises:
+            Error: for any other codec.
         """
-        return Mean(tensors[0] if len(tensors) == 1 else tensors)
+        if codec not in MEAN_CODECS:
+            raise Error(f"w.mean() takes the codecs {', '.join(map(repr, MEAN_CODECS))}, not {codec!r}")
+        return Mean(tensors[0] if len(tensors) == 1 else tensors, codec)
 
     def log(self, name: str, value: Tensor | float) -> None:
         """Notes a number. Each evaluation stores the worker's latest as logged_NAME.

@@ -40,6 +40,14 @@ def fedavg(w):
         w.x = yield w.mean(w.x)
 
 
+def bf16_all_reduce(w):
+    w.x = w.local_step((yield w.mean(w.gradient(), codec="bf16")))
+
+
+def int8_all_reduce(w):
+    w.x = w.local_step((yield w.mean(w.gradient(), codec="int8")))
+
+
 def everything(w):
     """Uses all that a worker has, and never the optimiser. It asks for a checkpoint in step $SKEWBENCH_STOP_AT."""
     if os.environ.get("SKEWBENCH_STOP_AT") == str(w.step):

@@ -25,11 +25,11 @@ BATCH_NORM = {**SMALL, "dataset": "synthetic:16x16x1,4,84,40", "model": "lenet5"
 
 
 class Twins(RunTest):
-    def assert_twins(self, rule, algorithm, options, ranks, tolerance):
+    def assert_twins(self, rule, algorithm, options, ranks, tolerance, codec="none"):
         runs = []
-        for name in (f"{FILE}:rule={rule}", algorithm):
+        for method in ({"algorithm": f"{FILE}:rule={rule}"}, {"algorithm": algorithm, "codec": codec}):
             out = self.folder / f"{rule}{len(runs)}.h5"
-            self.run_train({**options, **UNEVEN, "trajectory": "", "algorithm": name}, ranks, out)
+            self.run_train({**options, **UNEVEN, "trajectory": "", **method}, ranks, out)
             runs.append(contents(out)[0] | {"clock": results_file.read_run(out).recorded["virtual_seconds"]})
         got, want = runs
         self.assertGreater(np.abs(want["trajectory"][-1] - want["trajectory"][0]).max(), 1000 * tolerance)
@@ -52,6 +52,11 @@ class Twins(RunTest):
     def test_fedavg_with_adam(self):
         options = {**SMALL, "topology": "complete", "optimizer": "adam", "lr": "0.01", "lr-schedule": "warmup:1"}
         self.assert_twins("fedavg", "fedavg:every=3", options, 1, 1e-5)
+
+    def test_an_encoded_mean_has_the_values_bytes_and_times_of_the_option(self):
+        for codec, ranks in (("bf16", 1), ("int8", 2)):
+            options = {**SMALL, "topology": "complete", "weight-decay": "0"}
+            self.assert_twins(f"{codec}_all_reduce", "all_reduce_sgd", options, ranks, 1e-6, codec)
 
 
 class WithATask(RunTest):
@@ -113,7 +118,7 @@ class Refusals(TrainTest):
 
     def test_what_it_cannot_honour(self):
         for option, value, sentence in (
-            ("codec", "sign", "does not support compression"),
+            ("codec", "sign", "decides itself what is sent"),
             ("drop", "0.1", "no rule for lost messages"),
             ("topology", "double_binary_trees", "sends whole vectors"),
             ("running-stats", "mixed", "yield w.statistics"),

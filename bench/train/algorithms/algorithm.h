@@ -51,9 +51,10 @@ inline Parameter gossip_period() { return {"every", "1", "1 ..", "steps between 
 
 /// The effect of --codec on an algorithm's messages.
 enum class Codecs {
-  none,         ///< rejected: the messages are whole models, whose compression error would not vanish
-  sums,         ///< each message is compressed; the error is discarded unless the codec has error feedback
-  differences,  ///< the error becomes part of the next message, so error feedback is built in
+  none,           ///< rejected
+  low_precision,  ///< only bf16 and int8, which the averaging schemes apply themselves
+  sums,           ///< each message is compressed; the error is discarded unless the codec has error feedback
+  differences,    ///< the error becomes part of the next message, so error feedback is built in
 };
 
 /// A parameter that the algorithm reads in every step, so that a controller such as skewscout can
@@ -128,6 +129,8 @@ std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string
 /// Throws if the algorithm does not support the topology.
 /// Returns a warning if its mixing weights may cause divergence, otherwise "".
 std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology);
+
+bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec);
 
 /// Throws if the algorithm does not support the codec. Returns a warning if the codec causes divergence, otherwise "".
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec);

@@ -52,6 +52,8 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
     for (const int workers : {3, 5, 7, 8}) {
       Problem changing(case_of(entry, algorithm, workers, "0.03/lr=0.05" + options + kSchedule), 0, {0.5, 2}, {1.5, 0});
       SCOPED_TRACE(changing.settings.case_string);
+      const bool rounds_in_scheme = entry.codecs == Codecs::low_precision || entry.uses_all_reduce;
+      if (rounds_in_scheme && changing.settings.hyper.codec.is_low_precision()) break;  // see the next test
       expect_equal(changing.run(20), changing.formula(formula->second, 20));
       Problem plain(case_of(entry, algorithm, workers, "0.03/lr=0.02/momentum=0.5" + options), 3);
       expect_equal(plain.run(20), plain.formula(formula->second, 20));
@@ -77,6 +79,33 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
         SCOPED_TRACE(other.settings.case_string);
         expect_equal(other.run(20), other.formula(formula->second, 20));
       }
+    }
+}
+
+double largest_magnitude(const Matrix& m) {
+  double largest = 0;
+  for (const Vector& row : m)
+    for (const double value : row) largest = std::isnan(value) ? INFINITY : std::max(largest, std::fabs(value));
+  return largest;
+}
+
+// The schemes' own tests have the exact bits. Here the steps are far smaller than the rounding error of a model,
+// so an algorithm that simply rounded its models would lose them.
+TEST_P(EveryAlgorithm, LowPrecisionKeepsSmallUpdates) {
+  const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
+  if (entry.codecs != Codecs::low_precision && entry.name != "all_reduce_sgd") return;
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  for (const std::string& algorithm : variations(entry))
+    for (const std::string codec : {"bf16", "int8"}) {
+      SCOPED_TRACE(algorithm + " " + codec);
+      Problem exact(case_of(entry, algorithm, 5, "0/lr=1e-6"), 3),
+          rounded(case_of(entry, algorithm, 5, "0/lr=1e-6/codec=" + codec), 3);
+      int64_t exact_bytes = 0, bytes = 0;
+      const Matrix want = exact.run(20, false, &exact_bytes, "x", alone),
+                   got = rounded.run(20, false, &bytes, "x", alone);
+      const Matrix mean = exact.world.mean();
+      EXPECT_LT(largest_magnitude(mean * (got - want)), 0.02 * largest_magnitude(mean * (want - exact.world.x0)));
+      EXPECT_LE(2 * bytes, exact_bytes);  // those are doubles
     }
 }
 

@@ -5,6 +5,7 @@
 // With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed).
 // The residual excludes the learning rate, as in epfml/powersgd.
 // Algorithm 1 of EF-SGD (Karimireddy et al. 2019) includes it.
+// bf16 and int8 also round the mean (comm/all_reduce/encoded_all_reduce.h).
 //
 // --clip-norm clips each g_i before the mean. With PyTorch's DistributedDataParallel,
 // clip_grad_norm_ clips the mean instead.

@@ -7,45 +7,65 @@
 
 #include "bench/train/step/context.h"
 #include "comm/all_reduce/all_reduce.h"
+#include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/compressed/compressed.h"
+#include "comm/relaysum/encoded_relaysum.h"
 #include "comm/relaysum/relaysum.h"
 
 namespace skewbench::train {
 
 /// RelaySum averaging on a tree. Every worker's value arrives exactly once,
-/// delayed by its distance (comm/relaysum/relaysum.h).
+/// delayed by its distance (comm/relaysum/relaysum.h). With a codec, the values must be models.
 template <class T>
 class RelayAverage {
  public:
-  explicit RelayAverage(Context<T>& ctx) : ctx_(ctx), relay_(ctx.exchange(), ctx.exchanged()) {}
+  explicit RelayAverage(Context<T>& ctx) : ctx_(ctx) {
+    if (ctx.hyper().codec.is_none())
+      exact_.emplace(ctx.exchange(), ctx.exchanged());
+    else
+      encoded_.emplace(ctx.exchange(), ctx.hyper().codec, ctx.layout(), ctx.exchanged(), ctx.hyper().seed,
+                       ctx.initial());
+  }
 
   /// Calls prepare(i) to write source(i), then sets destination(i) to the mean of all values. reference(i) replaces
   /// missing values (null means zero). Without a reference, the mean covers only the values that have arrived.
   template <class Prepare>
   void average(Prepare prepare, const Vectors<T>& source, const Vectors<T>& destination,
                const exchange::VectorOf<const T>& reference) {
-    ctx_.exchange().overlap(
-        ctx_.exchange().rounds(), prepare, [&] { relay_.begin(source); }, [&] { relay_.end(destination, reference); });
+    const auto run = [&](auto& relay) {
+      ctx_.exchange().overlap(
+          ctx_.exchange().rounds(), prepare, [&] { relay.begin(source); }, [&] { relay.end(destination, reference); });
+    };
+    if (exact_)
+      run(*exact_);
+    else
+      run(*encoded_);
     ctx_.for_each_worker([&](int i) { ctx_.copy_unexchanged(source(i), destination(i)); });
   }
 
  private:
   Context<T>& ctx_;
-  relaysum::RelaySum<T> relay_;
+  std::optional<relaysum::RelaySum<T>> exact_;
+  std::optional<relaysum::EncodedRelaySum<T>> encoded_;
 };
 
-/// The mean by all-reduce. With a codec, each worker sends its message to all others,
+/// The mean by all-reduce. With another codec than bf16 or int8, each worker sends its message to all others,
 /// and every rank decodes and sums them.
 template <class T>
 class MeanOfAll {
  public:
-  explicit MeanOfAll(Context<T>& ctx)
+  explicit MeanOfAll(Context<T>& ctx) : MeanOfAll(ctx, ctx.hyper().codec) {}
+  /// `codec` is that of the run, or none.
+  MeanOfAll(Context<T>& ctx, const codec::Choice& codec)
       : ctx_(ctx), weight_(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers()) {
-    const codec::Choice& codec = ctx.hyper().codec;
     if (codec.is_none()) {
       std::optional<all_reduce::Method> method;
       if (ctx.hyper().reduces_by_library) method = all_reduce::Method{all_reduce::Method::library};
       all_reduce_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.exchanged(), method);
+      return;
+    }
+    if (codec.is_low_precision()) {
+      encoded_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.encoding());
       return;
     }
     compressed_.emplace(ctx.exchange(), codec, codec.has_feedback(), ctx.layout(), ctx.exchanged(), ctx.hyper().seed);
@@ -57,18 +77,20 @@ class MeanOfAll {
   }
 
   /// Returns sum_j weight[j] source(j) over all workers: ctx.exchanged() elements, valid until the next call.
-  /// Throws with a codec.
+  /// Throws with another codec than bf16 or int8.
   const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
+    if (encoded_) return encoded_->combine(weight, source);
     REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.spelling());
     return all_reduce_->combine(weight, source);
   }
-  /// The same over some workers, where weight[k] is that of members[k]. There must be no codec.
+  /// The same over some workers, where weight[k] is that of members[k].
   const T* among(const std::vector<int>& members, const Vectors<T>& source, const std::vector<double>& weight) {
+    if (encoded_) return encoded_->combine_among(members, weight, source);
     return all_reduce_.value().combine_among(members, weight, source);
   }
   /// 1/n sum_j source(j).
   const T* of(const Vectors<T>& source) {
-    if (all_reduce_) return of(source, weight_);
+    if (!compressed_) return of(source, weight_);
     compressed_->run(/*phase=*/0, source);
     ctx_.zero(sum_.data(), ctx_.exchanged());
     compressed_->add({{for_one_, [this](int) { return sum_.data(); }}});
@@ -79,6 +101,7 @@ class MeanOfAll {
   Context<T>& ctx_;
   std::vector<double> weight_;
   std::optional<all_reduce::AllReduce<T>> all_reduce_;
+  std::optional<all_reduce::EncodedAllReduce<T>> encoded_;
   std::optional<compressed::Compressed<T>> compressed_;
   topology::MixingMatrix for_one_;  // only the rank's first worker decodes; the others share its sum
   Buffer<T> sum_;

@@ -99,6 +99,7 @@ const Registered<D2> d2{
                      "weight of the correction; below 1 this is Global Update Tracking (GUT, Aketi et al. 2023)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
-     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); }}};
+     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); },
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -46,6 +46,7 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                 .parameters = {gossip_period()},
                                 .before_mixing = "half_step",
                                 .tolerates_message_loss = true,
-                                .tolerates_absence = true}};
+                                .tolerates_absence = true,
+                                .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -45,6 +45,7 @@ const Registered<DecentLam> decentlam{
      .own_topology = "ring",
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
      .tolerates_absence = true,
-     .eigenvalues_above = [](const Parameters&) { return -1.0; }}};
+     .eigenvalues_above = [](const Parameters&) { return -1.0; },
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

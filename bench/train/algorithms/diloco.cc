@@ -18,7 +18,7 @@ struct DiLoCo : LocalRounds<T> {
 
   const T* end_round() override {
     T* const outer = ctx.gradient();  // the mean, then d, then the next model
-    ctx.copy(this->mean(ctx.x), outer, ctx.exchanged());
+    ctx.copy(this->mean_model(), outer, ctx.exchanged());
     ctx.combine_parameters({{1, start}, {-1, outer}}, outer);
     ctx.combine_parameters({{1, outer}, {beta, momentum}}, momentum);
     ctx.combine_parameters({{-rate, outer}, {-rate * beta, momentum}, {1, start}}, outer);
@@ -37,6 +37,7 @@ const Registered<DiLoCo> diloco{
                                   {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}}),
      .tolerates_absence = true,
      .has_own_weights = true,
-     .uses_all_reduce = true}};
+     .uses_all_reduce = true,
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -70,6 +70,7 @@ const Registered<Dpa> dpa{
                     {"b_epochs", "15", "[0, 1e9]",
                      "epochs from b_start to b_end; the authors use 15 or 30 % of the run"}},
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
-     .eigenvalues_above = [](const Parameters& of) { return (of.number("beta2") - 2) / (of.number("beta2") + 2); }}};
+     .eigenvalues_above = [](const Parameters& of) { return (of.number("beta2") - 2) / (of.number("beta2") + 2); },
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

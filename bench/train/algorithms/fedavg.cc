@@ -42,7 +42,7 @@ struct FedAvg : LocalRounds<T> {
 
   const T* end_round() override {
     if (is_nova) normalise();
-    return this->mean(ctx.x);
+    return this->mean_model();
   }
 
   void normalise() {
@@ -73,6 +73,7 @@ const Registered<FedAvg> fedavg{
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true,
+     .codecs = Codecs::low_precision,
      .tunable = {"every", {"5", "10", "20", "50", "200", "500", "1000"}}}};  // SkewScout's list, from memory
 
 }  // namespace skewbench::train

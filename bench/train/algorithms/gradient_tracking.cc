@@ -22,7 +22,7 @@ namespace skewbench::train {
 template <class T>
 struct GradientTracking : Algorithm {
   explicit GradientTracking(Context<T>& c) : ctx(c) {
-    if (tracks_momentum) mean.emplace(ctx);
+    if (tracks_momentum) mean.emplace(ctx, codec::Choice("none"));  // a rounding error in it would stay for ever
   }
   Context<T>& ctx;
   const bool tracks_updates = ctx.parameters().word("form") == "relaysgd",
@@ -91,6 +91,7 @@ const Registered<GradientTracking> gradient_tracking{
                      "what is tracked: whole updates, gradients before momentum is applied, or the momentum (Momentum "
                      "Tracking, Takezawa et al. 2023)"}},
      .rejects = {{"optimizer", kOwnMomentum, "form=momentum"}, {"momentum-kind", kOwnMomentum, "form=momentum"}},
-     .tolerates_message_loss = true}};
+     .tolerates_message_loss = true,
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -58,6 +58,7 @@ class LocalRounds : public Algorithm {
     for (int i = 0; i < ctx.workers(); ++i) total += shares_.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
     for (double& share : shares_) share /= total;
     if (is_partial) prepare_partial_rounds();
+    if (!ctx.hyper().codec.is_none()) remember_start();
   }
 
   int64_t steps_since_average() const override { return round_.members.empty() ? 0 : since_average_; }
@@ -136,6 +137,17 @@ class LocalRounds : public Algorithm {
     const double total = share_of_members();
     for (const int j : round_.members) weights.push_back(share(j) / total);
     return mean_.among(round_.members, source, weights);
+  }
+
+  /// Collective. The same for their models. With a codec the members send the round's change, which is much smaller
+  /// than a model and so has less rounding error. That overwrites their x_i.
+  const T* mean_model() {
+    if (ctx.hyper().codec.is_none()) return mean(ctx.x);
+    for_each_member([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, start_}}, ctx.x(i)); });
+    T* const model = mean_model_.at_least(ctx.exchanged());
+    ctx.copy(mean(ctx.x), model, ctx.exchanged());
+    ctx.combine_parameters({{1, model}, {1, start_}}, model);
+    return model;
   }
 
   /// Collective. The same for a number. Among members it travels with the vectors:
@@ -262,6 +274,7 @@ class LocalRounds : public Algorithm {
   std::vector<double> shares_;  // p_i of all workers
   LocalStep<T> local_{ctx};
   MeanOfAll<T> mean_{ctx};
+  Buffer<T> mean_model_{ctx.memory()};
   int64_t& since_average_ = ctx.template shared_record<int64_t>("steps_since_average")[0];
   Round round_;  // of the current step; it follows from the step, so it is no state
   T* start_ = nullptr;

@@ -12,6 +12,7 @@
 #include "bench/train/step/agreed_error.h"
 #include "bench/train/tasks/python_process.h"
 #include "comm/all_reduce/all_reduce.h"
+#include "comm/all_reduce/encoded_all_reduce.h"
 
 namespace skewbench::train {
 namespace {
@@ -23,7 +24,8 @@ void one_lane_with_weights(const topology::Topology& topology) {
 
 /// What a worker yields.
 struct Yield {
-  enum Kind : int64_t { end_of_step, to_neighbours, mean };  // as in skewbench/algorithm_runner.py
+  // As in skewbench/algorithm_runner.py.
+  enum Kind : int64_t { end_of_step, to_neighbours, mean, bf16_mean, int8_mean };
   int64_t kind = end_of_step;
   int64_t bytes = 0;
   int64_t shapes = 0;  ///< a checksum of its tensors' types and shapes
@@ -123,7 +125,7 @@ class PythonAlgorithm : public Algorithm {
   void step() override {
     Yield yield = advance(fmt::format("step {} {}", ctx_.step(), ctx_.lr()));
     while (yield.kind != Yield::end_of_step)
-      yield = advance(yield.kind == Yield::mean ? average(yield.bytes) : send(yield.bytes));
+      yield = advance(yield.kind == Yield::to_neighbours ? send(yield.bytes) : average(yield));
     work_.end_step();
   }
 
@@ -224,13 +226,22 @@ class PythonAlgorithm : public Algorithm {
   }
 
   /// Collective. Carries out an all-reduce. Returns the request that hands every worker the mean.
-  std::string average(int64_t bytes) {
-    fill_outbox(bytes);
+  std::string average(const Yield& yield) {
+    fill_outbox(yield.bytes);
+    const int64_t count = yield.bytes / int64_t{sizeof(T)};
+    if (yield.kind == Yield::mean) return average_with(all_reduces_, count, count);
+    using low_precision::NumberType;
+    const NumberType type = yield.kind == Yield::bf16_mean ? NumberType::bf16 : NumberType::int8;
+    return average_with(encoded_all_reduces_, {count, type}, low_precision::Encoding(type, count, count));
+  }
+
+  /// Takes the all-reduce from the cache, or constructs it there for messages of this format.
+  template <class Cache, class Format>
+  std::string average_with(Cache& cache, const typename Cache::key_type& key, const Format& format) {
     exchange::Exchange& exchange = ctx_.exchange();
-    if (all_reduces_.size() >= kMostLengths) all_reduces_.clear();
-    const int64_t count = bytes / int64_t{sizeof(T)};
+    if (cache.size() >= kMostLengths) cache.clear();
     auto& all_reduce =
-        all_reduces_.try_emplace(count, exchange.transport(), exchange.placement(), ctx_.meter(), count).first->second;
+        cache.try_emplace(key, exchange.transport(), exchange.placement(), ctx_.meter(), format).first->second;
     const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
     return "mean " +
            address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message_of(i)); }));
@@ -289,6 +300,7 @@ class PythonAlgorithm : public Algorithm {
   int64_t stride_ = 0;  // of the messages in the outbox
   int channel_ = -1;    // opened at first use, since a large complete graph has only the mean
   std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
+  std::map<std::pair<int64_t, low_precision::NumberType>, all_reduce::EncodedAllReduce<T>> encoded_all_reduces_;
   PythonProcess python_;
 };
 

@@ -77,6 +77,7 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
                      "local first moment"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
-     .tolerates_absence = true}};
+     .tolerates_absence = true,
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

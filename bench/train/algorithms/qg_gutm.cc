@@ -51,6 +51,7 @@ const Registered<QgGutm> qg_gutm{
      .parameters = {{"mu", "0.01", "[0, 1]", "weight of the tracking correction; unstable above 1 - momentum"}},
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
      .before_mixing = "half_step",
-     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); }}};
+     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); },
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

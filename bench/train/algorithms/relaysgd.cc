@@ -50,6 +50,7 @@ const Registered<RelaySgd> relaysgd{
                      "none (divide by the count)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
-     .has_own_weights = true}};
+     .has_own_weights = true,
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

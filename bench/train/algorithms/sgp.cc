@@ -75,6 +75,7 @@ const Registered<Sgp> sgp{
                      "misplaced bracket)"},
                     gossip_period()},
      .tolerates_message_loss = true,
-     .has_own_weights = true}};
+     .has_own_weights = true,
+     .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -141,13 +141,23 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
                             : "are not symmetric");
 }
 
+bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec) {
+  if (codec.is_none()) return true;
+  return entry.codecs == Codecs::low_precision ? codec.is_low_precision() : entry.codecs != Codecs::none;
+}
+
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec) {
   if (codec.is_none()) return "";
+  REQUIRE(&entry != &python_algorithm_entry(),
+          "--codec {}: {} decides itself what is sent, as in w.mean(h, codec=\"int8\")", codec.spelling(), entry.name);
   std::string known;
   for (const AlgorithmEntry& other : table())
-    if (other.codecs != Codecs::none) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
+    if (supports_codec(other, codec)) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
   REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.spelling(),
           entry.name, known);
+  REQUIRE(supports_codec(entry, codec), "--codec {}: {} supports only bf16 and int8; this codec is for {}",
+          codec.spelling(), entry.name, known);
+  if (codec.is_low_precision()) return "";
   const bool is_difference = entry.codecs == Codecs::differences;
   REQUIRE(!is_difference || codec.parameters().word("feedback") != "on",
           "--codec {}: {} has built-in error feedback; omit feedback=on", codec.spelling(), entry.name);

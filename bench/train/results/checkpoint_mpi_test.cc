@@ -64,7 +64,8 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
     for (const auto& [algorithm, options] : cases) {
       const Settings settings = check_options(from_case_string(fmt::format(
           "train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
-          entry.own_topology, kWorkers, algorithm, options, entry.tolerates_message_loss ? "/drop=0.2" : "")));
+          entry.own_topology, kWorkers, algorithm, options,
+          entry.tolerates_message_loss && !options.starts_with("/codec") ? "/drop=0.2" : "")));
       SCOPED_TRACE(settings.case_string);
       const CaseData data = load_case(settings);
       for (const auto& [from, to] : {std::pair(&world_, &alone_), std::pair(&alone_, &world_)}) {

@@ -6,6 +6,7 @@
 #include "bench/train/results/topology_facts.h"
 #include "bench/train/results/user_sources.h"
 #include "bench/train/run/host_images.h"
+#include "bench/train/settings/checks.h"
 #include "bench/train/tasks/python_task.h"
 #include "kernels/device/device.h"
 #include "partitions/data_warnings.h"
@@ -13,11 +14,13 @@
 namespace skewbench::train {
 namespace {
 
-std::string joined_warnings(const Settings& settings, const CaseData& data, const Platform& platform) {
+std::string joined_warnings(const Settings& settings, const CaseData& data, const Platform& platform,
+                            const std::string& of_codec) {
   std::vector<std::string> warnings = partitions::data_warnings(data.dataset);
   if (!settings.is_quadratics)
     warnings.push_back(partitions::coverage_warning(data.partition, data.dataset.train.count));
   warnings.push_back(settings.warning);
+  warnings.push_back(of_codec);
   warnings.push_back(platform.warning);
   std::erase(warnings, "");
   return fmt::format("{}", fmt::join(warnings, "; "));
@@ -100,7 +103,8 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
       build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
       trainer(settings, data.dataset, data.partition, communicator, task_of<T>(data)) {
   platform = find_platform(*this);
-  warning = joined_warnings(settings, data, platform);
+  warning =
+      joined_warnings(settings, data, platform, warning_of_large_messages(settings, ctx.layout(), ctx.exchanged()));
   if (data.python) require_same_task(settings, communicator, data.python->initial_checksum(), "initial parameters");
   if (settings.preflight) {
     const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));

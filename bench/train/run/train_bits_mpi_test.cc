@@ -45,7 +45,7 @@ void expect_same_bits_of(const std::string& model, const std::string& options = 
         expect_same_bits(
             fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}",
                         model, entry.own_topology, algorithm, options, own,
-                        with_variations && entry.tolerates_message_loss ? "/drop=0.2" : ""));
+                        with_variations && entry.tolerates_message_loss && own.empty() ? "/drop=0.2" : ""));
 }
 
 TEST(TrainBits, GroupNorm) { expect_same_bits_of("synthetic:12x12x2,3,84,40/lenet/group"); }
@@ -65,6 +65,7 @@ TEST(TrainBits, WithAbsentOrSlowWorkers) {
   for (const char* algorithm :
        {"ring/n7/iid/d_psgd/seed2/absence=random:9:1", "double_binary_trees/n7/iid/qg_dsgdm_n/seed2/absence=random:9:1",
         "complete/n7/iid/scaffold:every=1/seed2/absence=random:3:2",
+        "double_binary_trees/n7/iid/d_psgd/seed2/absence=random:9:1/codec=int8",
         "ring/n7/iid/ad_psgd/seed2/sample-time=uniform:1:2", "star/n7/iid/fedbuff:every=1,buffer=3/seed2/network=edge"})
     expect_same_bits(std::string("train:synthetic:6x6x1,3,84,40/logistic/none/") + algorithm +
                      "/batch=3/eval-samples=20");

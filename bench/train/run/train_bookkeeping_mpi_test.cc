@@ -123,6 +123,7 @@ TEST(Bookkeeping, NeedsNoBlockingCollectiveBetweenEvaluations) {
                                                        {"double_binary_trees/n9/iid/relaysgd", ""},
                                                        {"complete/n7/iid/all_reduce_sgd", ""},
                                                        {"complete/n7/iid/all_reduce_sgd", "/codec=sign"},
+                                                       {"complete/n7/iid/all_reduce_sgd", "/codec=int8"},
                                                        {"complete/n7/iid/diloco:every=10", ""},
                                                        {"complete/n7/iid/fedavg:every=5,fraction=0.5", ""}};
   for (const auto& [scheme, options] : cases)

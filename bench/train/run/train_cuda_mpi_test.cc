@@ -88,15 +88,28 @@ TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {
 TEST(TrainCuda, CodecsMatchTheHost) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const char* codec : {"qsgd:estimate=contractive", "top_k:share=0.1"}) {
-      if (entry.codecs == Codecs::none) continue;
-      const std::string algorithm = entry.own_topology + "/n5/iid/" + entry.name;
+    for (const char* codec : {"qsgd:estimate=contractive", "top_k:share=0.1", "int8"}) {
+      if (!supports_codec(entry, codec::Choice(codec))) continue;
+      const bool has_rounds = find_algorithm(entry.name).parameters.has("fraction");
+      const std::string algorithm = entry.own_topology + "/n5/iid/" + entry.name + (has_rounds ? ":every=2" : "");
       SCOPED_TRACE(algorithm + " " + codec);
       const std::string host =
           case_of("synthetic:6x6x1,3,60,20/mlp/none", algorithm, std::string("/kernels=ref/codec=") + codec);
       expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
                           run(host, *exchange::test_communicator()));
     }
+}
+
+TEST(TrainCuda, LowPrecisionMatchesTheHostOnDoubleTreesAndWithStatistics) {
+  NEEDS_DEVICE();
+  for (const char* algorithm : {"double_binary_trees/n5/iid/d_psgd", "double_binary_trees/n5/iid/relaysgd",
+                                "complete/n5/iid/fedavg:every=1,fraction=0.6"}) {
+    SCOPED_TRACE(algorithm);
+    const std::string host =
+        case_of("synthetic:12x12x1,3,60,20/lenet5/batch", algorithm, "/kernels=ref/running-stats=mixed/codec=bf16");
+    expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
+                        run(host, *exchange::test_communicator()));
+  }
 }
 
 TEST(TrainCuda, TheSameBitsOnAnyNumberOfRanks) {

@@ -110,6 +110,8 @@ TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
                                                        {"double_binary_trees/n9/iid/relaysgd", ""},
                                                        {"exponential_one_peer/n8/iid/sgp", ""},
                                                        {"ring/n7/iid/choco", "/codec=qsgd:estimate=contractive"},
+                                                       {"ring/n7/iid/d_psgd", "/codec=bf16"},
+                                                       {"double_binary_trees/n7/iid/relaysgd", "/codec=int8"},
                                                        {"complete/n5/iid/gaia", ""}};
   for (const auto& [scheme, options] : cases)
     for (const char* transport : {"", "/exchange=neighbors"}) {

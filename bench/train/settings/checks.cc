@@ -9,6 +9,7 @@
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
+#include "comm/codec/codec.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "partitions/dataset_name.h"
@@ -244,6 +245,9 @@ void check_message_loss(const Settings& settings, const ChosenAlgorithm& algorit
   REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
           "--drop {}: {} has no rule for lost messages; these algorithms have one: {}", options.text("drop"),
           algorithm.entry.name, algorithms_with(&AlgorithmEntry::tolerates_message_loss));
+  REQUIRE(settings.drop == 0 || settings.hyper.codec.is_none(),
+          "--drop {}: --codec {} has no rule for lost messages; omit one of the two", options.text("drop"),
+          options.text("codec"));
 }
 
 /// Whether every edge has its reverse, with the same mixing weight.
@@ -282,6 +286,11 @@ void check_mean_route(const Settings& settings, const ChosenAlgorithm& algorithm
   REQUIRE(!settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::hub,
           "--mean-route {} needs all workers in every round; rounds of some go through a hub",
           options.text("mean-route"));
+  const bool is_encoded = settings.hyper.codec.is_low_precision() && takes_exact_means(settings);
+  REQUIRE(
+      !is_encoded || settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::direct,
+      "--mean-route {}: an all-reduce with --codec {} always takes the direct route", options.text("mean-route"),
+      options.text("codec"));
 }
 
 void check_network(const Options& options) {
@@ -304,6 +313,22 @@ std::string check_all_reduce(const Options& options, const ChosenAlgorithm& algo
 }
 
 }  // namespace
+
+std::string warning_of_large_messages(const Settings& settings, const Layout& layout, int64_t exchanged) {
+  const codec::Choice& choice = settings.hyper.codec;
+  if (choice.is_none() || choice.is_low_precision() || settings.workers == 1) return "";
+  const auto words = [&](const codec::Choice& of) {
+    return static_cast<double>(codec::Codec<float>(of, layout, exchanged, Memory(), /*seed=*/0).words());
+  };
+  double ratio = words(choice) / words(codec::Choice("none"));
+  // n - 1 messages take the place of 2 (n - 1) / n vectors.
+  const bool is_gathered = find_algorithm(settings.options.text("algorithm")).entry.uses_all_reduce;
+  if (is_gathered) ratio = settings.workers * words(choice) / (2 * static_cast<double>(exchanged));
+  if (ratio <= 1) return "";
+  return fmt::format("--codec {} sends {:.2f} times the bytes of float32{}; bf16 and int8 send fewer",
+                     choice.spelling(), ratio,
+                     is_gathered ? ", because each worker sends its message to all others" : "");
+}
 
 void check_typed_options(const Options& options, const std::string& data) {
   const std::optional<PythonFile> task = parse_python_file(options.text("model"));

@@ -13,4 +13,7 @@ void check_typed_options(const Options& options, const std::string& data);
 /// Checks that the options suit each other. Returns what the run should warn of, which is usually nothing.
 std::string check_combinations(const Settings& settings);
 
+/// Returns a warning if --codec sends more than float32 would for the first `exchanged` elements, otherwise "".
+std::string warning_of_large_messages(const Settings& settings, const Layout& layout, int64_t exchanged);
+
 }  // namespace skewbench::train

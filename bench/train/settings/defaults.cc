@@ -282,7 +282,7 @@ Fit fit_algorithm(const Wishes& wishes) {
   for (const char* name : {"all-reduce", "mean-route"})
     if (!options.is_default(name)) return {{"all_reduce_sgd", "for " + option_text(options, name)}};
   const codec::Choice codec(options.text("codec"));
-  if (!codec.is_none())
+  if (!codec.is_none() && !codec.is_low_precision())
     return {{algorithm_for_codec(codec, wishes), "which supports " + option_text(options, "codec")}};
   if (wishes.is_file("topology") && !graph_of(wishes, options.integer("workers")).has_weights())
     return {{"sgp", "because this graph has no mixing weights"}};

@@ -44,7 +44,7 @@ const std::vector<OptionGroup>& case_options() {
          kCommon},
         {"weights", "metropolis",
          "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
-        {"codec", "none", "Message compression, for algorithms that support it."},
+        {"codec", "none", "Message compression. Most algorithms take bf16 and int8."},
         {"as-published", "false",
          "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0",

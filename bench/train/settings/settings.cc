@@ -179,6 +179,9 @@ void copy_virtual_clock(Settings& settings) {
   speeds.route = topology::parse_route(options.text("mean-route"), settings.workers);
   if (settings.hyper.has_partial_rounds && speeds.route.kind == topology::Route::Kind::fastest)
     speeds.route.kind = topology::Route::Kind::hub;
+  if (settings.hyper.codec.is_low_precision() && speeds.route.kind == topology::Route::Kind::fastest &&
+      takes_exact_means(settings))
+    speeds.route.kind = topology::Route::Kind::direct;
   const std::string& network = settings.located.at("network");
   if (network != "none" && !network.empty()) speeds.network = topology::make_network(network, settings.workers);
   if (options.text("stream") != "none")
@@ -232,7 +235,8 @@ std::map<std::string, std::string> config_of(const Settings& settings) {
 bool takes_exact_means(const Settings& settings) {
   const ChosenAlgorithm algorithm = find_algorithm(settings.options.text("algorithm"));
   const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
-  return settings.algorithm_file || (averaging.uses_all_reduce && settings.hyper.codec.is_none());
+  const codec::Choice& codec = settings.hyper.codec;
+  return settings.algorithm_file || (averaging.uses_all_reduce && (codec.is_none() || codec.is_low_precision()));
 }
 
 std::string option_that_needs_images(const Settings& settings) {

@@ -27,6 +27,7 @@
 #include "kernels/base/parameters.h"
 #include "kernels/device/state.h"
 #include "kernels/mix/mix.h"
+#include "kernels/quantize/low_precision.h"
 #include "kernels/sgd/device_layout.h"
 #include "kernels/squared_distance/squared_distance.h"
 
@@ -155,6 +156,11 @@ class Context {
   /// Returns the length of the exchanged prefix of the flat vector.
   /// It includes the running statistics only if they are mixed.
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
+
+  /// Returns the format of that prefix with --codec bf16 or int8. Running statistics stay float32.
+  low_precision::Encoding encoding() const {
+    return {hyper_.codec.number_type(), exchanged(), layout_.statistics_begin()};
+  }
 
   const T* initial() const { return initial_.data(); }
   /// Returns a scratch vector. Workers that run in parallel get different ones, so ask for it inside their loop.

@@ -1,5 +1,5 @@
 // The two halves of a typical step: LocalStep (gradient and optimiser) and GossipAverage.
-// Both follow --absence by themselves.
+// Both follow --absence by themselves, and GossipAverage follows --codec bf16 and int8.
 #pragma once
 
 #include "bench/train/step/context.h"
@@ -67,6 +67,7 @@ struct GossipAverage : gossip::Gossip<T> {
   explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
       : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {
     if (ctx.hyper().absence.any()) this->leave_out([&ctx](int i) { return ctx.is_absent(i); });
+    if (ctx.hyper().codec.is_low_precision()) this->encode_as(ctx.encoding());
   }
 };
 

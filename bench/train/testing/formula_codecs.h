@@ -79,6 +79,11 @@ inline Matrix decoded(const World& all, const Matrix& p, std::size_t first = 0) 
   const Parameters& codec = all.settings.hyper.codec.parameters();
   const std::string name = split_argument(codec.spelling()).name;
   Matrix result = p;
+  if (all.settings.hyper.codec.is_low_precision()) {  // all tensors fit into one scale block
+    for (Vector& row : result)
+      low_precision::round_ref({all.settings.hyper.codec.number_type(), std::ssize(row), std::ssize(row)}, row.data());
+    return result;
+  }
   for (std::size_t begin = 0, end = 0; begin < all.position.size(); begin = end) {
     for (end = begin + 1; end < all.position.size() && all.position[end] % 16 != 0;) ++end;
     const auto of = [&](const Vector& row) {

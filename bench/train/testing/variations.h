@@ -74,12 +74,14 @@ struct Tried {
 inline std::vector<Tried> cases_to_try(const AlgorithmEntry& entry, bool with_every_parameter_of_codecs = false) {
   std::vector<Tried> all;
   for (const std::string& algorithm : variations(entry)) all.push_back({algorithm, ""});
+  const bool has_rounds = find_algorithm(entry.name).parameters.has("fraction");
+  if (has_rounds && entry.codecs != Codecs::none) all.push_back({entry.name + ":every=2,fraction=0.5", "/codec=int8"});
   for (const codec::Description& codec : codec::list_codecs())
     for (const std::string& text : with_every_parameter_of_codecs ? variations(codec) : std::vector{codec.name}) {
-      if (entry.codecs == Codecs::none || text == "none") continue;
+      if (!supports_codec(entry, codec::Choice(text)) || text == "none") continue;
       if (entry.codecs == Codecs::differences && text.find("feedback=on") != std::string::npos) continue;
       all.push_back(
-          {entry.name,
+          {has_rounds ? entry.name + ":every=2" : entry.name,
            (check_codec_of(entry, codec::Choice(text)).empty() ? "/codec=" : "/as-published=true/codec=") + text});
     }
   return all;

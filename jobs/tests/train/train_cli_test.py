@@ -64,7 +64,11 @@ class NamesAndSizes(TrainTest):
                     "--algorithm all_reduce_sgd --topology complete --codec sign --all-reduce library",
                 ),
                 ("group", "--norm group:0"),
-                ("d_psgd does not support compression; .*choco", "--algorithm d_psgd --codec sign"),
+                ("d_psgd supports only bf16 and int8; .*choco", "--algorithm d_psgd --codec sign"),
+                ("scaffold does not support compression; .*fedavg", "--algorithm scaffold --codec int8"),
+                ("--codec int8 has no rule for lost messages", "--codec int8 --drop 0.1"),
+                ("cannot sum the messages of --codec bf16", "--algorithm diloco --codec bf16 --all-reduce library"),
+                ("always takes the direct route", "--algorithm fedavg --codec int8 --mean-route ring"),
                 ("not contractive.*--as-published", "--algorithm choco --codec qsgd:estimate=unbiased"),
                 (
                     "not contractive.*--as-published",

@@ -26,6 +26,7 @@ RELAY = ("algorithm", "relaysgd"), ("topology", "double_binary_trees")
 SAMPLED = ("algorithm", "fedavg:every=2,fraction=0.5"), ("topology", "complete"), ("epochs", "8steps")
 DELAYED = ("algorithm", "streaming_diloco:every=4,fragments=2"), ("topology", "complete")
 SHARED_SCALE = *ALL_REDUCE, ("codec", "ternary")
+INT8 = ("codec", "int8")
 EDGE = ("network", "edge")
 
 
@@ -58,7 +59,7 @@ class Times(RunTest):
             self.assertEqual(on_one.tolist(), on_three.tolist(), method)
 
     def test_time_on_prints_the_clock_of_a_real_run(self):
-        for method in (ALL_REDUCE, RELAY, SAMPLED, DELAYED, SHARED_SCALE):
+        for method in (ALL_REDUCE, RELAY, SAMPLED, DELAYED, SHARED_SCALE, (*ALL_REDUCE, INT8), (*SAMPLED, INT8)):
             printed = launch.output(
                 TRAIN, *words(SMALL | dict(method)), "--time-on", "gaia,edge", env=launch.environment()
             )
