@@ -8,6 +8,10 @@
 #include "kernels/base/error.h"
 #include "kernels/quantize/low_precision.h"
 
+#if defined __AVX512F__ && !defined __clang__
+#pragma GCC target("prefer-vector-width=512")  // GCC would use half of each register
+#endif
+
 namespace skewbench::low_precision {
 namespace {
 
