@@ -76,6 +76,12 @@ TEST_F(RoundCountsCuda, WithEveryCodec) {
     if (entry.name != "qsgd" && entry.name != "ternary") expect_few_calls({"ring", "choco", "/codec=" + entry.name});
 }
 
+TEST_F(RoundCountsCuda, WithLowPrecisionInEveryScheme) {
+  expect_few_calls({"ring", "d_psgd", "/codec=bf16"});
+  expect_few_calls({"binary_tree", "relaysgd", "/codec=int8"});
+  expect_few_calls({"complete", "all_reduce_sgd", "/codec=int8"});
+}
+
 TEST_F(RoundCountsCuda, WithRunningStatistics) {
   expect_few_calls({"ring", "choco", "/codec=top_k/running-stats=mixed"}, /*reads_results=*/false, "batch");
   expect_few_calls({"complete", "dgc", "/running-stats=mixed"}, /*reads_results=*/false, "batch");
