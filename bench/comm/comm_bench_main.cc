@@ -103,7 +103,9 @@ double patience_of(int argc, char** argv) {
 
 /// Whether --memory or a case may name the device. This must be known before MPI starts, and so before parsing.
 bool may_use_gpu(int argc, char** argv) {
-  return std::any_of(argv + 1, argv + argc, [](const char* word) { return strcasestr(word, "device") != nullptr; });
+  return std::any_of(argv + 1, argv + argc, [](const char* word) {
+    return strcasestr(word, "device") || strcasestr(word, "gpu") || strcasestr(word, "cuda");
+  });
 }
 
 /// Rejoins codec parameters that were split at their commas, such as "gossip:qsgd:levels=3" and "norm=two".

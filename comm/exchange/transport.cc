@@ -58,8 +58,7 @@ std::unique_ptr<Transport> make_shared_memory(const Communicator& communicator, 
 std::unique_ptr<Transport> make_auto(const Communicator& communicator, Memory memory) {
   if (communicator.size() == 1) return make_mpi(communicator, memory);
   if (memory.on_device()) {
-    const Communicator host(communicator.handle(), Ranks::of_this_host);
-    if (!device::properties().is_on_cpu && prefers_nccl(communicator, memory, host))
+    if (!device::properties().is_on_cpu && prefers_nccl(communicator, memory, communicator.host()))
       return make_nccl_transport(communicator, memory);
     // Even CUDA-aware Open MPI does not promise that neighbour collectives accept device memory.
     return make_neighbours_transport(communicator, memory, /*is_staged=*/true);
