@@ -130,6 +130,14 @@ TEST(Operations, MatchTheirReferences) {
     expect_passed(row_of("ring", "auto", std::string("gossip:") + codec, kBytes));
 }
 
+TEST(Operations, MatchTheirReferencesInLowPrecision) {
+  for (const std::string codec : {":bf16", ":int8"}) {
+    expect_passed(row_of("ring", "auto", "gossip" + codec, kBytes));
+    expect_passed(row_of("double_binary_trees", "auto", "relay_sum" + codec, kBytes));
+    expect_passed(row_of("complete", "auto", "all_reduce" + codec, kBytes));
+  }
+}
+
 TEST(Operations, SupportPhasesAndLanes) {
   expect_passed(row_of("exponential_one_peer", "auto", "gossip", kBytes));
   expect_passed(row_of("base:3", "auto", "gossip", kBytes));

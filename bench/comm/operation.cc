@@ -1,9 +1,13 @@
 #include "bench/comm/operation.h"
 
+#include <deque>
+
 #include "comm/all_reduce/all_reduce.h"
+#include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/codec/codec.h"
 #include "comm/codec/codecs.h"
 #include "comm/compressed/compressed.h"
+#include "comm/relaysum/encoded_relaysum.h"
 #include "comm/relaysum/relaysum.h"
 #include "kernels/base/error.h"
 
@@ -168,6 +172,84 @@ class ExchangeOperation : public Operation {
   std::vector<int> channels_;  // [slot]
 };
 
+constexpr uint64_t kSeed = 1;
+
+Layout layout_of(const CaseFixture& fixture) {
+  Layout layout;
+  layout.add("vector", TensorKind::weight, 1, fixture.count);
+  return layout;
+}
+
+/// Base class for bf16 and int8. Elements share scales, so the period is the whole vector.
+class EncodedOperation : public PeriodicOperation {
+ protected:
+  EncodedOperation(CaseFixture& fixture, const codec::Choice& choice)
+      : PeriodicOperation(fixture), encoding_(choice.number_type(), fixture.count, fixture.count) {}
+  int64_t period() const override { return fixture_.count; }
+  const low_precision::Encoding encoding_;
+};
+
+class EncodedGossipOperation : public EncodedOperation {
+ public:
+  EncodedGossipOperation(CaseFixture& fixture, const codec::Choice& choice)
+      : EncodedOperation(fixture, choice), gossip_(fixture.exchange, fixture.count) {
+    gossip_.encode_as(encoding_);
+  }
+  void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
+
+ private:
+  Vectors reference(int64_t round, const Vectors& x) override {
+    return gossip::encoded_gossip_ref<float>(fixture_.topology, round, encoding_, x);
+  }
+  gossip::Gossip<float> gossip_;
+};
+
+class EncodedRelaySumOperation : public EncodedOperation {
+ public:
+  EncodedRelaySumOperation(CaseFixture& fixture, const codec::Choice& choice)
+      : EncodedOperation(fixture, choice), layout_(layout_of(fixture)),
+        relay_(fixture.exchange, choice, layout_, fixture.count, kSeed), reference_(fixture.topology, encoding_) {}
+  void run(int64_t, int slot) override {
+    relay_.begin(fixture_.sources(slot));
+    relay_.end(fixture_.results(slot), nullptr);
+  }
+
+ private:
+  Vectors reference(int64_t, const Vectors& x) override {
+    Vectors average;
+    reference_.step(x, {}, average);
+    return average;
+  }
+  Layout layout_;
+  relaysum::EncodedRelaySum<float> relay_;
+  relaysum::EncodedRelaySumReference<float> reference_;
+};
+
+class EncodedAllReduceOperation : public EncodedOperation {
+ public:
+  EncodedAllReduceOperation(CaseFixture& fixture, const codec::Choice& choice)
+      : EncodedOperation(fixture, choice),
+        weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
+        sums_(static_cast<std::size_t>(fixture.slots)) {
+    for (int slot = 0; slot < fixture.slots; ++slot)
+      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, encoding_);
+  }
+  void run(int64_t, int slot) override {
+    const auto at = static_cast<std::size_t>(slot);
+    sums_[at] = reduces_[at].combine(weights_, fixture_.sources(slot));
+  }
+  int64_t touched_bytes() const override { return fixture_.local_bytes() + fixture_.config.bytes; }
+
+ private:
+  Vectors reference(int64_t, const Vectors& x) override {
+    return Vectors(x.size(), all_reduce::encoded_all_reduce_ref<float>(encoding_, weights_, x));
+  }
+  const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
+  std::vector<double> weights_;
+  std::vector<const float*> sums_;
+  std::deque<all_reduce::EncodedAllReduce<float>> reduces_;  // [slot]
+};
+
 /// Codecs are not elementwise, so the period is the whole vector. Every rank computes the reference for all workers.
 class CodecOperation : public PeriodicOperation {
  public:
@@ -204,12 +286,6 @@ class CodecOperation : public PeriodicOperation {
   }
 
  private:
-  static constexpr uint64_t kSeed = 1;
-  static Layout layout_of(const CaseFixture& fixture) {
-    Layout layout;
-    layout.add("vector", TensorKind::weight, 1, fixture.count);
-    return layout;
-  }
   Layout layout_;
   compressed::Compressed<float> compressed_;
   codec::Codec<float> codec_;
@@ -230,9 +306,12 @@ const OperationEntry kOperations[] = {
     {{"exchange", "Send each worker's vector to its neighbours"}, make<ExchangeOperation>, false, true},
     {{kOverlap, "An exchange during a computation of the same length"}, make<ExchangeOperation>, false, true},
     {{"gossip", "Average with the neighbours; gossip:CODEC adds compression"}, make<GossipOperation>, true, false},
-    {{"relay_sum", "Average delayed values on a tree"}, make<RelaySumOperation>, false, false},
+    {{"relay_sum", "Average delayed values on a tree; also with :bf16 or :int8"},
+     make<RelaySumOperation>,
+     false,
+     false},
     {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},
-    {{"all_reduce", "Average all workers' vectors"}, make<AllReduceOperation>, false, false},
+    {{"all_reduce", "Average all workers' vectors; also with :bf16 or :int8"}, make<AllReduceOperation>, false, false},
     {{"all_reduce_library", "Sum them by MPI_Allreduce or ncclAllReduce; bits vary with ranks"},
      make<LibraryAllReduceOperation>,
      false,
@@ -253,7 +332,10 @@ const OperationEntry& find_operation(const std::string& operation) {
 std::string codec_of(const Case& each) { return split_argument(each.operation).argument; }
 
 /// Decides both which cases are valid and which codec rows the survey has.
-bool takes_codec(const std::string& operation, const codec::Choice&) { return operation == "gossip"; }
+bool takes_codec(const std::string& operation, const codec::Choice& choice) {
+  if (operation == "relay_sum" || operation == "all_reduce") return choice.is_low_precision();
+  return operation == "gossip";
+}
 
 }  // namespace
 
@@ -278,7 +360,8 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
           entry.named.name, codec_of(each));
   if (entry.needs_weights) topology.mixing(0);
   if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
-  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || has_codec),
+  const bool encodes_whole_vectors = has_codec && !codec::Choice(codec_of(each)).is_low_precision();
+  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || encodes_whole_vectors),
           "{} sends whole vectors, but {} splits them over {} graphs", each.operation, topology.name, topology.lanes);
   REQUIRE(!each.is_baseline() ||
               ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
@@ -288,9 +371,12 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
 std::unique_ptr<Operation> make_operation(CaseFixture& fixture) {
   if (fixture.config.is_baseline()) return make_baseline(fixture);
   const OperationEntry& entry = find_operation(fixture.config.operation);
-  if (fixture.config.operation != entry.named.name)
-    return std::make_unique<CodecOperation>(fixture, codec::Choice(codec_of(fixture.config)));
-  return entry.make(fixture);
+  if (fixture.config.operation == entry.named.name) return entry.make(fixture);
+  const codec::Choice choice(codec_of(fixture.config));
+  if (entry.named.name == "relay_sum") return std::make_unique<EncodedRelaySumOperation>(fixture, choice);
+  if (entry.named.name == "all_reduce") return std::make_unique<EncodedAllReduceOperation>(fixture, choice);
+  if (choice.is_low_precision()) return std::make_unique<EncodedGossipOperation>(fixture, choice);
+  return std::make_unique<CodecOperation>(fixture, choice);
 }
 
 }  // namespace skewbench::bench_comm
