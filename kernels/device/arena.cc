@@ -12,16 +12,16 @@
 namespace skewbench {
 namespace {
 
-constexpr int64_t kPage = 4096;
+int64_t page_bytes() { return getpagesize(); }
 
 /// Allocation size. Large allocations take whole pages so that they can be returned to the system.
 int64_t size_of(int64_t bytes) {
-  return round_up(bytes, bytes >= 16 * kPage ? kPage : static_cast<int64_t>(kAlignment));
+  return round_up(bytes, bytes >= 16 * page_bytes() ? page_bytes() : static_cast<int64_t>(kAlignment));
 }
 
 }  // namespace
 
-Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, kPage)) {
+Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, page_bytes())) {
   file_ = memfd_create("skewbench", MFD_CLOEXEC);
   REQUIRE(file_ >= 0, "cannot create shared memory: memfd_create failed: {}", std::strerror(errno));
   void* const begin = ftruncate(file_, bytes_) == 0 ? mmap(nullptr, static_cast<std::size_t>(bytes_),
@@ -48,7 +48,7 @@ void* Arena::allocate(int64_t bytes) {
     at->second.pop_back();
     return piece;
   }
-  const int64_t begin = size % kPage == 0 ? round_up(used_, kPage) : used_;
+  const int64_t begin = size % page_bytes() == 0 ? round_up(used_, page_bytes()) : used_;
   if (size > bytes_ - begin) return nullptr;
   used_ = begin + size;
   return begin_ + begin;
@@ -57,7 +57,7 @@ void* Arena::allocate(int64_t bytes) {
 void Arena::release(void* piece, int64_t bytes) {
   const int64_t size = size_of(bytes);
   // Whole pages are returned to the system and read as zeros afterwards.
-  if (size % kPage != 0 || madvise(piece, static_cast<std::size_t>(size), MADV_REMOVE) != 0)
+  if (size % page_bytes() != 0 || madvise(piece, static_cast<std::size_t>(size), MADV_REMOVE) != 0)
     std::memset(piece, 0, static_cast<std::size_t>(size));
   released_[size].push_back(piece);
 }

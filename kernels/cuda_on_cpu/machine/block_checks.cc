@@ -1,6 +1,7 @@
 #include "kernels/cuda_on_cpu/machine/block_checks.h"
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -31,9 +32,9 @@ bool are_global_cells_reserved = false;
 
 /// Releases the whole pages within [begin, end).
 void drop(void* begin, void* end) {
-  constexpr uint64_t kPage = 4096;
-  const uint64_t first = (reinterpret_cast<uint64_t>(begin) + kPage - 1) / kPage * kPage,
-                 last = reinterpret_cast<uint64_t>(end) / kPage * kPage;
+  const uint64_t page = getpagesize();
+  const uint64_t first = (reinterpret_cast<uint64_t>(begin) + page - 1) / page * page,
+                 last = reinterpret_cast<uint64_t>(end) / page * page;
   if (last > first) madvise(reinterpret_cast<void*>(first), last - first, MADV_DONTNEED);
 }
 

@@ -9,7 +9,7 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-constexpr std::size_t kGuard = 4096;
+constexpr std::size_t kGuard = std::size_t{64} << 10;   // whole pages, also where they have 64 KiB
 constexpr std::size_t kStack = std::size_t{512} << 10;  // a GPU gives a thread at most 512 KiB of local memory
 constexpr uint32_t kColours = 61;  // offsets in steps of 17 cache lines: distinct sets within 68 KiB
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -23,7 +24,6 @@ uint64_t device_offset = 0;
 
 namespace {
 
-constexpr uint64_t kPage = 4096;
 constexpr uint64_t kAlignment = 256;
 constexpr uint64_t kGap = 1024;  // keeps a small overrun from reaching the next allocation
 
@@ -36,8 +36,8 @@ class DeviceMemory {
  public:
   DeviceMemory() {
     // Freed addresses are not reused soon, so the address range is larger than the memory.
-    reach_ =
-        std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + kPage - 1) / kPage * kPage + (uint64_t{1} << 30));
+    const uint64_t page = getpagesize();
+    reach_ = std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + page - 1) / page * page + (uint64_t{1} << 30));
     constexpr int kReserve = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
     void* const window = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
     void* const view = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
@@ -76,7 +76,8 @@ class DeviceMemory {
     used_ -= gone.bytes;
     freed_.push_back(gone);
     // Return whole pages to the system.
-    const uint64_t begin = (gone.begin + kPage - 1) / kPage * kPage, end = gone.end() / kPage * kPage;
+    const uint64_t page = getpagesize();
+    const uint64_t begin = (gone.begin + page - 1) / page * page, end = gone.end() / page * page;
     drop_global_cells(gone);
     if (end > begin) madvise(host_view(begin), end - begin, MADV_DONTNEED);
     return true;
@@ -171,9 +172,9 @@ uint64_t begin_of(const void* pointer) { return reinterpret_cast<uint64_t>(point
 }  // namespace
 
 void* allocate_pinned(uint64_t bytes) {
-  constexpr uint64_t kPage = 4096;
+  const uint64_t page = getpagesize();
   if (bytes > uint64_t{1} << 46) return nullptr;
-  void* const memory = std::aligned_alloc(kPage, (bytes + kPage - 1) / kPage * kPage);
+  void* const memory = std::aligned_alloc(page, (bytes + page - 1) / page * page);
   if (memory != nullptr) ranges()[begin_of(memory)] = begin_of(memory) + bytes;
   return memory;
 }
