@@ -377,6 +377,9 @@ TEST_F(EdgeListFile, FilesOfOtherPrograms) {
   EXPECT_EQ(read(utf16, 3).edges(), chain);
   EXPECT_REJECTED(read(utf16.substr(2), 3), "contains zero bytes");
   EXPECT_REJECTED(read(utf16 + "x", 3), "as UTF-16");
+  EXPECT_REJECTED(read(utf16 + "\x3D\xD8", 3), "as UTF-16");                  // half of a surrogate pair
+  const char* const big_endian = "\xFE\xFF\x03\xB1\x20\xAC\xD8\x3D\xDE\x01";  // U+03B1, U+20AC, U+1F601
+  EXPECT_REJECTED(read(big_endian, 3), R"('\xCE\xB1\xE2\x82\xAC\xF0\x9F\x98\x81')");
   EXPECT_REJECTED(read("0 1\r\n1\u00A02\r\n", 3), "line 2: expected two worker ids, not '1\\xC2\\xA02'");
   EXPECT_REJECTED(read("0 1 {'weight': 2}\n", 2), "edge attributes are not supported");
 }

@@ -1,7 +1,5 @@
 #include "kernels/base/text_file.h"
 
-#include <iconv.h>
-
 #include <cerrno>
 #include <cstring>
 #include <fstream>
@@ -11,17 +9,35 @@
 namespace skewbench {
 namespace {
 
-/// Converts in place; false if that fails.
+/// Appends a code point in UTF-8 (RFC 3629).
+void append_utf8(std::string& text, unsigned code) {
+  constexpr unsigned kLeadBits[] = {0x00, 0xC0, 0xE0, 0xF0};
+  const int continuations = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+  text += static_cast<char>(kLeadBits[continuations] | (code >> (6 * continuations)));
+  for (int i = continuations - 1; i >= 0; --i) text += static_cast<char>(0x80 | ((code >> (6 * i)) & 0x3F));
+}
+
+/// Converts UTF-16 with a byte order mark (RFC 2781) to UTF-8 in place. Returns false if it is malformed.
 bool convert_from_utf16(std::string& text) {
-  const iconv_t converter = iconv_open("UTF-8", "UTF-16");
-  if (converter == reinterpret_cast<iconv_t>(-1)) return false;
-  std::string converted(2 * text.size(), '\0');
-  char *from = text.data(), *to = converted.data();
-  std::size_t unread = text.size(), room = converted.size();
-  iconv(converter, &from, &unread, &to, &room);
-  iconv_close(converter);
-  text.assign(converted.data(), to);
-  return unread == 0;
+  constexpr unsigned kHighSurrogate = 0xD800, kLowSurrogate = 0xDC00, kPayload = 0x3FF;
+  if (text.size() % 2 != 0) return false;
+  const bool is_big_endian = text[0] == '\xFE';
+  std::string converted;
+  unsigned high = 0;  // the first half of a surrogate pair
+  for (std::size_t at = 2; at < text.size(); at += 2) {
+    const unsigned char first = text[at], second = text[at + 1];
+    const unsigned unit = is_big_endian ? first * 256 + second : second * 256 + first;
+    const bool is_low = (unit & ~kPayload) == kLowSurrogate;
+    if (is_low != (high != 0)) return false;
+    if ((unit & ~kPayload) == kHighSurrogate) {
+      high = unit;
+      continue;
+    }
+    append_utf8(converted, is_low ? 0x10000 + ((high & kPayload) << 10) + (unit & kPayload) : unit);
+    high = 0;
+  }
+  text = converted;
+  return high == 0;
 }
 
 }  // namespace

@@ -10,7 +10,9 @@ namespace skewbench::device {
 
 void cudnn_failed(const char* call, cudnnStatus_t status, const char* file, int line) {
   char message[512] = "";
+#if CUDNN_MAJOR >= 9
   cudnnGetLastErrorString(message, sizeof message);
+#endif
   const std::string& context = error_context();
   fail("{} failed: {} (status {}{}{}) at {}:{}{}{}", call, cudnnGetErrorString(status), static_cast<int>(status),
        *message ? ": " : "", message, file, line, context.empty() ? "" : ", ", context);

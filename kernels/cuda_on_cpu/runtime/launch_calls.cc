@@ -135,12 +135,13 @@ cudaError_t __cudaPopCallConfiguration(dim3* grid, dim3* block, std::size_t* sha
   return cudaSuccess;
 }
 
-// A kernel's handle is the address of its host function.
-cudaError_t __cudaGetKernel(cudaKernel_t* kernel, const void* host_function) {
-  *kernel = static_cast<cudaKernel_t>(const_cast<void*>(host_function));
+// A kernel's handle is the address of its host function. CUDA 12.0 lacks the name cudaKernel_t.
+using KernelHandle = struct CUkern_st*;
+cudaError_t __cudaGetKernel(KernelHandle* kernel, const void* host_function) {
+  *kernel = static_cast<KernelHandle>(const_cast<void*>(host_function));
   return cudaSuccess;
 }
-cudaError_t __cudaLaunchKernel(cudaKernel_t kernel, dim3 grid, dim3 block, void** arguments, std::size_t shared,
+cudaError_t __cudaLaunchKernel(KernelHandle kernel, dim3 grid, dim3 block, void** arguments, std::size_t shared,
                                cudaStream_t stream) {
   return start(kernel, grid, block, arguments, shared, stream);
 }
