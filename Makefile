@@ -1,20 +1,28 @@
 # Builds, tests and installs skewbench. The command `skewbench` does everything else.
 # `make help` lists the targets, jobs/setup/README.md explains the variables, and jobs/setup/build.mk compiles and links.
+
+# Conda's compilers export BUILD as the name of a platform.
+ifneq ($(and $(filter environment,$(origin BUILD)),$(filter %-linux-gnu,$(BUILD))),)
+undefine BUILD
+endif
 BUILD  ?= $(if $(SANITIZE),build-sanitize,build)
 MPICXX ?= mpicxx
 MARCH  ?= native
 UNITY  ?= 1
 PREFIX ?= /usr/local
 DEPS   ?= $(wildcard .deps)
-NVCC   ?= $(shell command -v nvcc 2>/dev/null)
+NVCC   ?= $(shell $(SET_PATH) command -v nvcc 2>/dev/null)
 
 comma := ,
 quote  = '$(subst ','\'',$(1))'
 is_on  = $(filter-out 0 n N no No NO false False FALSE off Off OFF,$(1))
 # Paths may contain spaces, which $(abspath) would split. Some shells do not expand the ~ in NAME=~/folder.
 absolute = $(if $(filter ~%,$(firstword $(1))),$(patsubst ~%,$(HOME)%,$(1)),$(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1))
-$(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 override DEPS := $(call absolute,$(DEPS))
+# The compilers and MPI of DEPS come first, also if set-up has yet to create it. Before make 4.4, $(shell) needs SET_PATH for that.
+export PATH := $(or $(DEPS),$(CURDIR)/.deps)/bin:$(PATH)
+SET_PATH    := PATH=$(call quote,$(PATH));
+$(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a link to the folder will do)
 endif
@@ -35,12 +43,15 @@ say = @printf '  %-8s %s\n'
 .SILENT:
 endif
 
+# The environment of the scripts in jobs/setup.
+TOOLCHAIN := $(foreach name,DEPS CXX MPICXX NVCC CUDNN_ROOT NCCL_ROOT,$(name)=$(call quote,$($(name))))
+
 include jobs/setup/build.mk
 
 HEARTBEAT = jobs/setup/heartbeat.sh
 
 # $(call set_up,PARTS): the recipe that installs what is missing. The target can do without PARTS.
-set_up = DEPS=$(call quote,$(DEPS)) DATA=$(call quote,$(DATA)) MPICXX='$(MPICXX)' CXX='$(CXX)' NVCC='$(NVCC)' OPTIONAL='$(1)' \
+set_up = $(TOOLCHAIN) DATA=$(call quote,$(DATA)) OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) jobs/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
@@ -72,8 +83,8 @@ run: ## set up, build, train a first sweep, time communication
 	  '  skewbench train --model mlp --topology ring --skew dirichlet:0.1'
 
 ## Test
-RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY))) \
-  $(if $(SANITIZE),--timeout 1800)
+RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $$($(CUDA_WORKS) && echo on_cpu || echo none) \
+  $(if $(ONLY),--only $(call quote,$(ONLY))) $(if $(SANITIZE),--timeout 1800)
 # $(call build_tests,OPTIONS): builds what the tests need that these options choose. Under -n, Python must not start.
 IS_DRY_RUN  = $(findstring n,$(firstword -$(MAKEFLAGS)))
 build_tests = chosen=$(if $(IS_DRY_RUN),,$$($(RUN_TESTS) $(1) --targets | sed '/\//s|^|$(BUILD)/|')); \
@@ -88,7 +99,7 @@ test-more: ready-to-test ## run the slower tests, also with PyTorch (600 MB)
 	$(RUN_TESTS) $(if $(ONLY),,--part more)
 
 # One test compares two MPI libraries, if a second is installed. Another unpacks the bundle, and one runs on SimGrid.
-IS_OPEN_MPI  = $(findstring Open MPI,$(shell $(MPICXX) --showme:version 2>&1))
+IS_OPEN_MPI  = $(findstring Open MPI,$(shell $(SET_PATH) $(MPICXX) --showme:version 2>&1))
 OTHER_MPICXX = $(shell command -v mpicxx.$(if $(findstring mpich,$(MPICXX)),openmpi,mpich))
 OTHER_BUILD  = $(BUILD)-other-mpi
 OTHER_DRIVER = $(PARALLEL_MAKE) NVCC= BUILD=$(OTHER_BUILD) MPICXX=$(notdir $(OTHER_MPICXX)) $(OTHER_BUILD)/bin/train
@@ -99,19 +110,20 @@ test-full: ready-to-test ## run all of these, and the longest tests
 	$(RUN_TESTS) --full
 
 test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
-	$(if $(NVCC),,echo 'test-gpu: there is no nvcc, so there are no CUDA kernels to test' >&2; exit 1)
 	$(call set_up,benchmark fashion_mnist tools)
-	$(REPORT_MISSING_LIBRARIES)
+	$(CUDA_WORKS) || { echo 'test-gpu: without a working nvcc, there are no CUDA kernels to test' >&2; exit 1; }
 	+$(PARALLEL_MAKE) programs $(GPU_TEST_LINKS)
 	$(SKEWBENCH) bench gpu --phases train,tests,sanitizer $(OPTIONS)
 
 ## Build and install
 setup: ## install missing packages, make the Python environment
 	$(call set_up) development
-	echo 'setup: ready, $(if $(NVCC),with $(NVCC),without CUDA: there is no nvcc)'
+	echo 'setup: ready'
 
-deps: ## build the libraries without root, into DEPS=.deps
-	CXX='$(CXX)' $(HEARTBEAT) jobs/setup/deps.sh $(call quote,$(or $(if $(filter command,$(origin PREFIX)),$(call absolute,$(PREFIX))),$(DEPS),.deps))
+# Environment modules may export these names, so only the command line counts.
+given = $(if $(filter command,$(origin $(1))),$($(1)))
+deps: ## install the dependencies with conda; CUDA=12.8 adds CUDA
+	CUDA='$(call given,CUDA)' PACKAGES='$(call given,PACKAGES)' $(call set_up) --conda
 
 build: ## build all programs into build/bin, with CUDA if possible
 	$(call set_up,gtest fashion_mnist python tools)

@@ -54,7 +54,7 @@ def copy_sources(names: tuple[str, ...], target: Path) -> None:
 
 
 def copy_package(package: Path, build: Path) -> None:
-    """Makes the new folder `package` from this clone, and from the programs and datasets of the folder `build`."""
+    """Makes the new folder `package` from this clone, and from the programs of the folder `build`."""
     shutil.copytree(ROOT / "bench/python/skewbench", package, ignore=_LEFT_OUT)
     copy_sources(SOURCES, package)
     for script in package.glob("results/summaries/*.py"):  # each writes one of our own pages
@@ -67,5 +67,3 @@ def copy_package(package: Path, build: Path) -> None:
     write_revision(programs)
     (programs / "python").write_text(_TASK_PYTHON)
     (programs / "python").chmod(0o755)
-    if (build / "share/datasets").is_dir():
-        shutil.copytree(build / "share/datasets", package / "build/share/datasets")

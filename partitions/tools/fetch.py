@@ -50,7 +50,7 @@ def _plain_name(path: Path) -> str:
 
 
 # CIFAR: the authors publish the checksums of the archives, MXNet's Gluon those of the binary batches, and torchvision
-# those of the pickled ones. Fashion-MNIST: the Debian package of jobs/setup/sources.txt, and its unzipped files.
+# those of the pickled ones. Fashion-MNIST: computed from Debian's package and its unzipped files.
 DATASETS = {
     "fashion_mnist": Dataset(
         folder="fashion-mnist",

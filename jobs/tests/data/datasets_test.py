@@ -198,12 +198,6 @@ def test_fashion_mnist_comes_from_debians_package_or_from_torchvision(monkeypatc
     assert contents(fetch.user_folder() / "fashion-mnist") == expected
 
 
-def test_fetch_and_make_deps_pin_the_same_package():
-    dataset = fetch.DATASETS["fashion_mnist"]
-    pinned = [line.split()[2:] for line in (paths.ROOT / "jobs/setup/sources.txt").read_text().splitlines()]
-    assert [*dataset.archive_checksums, dataset.archive] in pinned
-
-
 @pytest.fixture
 def partition(home):
     """Runs a moved copy of the program through a link, and returns its output."""

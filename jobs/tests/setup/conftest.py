@@ -13,6 +13,7 @@ from skewbench.paths import ROOT
 NOT_INHERITED = re.compile(
     r"MAKE|MFLAGS|SKEWBENCH_(BUILD|WORK|PYTHON)|(BUILD|ONLY|NVCC|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
 )
+DEFAULTS = {"NVCC": "", "CONDA": "no"}  # probing nvcc takes a second, and conda would download
 SOURCES = "analysis bench comm jobs kernels partitions results/published results/stored results/summaries"
 
 
@@ -37,18 +38,18 @@ def clone(folder):
 def call(folder):
     """Runs a command in the folder, without the settings of the make that runs the tests. Returns all its output."""
 
-    def run(*command, fails=False, cwd=folder, **variables):
+    def run(*command, fails=False, cwd=folder, timeout=200, **variables):
         inherited = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)}
         done = subprocess.run(
             command,
             cwd=cwd,
-            env=inherited | variables,
+            env=inherited | DEFAULTS | variables,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             encoding="utf-8",
             errors="replace",
-            timeout=200,
+            timeout=timeout,
         )
         assert bool(done.returncode) == fails, done.stdout
         return done.stdout

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from skewbench import __version__
+from skewbench.jobs.tests.helpers import write_file
 
 pytestmark = pytest.mark.usefixtures("clone")
 
@@ -119,14 +120,56 @@ def test_the_database_lists_every_source_and_quotes_paths(clone, call):
     assert f"{clone}/.deps/include" in shlex.split(commands["bench/train/algorithms/d_psgd.cc"])
 
 
-def test_deps_with_a_prefix_names_the_variable(clone, call):
-    (clone / "jobs/setup/sources.txt").write_text("# nothing to build\n")
-    assert re.search(r"DEPS=.*/libraries to every make\n$", call("make", "deps", "PREFIX=libraries"))
+def test_the_platform_that_conda_exports_is_no_build_folder(call):
+    assert call("make", "-n", "clean", BUILD="x86_64-conda-linux-gnu") == "rm -rf build\n"
+    assert call("make", "-n", "clean", BUILD="mine") == "rm -rf mine\n"
+
+
+@pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])
+def test_an_unusable_nvcc_is_left_out_with_its_reason(call, tmp_path, release, reason):
+    script = f'#!/bin/sh\n[ $1 != --version ] || exec echo release {release}\necho "error: unsupported GNU version"; exit 1'
+    nvcc = str(write_file(tmp_path / "nvcc", script, executable=True))
+    assert ".cu.o" not in call("make", "-n", "programs", f"NVCC={nvcc}")
+    assert reason in call("jobs/setup/find_cuda.sh", "build", "--report", NVCC=nvcc)
+
+
+def test_cudnn_is_found_as_a_module_and_left_out_if_too_old(clone, call, tmp_path):
+    (clone / "build").mkdir()  # keeps the result of the last probe
+    declarations = "#define CUDNN_MINOR 77\nint cudnnGetVersion();\n"
+    header = write_file(tmp_path / "include/cudnn.h", f"#define CUDNN_MAJOR 8\n{declarations}")
+    source = write_file(tmp_path / "lib/cudnn.cc", "int cudnnGetVersion() { return 0; }")
+    call("c++", "-shared", "-fPIC", source, "-o", tmp_path / "lib/libcudnn.so")
+    find = ["env", "NVCC=true", "jobs/setup/find_cuda.sh", "build"]
+    paths = {"CPATH": header.parent, "LIBRARY_PATH": source.parent, "LD_LIBRARY_PATH": source.parent}
+    assert "cuDNN    8.77" in call(*find, "--report", **paths)
+
+    make = ["make", "-n", "programs", "NVCC=true", f"CUDNN_ROOT={tmp_path}"]
+    commands = call(*make)
+    assert f"-isystem {header.parent}" in commands and f"-rpath,{source.parent}" in commands and "-lcudnn" in commands
+    header.write_text(f"#define CUDNN_MAJOR 7\n{declarations}")
+    assert "left out: version 8 or later" in call(*find, "--report", CUDNN_ROOT=tmp_path)
+    commands = call(*make)
+    assert ".cu.o" in commands and "-lcudnn" not in commands
+
+
+def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path):
+    conda = write_file(tmp_path / "conda", '#!/bin/sh\nmkdir "$4"; echo "$@" >"$0.seen"; exit 1', executable=True)
+
+    def requested(*words):
+        assert "conda failed" in call("make", "deps", f"DEPS={tmp_path}/deps", *words, MAMBA_EXE=conda, fails=True)
+        assert not (tmp_path / "deps").exists()
+        return set(conda.with_suffix(".seen").read_text().split())
+
+    everything = requested("MPICXX=none")
+    assert everything - requested() == {"gxx=12", "openmpi"}
+    with_cuda = requested("MPICXX=none", "CUDA=12.8", "PACKAGES=gxx=13")
+    assert with_cuda - everything >= {"cuda-version=12.8", "cuda-nvcc", "gxx=13"}
+    assert everything - with_cuda == {"gxx=12"}
 
 
 def test_setup_explains_how_to_proceed_without_root(call, compiler_without):
     said = call("make", "run", "APT=no", f"CXX={compiler_without('fmt')}", fails=True, CONDA_PREFIX="/conda/base")
-    assert re.search(r"(?s)fmt: cannot find -lfmt.*/conda/base.*install.* libfmt-dev.*make deps ONLY='[^']*fmt", said)
+    assert re.search(r"(?s)fmt: cannot find -lfmt.*/conda/base.*install.* libfmt-dev.*make deps", said)
 
 
 def test_setup_for_a_containers_image_makes_no_python_environment(clone, call):

@@ -1,7 +1,7 @@
 # The driver on SimGrid's simulated MPI (bridge.cc). Only `make test-full` asks for it, and only if CAN_SIMULATE.
 ON_SIMGRID    := $(BUILD)/simgrid/train
 SIMGRID_PARTS := $(call object,$(SIMGRID)/bridge.cc $(SIMGRID)/driver.cc) $(call library,$(USES_train))
-HAS_SIMGRID    = $(shell $(CXX) -E -include smpi/smpi.h -x c++ /dev/null >/dev/null 2>&1 && echo yes)
+HAS_SIMGRID    = $(shell $(SET_PATH) $(CXX) -E -include smpi/smpi.h -x c++ /dev/null >/dev/null 2>&1 && echo yes)
 CAN_SIMULATE   = $(if $(SANITIZE),,$(and $(IS_OPEN_MPI),$(HAS_SIMGRID)))
 
 # Every name of Open MPI that the driver uses gets a weak definition, which the bridge may replace.

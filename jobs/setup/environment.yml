@@ -1,0 +1,19 @@
+# Everything that the CPU build needs, without root. `make deps` installs it, and can add CUDA: see README.md.
+name: skewbench
+channels:
+  - conda-forge
+  - nodefaults
+dependencies:
+  - gxx=12  # every nvcc from 12.0 to 13 accepts this version
+  - binutils
+  - openmpi
+  - make
+  - pkg-config
+  - hdf5=*=nompi*
+  - onednn=*=omp*
+  - fmt<13
+  - cli11
+  - gtest
+  - benchmark
+  - zlib
+  - python=3.14
