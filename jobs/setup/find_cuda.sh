@@ -5,6 +5,7 @@
 #   find_cuda.sh BUILD --report   prints a line for each, with its version or the reason why it is left out
 #
 # The first form runs with every make, so it reuses the last result in BUILD if the toolchain is the same.
+# The second probes again, except an nvcc that worked, which takes seconds.
 # Environment: NVCC, CXX, DEPS, CUDNN_ROOT, NCCL_ROOT, and the compiler's own, such as CPATH and LIBRARY_PATH.
 set -uo pipefail
 export LC_ALL=C
@@ -44,12 +45,12 @@ probe_cuda() {
   for flag in $("${command[@]}" --dryrun 2>&1 | grep -E '^#\$ (INCLUDES|LIBRARIES)=' | tr '"=' '  '); do
     [[ $flag != -[IL]/* ]] || add_folder "${flag:0:2}" "${flag:2}"
   done
-  if ! "${command[@]}" --no-device-link -o "$work/probe" >"$work/log" 2>&1; then
+  if [[ $cached != cuda* ]] && ! "${command[@]}" --no-device-link -o "$work/probe" >"$work/log" 2>&1; then
     report CUDA "left out: $nvcc fails with $cxx: $(first_error)"
     return 1
   fi
   parts=cuda
-  report CUDA "$release, $nvcc"
+  report CUDA "$release, $(command -v "$nvcc")"
 }
 
 # probe_library LABEL OLDEST CALL: the library has at least the major version OLDEST, and a program with CALL runs.
@@ -93,9 +94,10 @@ toolchain() {
 
 cache=$build/cuda_found
 key=$(toolchain 2>&1 | cksum)
-if [ $# = 1 ] && [ "$(head -n1 "$cache" 2>/dev/null)" = "$key" ]; then
-  tail -n1 "$cache"
-  exit
+cached=""
+if [ "$(head -n1 "$cache" 2>/dev/null)" = "$key" ]; then
+  cached=$(tail -n1 "$cache")
+  [ $# != 1 ] || exec echo "$cached"
 fi
 
 work=$(mktemp -d "$build/probe.XXXXXX" 2>/dev/null || mktemp -d) || exit  # /tmp may forbid running programs

@@ -6,7 +6,8 @@ TOOL := kernels/cuda_on_cpu
 CUDA_ON_CPU := $(call library,emulator)
 PTX_TO_CPP  := $(BUILD)/bin/ptx_to_cpp
 translated   = $(patsubst %.cu,$(ON_CPU)/obj/%.ptx.o,$(1))
-PTX_FLAGS   := -std=c++20 -O2 -march=$(MARCH) -ffp-contract=off -fno-math-errno -fno-trapping-math -fno-strict-aliasing -w -I.
+PTX_LEVEL   := -O2
+PTX_FLAGS   := -std=c++20 $(PTX_LEVEL) -march=$(MARCH) -ffp-contract=off -fno-math-errno -fno-trapping-math -fno-strict-aliasing -w -I.
 
 $(ON_CPU)/obj/%.ptx.cc: $(BUILD)/obj/%.cu.o $(PTX_TO_CPP)
 	mkdir -p $(@D)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from skewbench import __version__
-from skewbench.jobs.tests.helpers import write_file
+from skewbench.analysis.tests.fixture import write_file
 
 pytestmark = pytest.mark.usefixtures("clone")
 
@@ -127,7 +127,9 @@ def test_the_platform_that_conda_exports_is_no_build_folder(call):
 
 @pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])
 def test_an_unusable_nvcc_is_left_out_with_its_reason(call, tmp_path, release, reason):
-    script = f'#!/bin/sh\n[ $1 != --version ] || exec echo release {release}\necho "error: unsupported GNU version"; exit 1'
+    script = (
+        f'#!/bin/sh\n[ $1 != --version ] || exec echo release {release}\necho "error: unsupported GNU version"; exit 1'
+    )
     nvcc = str(write_file(tmp_path / "nvcc", script, executable=True))
     assert ".cu.o" not in call("make", "-n", "programs", f"NVCC={nvcc}")
     assert reason in call("jobs/setup/find_cuda.sh", "build", "--report", NVCC=nvcc)

@@ -16,7 +16,16 @@ from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT
 
 CONDAS = ("micromamba", "mamba", "conda", os.environ.get("MAMBA_EXE", ""), os.environ.get("CONDA_EXE", ""))
-CASE = "--dataset synthetic:8x8x3,4,32,8 --model resnet20 --norm group --workers 2 --batch 2 --steps 2 --eval-samples 8"
+CASE = "--dataset synthetic:8x8x3,4,8,8 --model resnet20 --norm group --workers 2 --batch 2 --epochs 1 --eval-samples 8"
+# Little optimisation of the host code, and machine code for one GPU, shorten the builds.
+QUICK_BUILD = (
+    "FLAGS_compute=-Og $(PROCESSOR)",
+    "FLAGS_cold=-O0 $(PROCESSOR)",
+    "FLAGS_thin=-O0 $(PROCESSOR)",
+    "FLAGS_reference=-O0",
+    "PTX_LEVEL=-O0",
+    "ARCHITECTURES=-arch=sm_80",
+)
 
 pytestmark = [
     pytest.mark.full,
@@ -29,6 +38,7 @@ pytestmark = [
 def build_programs(call, build, cuda, packages):
     """Installs a toolchain into build/deps, builds with it, and returns make's output."""
     make = ["make", f"BUILD={build}", f"DEPS={build}/deps", "CXX=g++", "MPICXX=mpicxx", "NVCC=nvcc", "WERROR="]
+    make += QUICK_BUILD
     call(*make, "deps", f"CUDA={cuda}", f"PACKAGES={packages}", cwd=ROOT, timeout=None)
     output = call(*make, "build", "APT=no", cwd=ROOT, timeout=None)
     call(*make, "in-parallel", f"TARGETS={build}/cuda_on_cpu/bin/train", cwd=ROOT, timeout=None)
