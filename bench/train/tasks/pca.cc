@@ -31,7 +31,7 @@ partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed) {
   for (int64_t i = 0; i < n * d; ++i)
     z[i] = static_cast<float>(std::sqrt(static_cast<double>(i % d + 1) / static_cast<double>(d)) * random.normal());
   dataset.test.count = 1;
-  dataset.test.labels.assign(1, 0);
+  dataset.test.labels = {0};
   dataset.test.samples.resize(static_cast<std::size_t>(dataset.shape.bytes()));
   return dataset;
 }
