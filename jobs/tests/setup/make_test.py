@@ -163,7 +163,7 @@ def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path)
         return set(conda.with_suffix(".seen").read_text().split())
 
     everything = requested("MPICXX=none")
-    assert everything - requested() == {"gxx=12", "openmpi"}
+    assert everything - requested() == {"gxx=12", "binutils", "openmpi"}
     with_cuda = requested("MPICXX=none", "CUDA=12.8", "PACKAGES=gxx=13")
     assert with_cuda - everything >= {"cuda-version=12.8", "cuda-nvcc", "gxx=13"}
     assert everything - with_cuda == {"gxx=12"}
