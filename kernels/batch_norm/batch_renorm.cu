@@ -8,9 +8,12 @@ namespace {
 
 constexpr int kThreads = 256;
 
-__global__ void renormalise_kernel(Renormalise a, float eps, float most_r, float most_d) {
+__global__ void renormalise_kernel(Renormalise a, float eps) {
   const int64_t j = int64_t{blockIdx.x} * kThreads + threadIdx.x;
   if (j >= a.c) return;
+  RenormLimits limits = a.limits;
+  if (a.uploaded_limits) limits = *a.uploaded_limits;
+  const float most_r = static_cast<float>(limits.r), most_d = static_cast<float>(limits.d);
   const float sigma = sqrtf(a.variance[j] + eps), running = sqrtf(a.running_variance[j] + eps);
   float r = sigma / running, d = (a.mean[j] - a.running_mean[j]) / running;
   r = r > most_r ? most_r : r < 1 / most_r ? 1 / most_r : r;  // not fminf: that would drop a NaN
@@ -32,8 +35,7 @@ unsigned blocks(int64_t c) { return static_cast<unsigned>(ceil_div(c, kThreads))
 
 template <>
 void launch<1>(const Renormalise& a, void*, device::Stream stream) {
-  renormalise_kernel<<<blocks(a.c), kThreads, 0, stream>>>(a, static_cast<float>(a.eps), static_cast<float>(a.limits.r),
-                                                           static_cast<float>(a.limits.d));
+  renormalise_kernel<<<blocks(a.c), kThreads, 0, stream>>>(a, static_cast<float>(a.eps));
   CUDA_LAUNCHED(renormalise_kernel);
 }
 template <>

@@ -28,6 +28,8 @@ struct BasicRenormalise {
   RenormLimits limits;
   const T *mean, *variance, *running_mean, *running_variance, *gamma, *beta;
   T *r, *d, *scale, *shift;
+  /// Only on a device: if set, it replaces `limits`, so that a CUDA graph can be replayed with new ones.
+  const RenormLimits* uploaded_limits = nullptr;
   int64_t bytes_read() const { return 4 * 6 * c; }
   int64_t bytes_written() const { return 4 * 4 * c; }
 };

@@ -7,7 +7,8 @@ namespace skewbench::batch_norm {
 
 template <class T>
 void run_ref(const BasicRenormalise<T>& a) {
-  const auto [c, eps, limits, mean, variance, running_mean, running_variance, gamma, beta, r, d, scale, shift] = a;
+  const auto [c, eps, limits, mean, variance, running_mean, running_variance, gamma, beta, r, d, scale, shift,
+              uploaded_limits] = a;
   for (int64_t j = 0; j < c; ++j) {
     const double sigma = std::sqrt(double(variance[j]) + eps), running = std::sqrt(double(running_variance[j]) + eps);
     const double ratio = std::clamp(sigma / running, 1 / limits.r, limits.r);

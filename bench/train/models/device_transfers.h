@@ -46,7 +46,7 @@ class DeviceTransfers {
       next(samples.changes, n);
       next(samples.labels, n);
       next(samples.weights, n);
-      next(samples.uploaded_before, 1);
+      next(samples.uploaded, 1);
       next(options, 1);
     };
     for_each_input([](const void*, int64_t, int64_t) {});

@@ -161,15 +161,16 @@ struct Dropout : Layer<T>, LayerContext {
     return {shape.size(), layer.probability,
             Draws(architecture.layer_seed, worker, sample, Purpose::dropout, layer.first)};
   }
+  const uint32_t* uploaded_step() const { return last_pass.uploaded ? &last_pass.uploaded->dropout_step : nullptr; }
   void forward(const LayerCall<T>& a, const Pass& pass) override {
     last_pass = pass;
     if (pass.is_evaluation)
       copy(a.y, a.x, a.n * shape.size());
     else
-      run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y, pass.uploaded_before});
+      run(elementwise::BasicDropout<T>{mask(), a.n, a.x, a.y, uploaded_step()});
   }
   void backward(const LayerCall<T>& a) override {
-    if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx, last_pass.uploaded_before});
+    if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx, uploaded_step()});
   }
   bool gradient_in_place() const override { return true; }
 };

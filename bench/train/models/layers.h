@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "bench/train/models/architecture.h"
+#include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::train {
@@ -31,15 +32,23 @@ struct Backend {
   bool is_reference = false;
 };
 
+/// The layers' arguments that change with every batch. A CUDA graph would freeze them, so it uploads them instead.
+struct PassScalars {
+  uint32_t dropout_step;  ///< the low 32 bits of Pass::before
+  batch_norm::RenormLimits renorm_limits;
+};
+
+/// The limits of batch renormalisation for a worker that has drawn `before` samples.
+batch_norm::RenormLimits renorm_limits(const Architecture& architecture, int64_t before);
+
 /// The position of a forward pass in the run. It keys the layers' random numbers,
 /// so they do not depend on ranks or micro-batches.
 struct Pass {
   bool is_evaluation = false;
   int worker = 0;
-  int64_t before = 0;   ///< samples that the worker has drawn before these
-  double progress = 0;  ///< completed fraction of the run
-  /// In a pass that may become a CUDA graph, the low 32 bits of `before` in device memory. Otherwise null.
-  const uint32_t* uploaded_before = nullptr;
+  int64_t before = 0;  ///< samples that the worker has drawn before these
+  /// In device memory if the pass may become a CUDA graph, and otherwise null. Workers share no graphs.
+  const PassScalars* uploaded = nullptr;
 };
 
 /// The arrays of one forward or backward call on n samples, in the backend's memory.
@@ -69,8 +78,6 @@ class Layer {
   virtual void parameters_changed() {}  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
   virtual bool can_accumulate() const { return false; }  ///< can add to dx, which saves a pass if x has several readers
-  /// Whether it passes Pass::before or progress to a kernel, which a graph would freeze. Workers share no graphs.
-  virtual bool depends_on_position() const { return false; }
 };
 
 /// The second base class of every layer: its backend and its place in the network.

@@ -38,7 +38,7 @@ struct LabelledImages {
   augment::Problem change{};                 ///< image sizes for `changes`
   int worker = 0;                            ///< see Pass
   int64_t before = 0;
-  const uint32_t* uploaded_before = nullptr;
+  const PassScalars* uploaded = nullptr;
 
   int64_t image_bytes(const Shape& image) const { return changes ? change.bytes_in() : image.size(); }
 

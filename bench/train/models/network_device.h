@@ -23,8 +23,8 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
   const std::size_t layers = job.layers.end - job.layers.begin, results = !job.loss                      ? 0
                                                                           : job.kind == Work::evaluation ? 1
                                                                                                          : layers;
-  const auto before = static_cast<uint32_t>(samples.before);
-  if (job.kind == Work::gradient) samples.uploaded_before = &before;  // stage() moves it to the device
+  const PassScalars scalars{static_cast<uint32_t>(samples.before), renorm_limits(architecture_, samples.before)};
+  if (job.kind == Work::gradient) samples.uploaded = &scalars;  // stage() moves them to the device
   transfers_->stage(samples, architecture_.shape(0), job.update, {results_.data() + job.layers.end - results, results});
   const auto routine = [&] {
     transfers_->upload();
@@ -41,8 +41,6 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
     key.sizes.insert(key.sizes.end(), {update->update_momentum, update->update_second_moment});
     key.arrays.insert(key.arrays.end(), {update->table.ranges, update->x_out, update->momentum, update->second_moment});
   }
-  if (std::ranges::any_of(nodes_, [](const Node& node) { return node.layer->depends_on_position(); }))
-    key.values = {samples.before};
   transfers_->add_to(key);
 
   bool was_graph = false;

@@ -105,9 +105,7 @@ LayerCall<T> BasicNetwork<T>::layer_call(std::size_t layer, int64_t first, int64
 
 template <class T>
 const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation) {
-  const double length = architecture_.run_samples;
-  const Pass pass{is_evaluation, staged.worker, staged.before,
-                  length > 0 ? std::min(1.0, static_cast<double>(staged.before) / length) : 0, staged.uploaded_before};
+  const Pass pass{is_evaluation, staged.worker, staged.before, staged.uploaded};
   const Shape& shape = architecture_.shape(0);
   const int64_t n = staged.count;
   if (layers.begin == 0)

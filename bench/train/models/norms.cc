@@ -79,15 +79,6 @@ int append_evo_norm(Architecture& net, const std::string& name, int input, const
   return options.residual < 0 ? output : net.relu(name + ".join", output, options.residual);
 }
 
-/// The schedule of kevinhsieh/non_iid_dml (5parts/brnlenet_train_val), scaled from its 64,000 steps to the run. It is
-/// plain batch norm for 20,000 steps. The limit of r then rises to 4 by step 40,000, and that of d to 6 by step 30,000.
-batch_norm::RenormLimits renorm_limits(double progress) {
-  const auto ramp = [progress](double begin, double end) {
-    return std::clamp((64000 * progress - begin) / (end - begin), 0.0, 1.0);
-  };
-  return {1 + 3 * ramp(20000, 40000), 6 * ramp(20000, 30000)};
-}
-
 template <class T>
 struct BatchNorm : Layer<T>, LayerContext {
   using LayerContext::LayerContext;
@@ -119,9 +110,10 @@ struct BatchNorm : Layer<T>, LayerContext {
                                             variance.data()});
     if (!renormalises) return;
     // The corrected scale and shift depend on the batch statistics, so y is computed a second time.
-    run(batch_norm::BasicRenormalise<T>{c, problem.eps, renorm_limits(pass.progress), mean.data(), variance.data(),
-                                        running_mean, running_variance, scale, shift, r.data(), d.data(),
-                                        renorm_scale.data(), renorm_shift.data()});
+    run(batch_norm::BasicRenormalise<T>{c, problem.eps, renorm_limits(architecture, pass.before), mean.data(),
+                                        variance.data(), running_mean, running_variance, scale, shift, r.data(),
+                                        d.data(), renorm_scale.data(), renorm_shift.data(),
+                                        pass.uploaded ? &pass.uploaded->renorm_limits : nullptr});
     run(Inference{problem, rows, a.x, mean.data(), variance.data(), renorm_scale.data(), renorm_shift.data(),
                   a.residual, a.y});
   }
@@ -146,7 +138,6 @@ struct BatchNorm : Layer<T>, LayerContext {
     run(mix::Mix<T>{{&unbiased, 1}, c, tensor(a.gradient, layer.variance), 1});
   }
   bool gradient_in_place() const override { return true; }
-  bool depends_on_position() const override { return renormalises; }
 };
 
 template <Statistics statistics>
@@ -186,6 +177,17 @@ const Norm& find_norm(const std::string& name) {
     known.push_back(norm.name);
   }
   fail_unknown("norm", name, known);
+}
+
+// The schedule of kevinhsieh/non_iid_dml (5parts/brnlenet_train_val), scaled from its 64,000 steps to the run. It is
+// plain batch norm for 20,000 steps. The limit of r then rises to 4 by step 40,000, and that of d to 6 by step 30,000.
+batch_norm::RenormLimits renorm_limits(const Architecture& architecture, int64_t before) {
+  const double length = architecture.run_samples;
+  const double progress = length > 0 ? static_cast<double>(before) / length : 0;
+  const auto ramp = [progress](double begin, double end) {
+    return std::clamp((64000 * progress - begin) / (end - begin), 0.0, 1.0);
+  };
+  return {1 + 3 * ramp(20000, 40000), 6 * ramp(20000, 30000)};
 }
 
 }  // namespace skewbench::train

@@ -86,6 +86,7 @@ TEST_F(RoundCountsCuda, WithLowPrecisionInEveryScheme) {
 TEST_F(RoundCountsCuda, WithRunningStatistics) {
   expect_few_calls({"ring", "choco", "/codec=top_k/running-stats=mixed"}, /*reads_results=*/false, "batch");
   expect_few_calls({"complete", "dgc:stage=0", "/running-stats=mixed"}, /*reads_results=*/false, "batch");
+  expect_few_calls({"ring", "d_psgd"}, /*reads_results=*/false, "batch_renorm");
 }
 
 }  // namespace skewbench::train::train_counts_cuda_mpi_test

@@ -131,12 +131,8 @@ TEST(GraphCuda, FollowsEveryChange) {
   expect_graphs_to_follow_every_change({});
 }
 
-TEST(GraphCuda, DropoutDrawsTheHostsMasksWithoutNewCaptures) {
-  NEEDS_DEVICE();
-  const Case c{"", "none", {3, 3, 4}};
-  Architecture net(c.input, find_norm("none"), 2, false);
-  net.linear("output", net.dropout("dropout", net.linear("hidden", 0, {.outputs = 24}), 0.5), {.outputs = 10});
-  net.finish();
+/// Compares the gradients of 12 batches of 2 samples.
+void expect_host_gradients_without_new_captures(const Case& c, const Architecture& net) {
   OnDevice on(c, net, {}, /*uses_graphs=*/true);
   Network host(net, transform_of(c), Kernels::ref);
   const auto x = network_cases::random_parameters<float>(host.layout(), 0);
@@ -151,6 +147,26 @@ TEST(GraphCuda, DropoutDrawsTheHostsMasksWithoutNewCaptures) {
     for (std::size_t i = 0; i < want.size(); ++i) ASSERT_NEAR(got[i], want[i], 1e-4) << "step " << step;
   }
   EXPECT_EQ(on.queue.counts().captures, 4) << "two staging buffers for each of two workers";
+}
+
+TEST(GraphCuda, DropoutDrawsTheHostsMasksWithoutNewCaptures) {
+  NEEDS_DEVICE();
+  const Case c{"", "none", {3, 3, 4}};
+  Architecture net(c.input, find_norm("none"), 2, false);
+  net.linear("output", net.dropout("dropout", net.linear("hidden", 0, {.outputs = 24}), 0.5), {.outputs = 10});
+  net.finish();
+  expect_host_gradients_without_new_captures(c, net);
+}
+
+TEST(GraphCuda, BatchRenormWidensItsLimitsWithoutNewCaptures) {
+  NEEDS_DEVICE();
+  const Case c{"", "batch_renorm", {3, 3, 4}};
+  Architecture net(c.input, find_norm("batch_renorm"), 2, false);
+  net.run_samples = 32;  // the limits widen in batches 6 to 10, after the last capture
+  const int conv = net.conv("conv", 0, {.channels = 8, .size = 2});
+  net.linear("output", find_norm("batch_renorm").append(net, "norm", conv, {}), {.outputs = 10});
+  net.finish();
+  expect_host_gradients_without_new_captures(c, net);
 }
 
 // The reference waits for each gradient and passes the optimiser's options as kernel arguments. The emulator runs work
