@@ -62,6 +62,18 @@ class RoundCountsCuda : public testing::Test {
   void TearDown() override { cuda_on_cpu::skips_kernels = false; }
 };
 
+TEST_F(RoundCountsCuda, AreThoseOfTheGpuPage) {
+  const auto operations = [](const Method& method) { return count_round("lenet/group", method).operations; };
+  EXPECT_EQ(operations({"complete", "all_reduce_sgd"}), 18u);
+  EXPECT_EQ(operations({"ring", "d_psgd"}), 32u);
+  EXPECT_EQ(operations({"binary_tree", "relaysgd"}), 62u);
+  EXPECT_EQ(operations({"complete", "all_reduce_sgd", "/codec=qsgd"}), 98u);
+  EXPECT_EQ(operations({"complete", "powersgd"}), 136u);
+  EXPECT_EQ(operations({"ring", "choco", "/codec=sign"}), 192u);
+  EXPECT_EQ(operations({"complete", "dgc:stage=0"}), 209u);
+  EXPECT_EQ(operations({"ring", "choco", "/codec=top_k"}), 288u);
+}
+
 // DGC runs without its warm-up stages, each of which uploads new tables once.
 TEST_F(RoundCountsCuda, WithoutACodec) {
   expect_few_calls({"ring", "d_psgd"});
