@@ -173,13 +173,26 @@ class OtherFiles(TrainTest):
         self.assertEqual(code, 0, errors)
         self.assertEqual(contents(self.out / "x.h5")[1]["case"], case)
 
-    def test_ranks_compare_their_data_without_preflight(self):
-        for rank in range(2):
-            write_idx(self.folder / str(rank), shift=rank)
+    def use_a_data_folder_per_rank(self):
         script = f'#!/bin/sh\nexec {TRAIN} "$@" --data {self.folder}/${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\n'
         self.program = write_file(self.folder / "train", script)
         self.program.chmod(0o755)
+
+    def test_ranks_compare_their_data_without_preflight(self):
+        for rank in range(2):
+            write_idx(self.folder / str(rank), shift=rank)
+        self.use_a_data_folder_per_rank()
         self.assert_refused("rank 1 on .* has different files", *small(dataset="fashion_mnist"), ranks=2)
+
+    def test_ranks_compare_their_edges_even_if_their_cases_agree(self):
+        chain = "0 1\n1 2\n2 3\n# 9b03c0d9\n"
+        star = "0 1\n0 2\n0 3\n# eba9940b\n"
+        self.assertEqual(zlib.crc32(chain.encode()), zlib.crc32(star.encode()), "the comments make the checksums equal")
+        for rank, edges in enumerate((chain, chain, star)):
+            (self.folder / str(rank)).mkdir()
+            (self.folder / str(rank) / "edges.txt").write_text(edges)
+        self.use_a_data_folder_per_rank()
+        self.assert_refused("the ranks disagree about the edges", *small(topology="file:edges.txt"), ranks=3)
 
 
 @pytest.mark.parametrize("is_published", [False, True])
