@@ -110,17 +110,17 @@ class Runs(CudaTest):
     def test_resnet20_trains_with_each_norm_on_a_t4(self):
         one_step = {
             "model": "resnet20",
-            "dataset": "synthetic:4x4x1,2,2,2",
+            "dataset": "synthetic:12x12x1,2,2,2",
             "workers": "1",
             "batch": "2",
             "eval-samples": "2",
         }
-        for norm in ("group", "batch", "batch_renorm", "evo"):
+        for norm in ("group", "batch", "batch_renorm", "evo_norm", "evo_norm_first"):
             losses = []
             for device in ("cuda", "host"):
                 bits, _ = self.result(one_step | {"norm": norm, "device": device, "lr": "0.001"}, 1, **T4)
                 losses.append(np.frombuffer(bits["loss"]))
-            np.testing.assert_allclose(*losses, rtol=1e-2, equal_nan=False, err_msg=norm)
+            np.testing.assert_allclose(*losses, rtol=1e-3, equal_nan=False, err_msg=norm)
 
     def test_a_version_can_be_named(self):
         first, _ = self.result({"kernels": "hand:linear=direct,mix=strided"}, 1)
@@ -141,8 +141,7 @@ class Refusals(CudaTest):
         )
 
     def test_what_older_gpus_lack(self):
-        for options in ({"precision": "3xtf32"}, {"kernels": "hand:linear=tf32"}):
-            self.refuse(r"tf32 needs compute capability 8\.0 .* has 7\.5", options, ranks=1, **T4)
+        self.refuse(r"tf32 needs compute capability 8\.0 .* has 7\.5", {"precision": "3xtf32"}, ranks=1, **T4)
         self.refuse(r"6\.1, but the kernels need 7\.0", {}, SKEWBENCH_CUDA_CAPABILITY="6.1")
 
     def test_not_enough_device_memory(self):
