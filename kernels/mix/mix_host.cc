@@ -116,7 +116,8 @@ void interleave(const T* __restrict even, const T* __restrict odd, int64_t count
 
 /// to[i] = from[i * stride] for i in [0, count). Returns `to`. With `prefetches`, it requests the next block meanwhile.
 template <class T>
-const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __restrict to, bool prefetches = false) {
+const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __restrict to,
+                [[maybe_unused]] bool prefetches = false) {
   int64_t begin = 0;
 #if __has_builtin(__builtin_shufflevector)
   if (stride == 2) {  // half of an interleaved vector

@@ -8,9 +8,24 @@
 
 namespace skewbench::cuda_on_cpu {
 
+/// IEEE 754 binary16, without the type _Float16, which g++ 11 lacks.
 struct F16 {
-  static float value(uint16_t pattern) { return float(bits<_Float16>(pattern)); }
-  static uint16_t nearest(double x) { return is_nan(x) ? 0x7fff : bits<uint16_t>(_Float16(x)); }
+  static float value(uint16_t pattern) {
+    const uint32_t exponent = pattern >> 10 & 31, fraction = pattern & 0x3ff;
+    uint32_t magnitude = (exponent + 127 - 15) << 23 | fraction << 13;
+    if (exponent == 0) magnitude = bits<uint32_t>(float(fraction) * 0x1p-24f);
+    if (exponent == 31) magnitude |= fraction == 0 ? 0x7f800000 : 0x7fc00000;  // infinity, or a quiet NaN
+    return bits<float>(uint32_t(pattern & 0x8000) << 16 | magnitude);
+  }
+  static uint16_t nearest(double x) {
+    if (is_nan(x)) return 0x7fff;
+    const int sign = __builtin_signbit(x) ? 0x8000 : 0;
+    const double magnitude = __builtin_fabs(x);
+    if (magnitude >= 0x1p16) return uint16_t(sign | 0x7c00);
+    const int exponent = magnitude < 0x1p-14 ? -14 : __builtin_ilogb(magnitude);
+    const int significand = int(__builtin_rint(__builtin_ldexp(magnitude, 10 - exponent)));
+    return uint16_t(sign | (((exponent + 14) << 10) + significand));  // its leading bit carries into the exponent
+  }
   static constexpr uint16_t kOne = 0x3c00;
 };
 

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "kernels/cuda_on_cpu/machine/block.h"
+#include "kernels/cuda_on_cpu/machine/half.h"
 
 namespace skewbench::cuda_on_cpu {
 namespace {
@@ -19,7 +20,7 @@ struct Operands {
   float* d;
 };
 
-float from_f16(uint16_t bits) { return static_cast<float>(std::bit_cast<_Float16>(bits)); }
+float from_f16(uint16_t bits) { return F16::value(bits); }
 float from_bf16(uint16_t bits) { return std::bit_cast<float>(uint32_t{bits} << 16); }
 float from_tf32(uint32_t bits) { return std::bit_cast<float>(bits & ~0x1FFFu); }  // 10 bits of significand
 
