@@ -20,7 +20,8 @@ is_on  = $(filter-out 0 n N no No NO false False FALSE off Off OFF,$(1))
 absolute = $(if $(filter ~%,$(firstword $(1))),$(patsubst ~%,$(HOME)%,$(1)),$(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1))
 override DEPS := $(call absolute,$(DEPS))
 # The compilers and MPI of DEPS come first, also if set-up has yet to create it. Before make 4.4, $(shell) needs SET_PATH for that.
-export PATH := $(or $(DEPS),$(CURDIR)/.deps)/bin:$(PATH)
+# NVIDIA's installers do not put nvcc on the PATH.
+export PATH := $(or $(DEPS),$(CURDIR)/.deps)/bin:$(PATH):/usr/local/cuda/bin
 SET_PATH    := PATH=$(call quote,$(PATH));
 $(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 ifneq ($(words $(BUILD)),1)

@@ -277,7 +277,9 @@ def environment(on_device: bool = False) -> dict[str, str]:
     token, _ = _guard()
     values.update(os.environ, SKEWBENCH_OWNER=token)
     # In the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four.
+    # Without a launcher, Open MPI 4 would also try to join that job step, and abort.
     values.pop("SLURM_STEP_NUM_TASKS", None)
+    values.pop("SLURM_STEP_ID", None)
     return values
 
 

@@ -33,6 +33,7 @@ add_prefix() {
 
 probe_cuda() {
   local release flag
+  [ -n "$nvcc" ] || ! command -v nvcc >/dev/null || { report CUDA "left out: NVCC is empty"; return 1; }
   command -v "$nvcc" >/dev/null || { report CUDA "left out: there is no ${nvcc:-nvcc}; 'make deps CUDA=12.8' installs one"; return 1; }
   release=$("$nvcc" --version 2>&1 | sed -En 's/.*release ([0-9.]+).*/\1/p')
   if [ -n "$release" ] && [ "${release%%.*}" -lt 12 ]; then

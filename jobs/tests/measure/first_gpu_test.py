@@ -43,7 +43,8 @@ def test_the_check_is_silent_without_a_gpu(check):
 
 @pytest.mark.cuda
 def test_the_devices_agree_and_a_later_failure_is_reported(check):
-    text = check()
+    srun_shell = {"SLURM_JOBID": "5", "SLURM_JOB_ID": "5", "SLURM_STEP_ID": "0", "SLURM_STEPID": "0"}
+    text = check(**srun_shell, SLURM_NODELIST=os.uname().nodename, SLURM_TASKS_PER_NODE="1", SLURM_PROCID="0")
     assert "they agree" in text and "samples/s" not in text
     assert max(map(len, text.splitlines())) <= 80
     text = check(SKEWBENCH_CUDA_DRIVER="11.0")

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -45,12 +46,20 @@ def test_run_leaves_cuda_out_and_build_compiles_the_same_objects(call, plan):
 @pytest.mark.cuda
 def test_cuda_arch_follows_the_gpu_and_keeps_the_emulators_ptx(clone, call, path_with_gpu):
     target, kept = "build/obj/bench/train/speed/peaks_cuda.cu.o", clone / "build/cuda/bench/train/speed/peaks_cuda"
-    assert "CUDA_ARCH 61 is left out" in call("make", target, PATH=path_with_gpu("8.9\n7.5\n6.1"))
+    make = ["make", "NVCC=nvcc", target]
+    assert "CUDA_ARCH 61 is left out" in call(*make, PATH=path_with_gpu("8.9\n7.5\n6.1"))
     assert set(re.findall(r"'sm_(\d+)'", (kept / "ptxas.txt").read_text())) == {"75", "80", "89", "90"}
     assert "mma.sync" in (kept / "peaks_cuda.ptx").read_text()
     assert (kept / "peaks_cuda.sm_80.cubin").exists()
-    assert "NVCC" not in call("make", target, PATH=path_with_gpu("No devices were found")), "a login node keeps them"
-    assert "sm_75" not in call("make", "-n", target, "CUDA_ARCH=86", PATH=path_with_gpu("7.5"))
+    assert "NVCC" not in call(*make, PATH=path_with_gpu("No devices were found")), "a login node keeps them"
+    commands = call(*make, "-n", "CUDA_ARCH=86", PATH=path_with_gpu("7.5"))
+    assert "sm_86" in commands and "sm_75" not in commands
+
+
+@pytest.mark.skipif(not Path("/usr/local/cuda/bin/nvcc").exists(), reason="there is no /usr/local/cuda")
+def test_nvcc_need_not_be_on_the_path(call):
+    make = [shutil.which("make"), "-n", "missing", "CXX=false"]  # without a compiler, the probe ends at once
+    assert re.search(r"NVCC='/\S*/nvcc'", call("env", "-u", "NVCC", *make, PATH="/usr/bin:/bin"))
 
 
 def test_run_ends_with_commands_that_can_be_pasted(plan):
