@@ -93,10 +93,17 @@ def _virtual_clock_text(grid: Grid) -> str:
     routes = sorted({_route_text(run) for run in grid.timed_runs} - {""})
     if routes:
         text += f" An average over all workers is sent {' or '.join(routes)}."
+        if routes != [ROUTES["direct"]] and any(map(_may_encode_means, configs)):
+            text += f" In bf16 or int8, it is always sent {ROUTES['direct']}."
     streams = [rate for rate in _distinct(configs, "stream") if rate != "none"]
     if streams:
         text += f" Samples arrive at a rate of {' or '.join(streams)} per second."
     return text
+
+
+def _may_encode_means(config: Mapping[str, str]) -> bool:
+    """Whether a run may take means in bf16 or int8. A Python algorithm decides that in each call."""
+    return config.get("codec") in ("bf16", "int8") or ".py@" in config["algorithm"]
 
 
 def _route_text(run: Run) -> str:

@@ -279,3 +279,10 @@ def test_the_network_and_the_route_are_named(make_run):
         "Computing takes 2 ms per sample. An average over all workers is sent through worker 1."
     )
     assert rows_of(outcome)[0]["mean_route_taken"] == "hub:1"
+
+
+@pytest.mark.parametrize("options", [{"algorithm": "mine.py@12345678"}, {"codec": "int8"}])
+def test_the_route_of_encoded_means_is_named_too(make_run, options):
+    run = make_run(options={"network": "gaia", **options}, mean_route="ring")
+    text = table.clock_description(Grid([Outcome(run.config, run.case, run.verdict, run)]))
+    assert text.endswith(f"In bf16 or int8, it is always sent {table.ROUTES['direct']}.")

@@ -1,7 +1,7 @@
-"""What --codec bf16 and int8 cost in bytes and simulated time, and the warning of large messages."""
+"""Bytes, simulated time and reproducibility of --codec bf16 and int8, and the warning of large messages."""
 
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.jobs.tests.train.helpers import ALL_REDUCE, SMALL, RunTest
+from skewbench.jobs.tests.train.helpers import ALL_REDUCE, SMALL, RunTest, contents
 
 MLP = {"dataset": "synthetic:28x28x1,10,256,20", "skew": "iid", "epochs": "1steps", "eval-workers": "1"}
 LINKS = {"sample-time": "0", "latency": "1", "bandwidth": "1000"}
@@ -38,3 +38,19 @@ class Costs(RunTest):
             self.assertIn(f"sends {ratio:.2f} times the bytes of float32", large.environment["warning"])
         log = self.run_train(SMALL | dict(ALL_REDUCE) | {"codec": "top_k:share=0.1"}, 1, self.folder / "small.h5")
         self.assertNotIn("bytes of float32", log)
+
+
+class BatchNorm(RunTest):
+    def test_int8_is_bit_identical_on_other_rank_counts(self):
+        shared = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "codec": "int8"}
+        for algorithm, topology, statistics in (
+            ("all_reduce_sgd", "complete", "local"),
+            ("all_reduce_sgd", "complete", "mixed"),
+            ("diloco:every=2,fraction=0.5", "complete", "mixed"),
+            ("relaysgd", "double_binary_trees", "mixed"),
+            ("sgp", "exponential_one_peer", "mixed"),
+        ):
+            options = shared | {"algorithm": algorithm, "topology": topology, "running-stats": statistics}
+            with self.subTest(algorithm=algorithm, statistics=statistics):
+                on_one, on_three = (contents(self.result(ranks, *options.items()))[0] for ranks in (1, 3))
+                self.assert_same_bits(on_three, on_one)

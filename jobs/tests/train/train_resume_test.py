@@ -57,6 +57,15 @@ def test_an_extended_run_equals_an_uninterrupted_one(tmp_path, changes):
     assert_resumes_bit_identically(tmp_path / "x.h5", changes | LONGER)
 
 
+@pytest.mark.parametrize("statistics", ["local", "mixed"])
+@pytest.mark.parametrize("algorithm", ["all_reduce_sgd", "relaysgd", "diloco:every=3"])
+def test_int8_with_batch_norm_resumes_bit_identically(tmp_path, algorithm, statistics):
+    changes = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "codec": "int8"}
+    changes |= {"algorithm": algorithm, "running-stats": statistics}
+    train(tmp_path / "x.h5", changes, code=42)
+    assert_resumes_bit_identically(tmp_path / "x.h5", changes)
+
+
 @pytest.mark.parametrize(("second", "third"), [({}, LONGER), (LONGER, {})])
 def test_later_evaluations_of_another_length_are_not_reused(tmp_path, second, third):
     out, changes = tmp_path / "x.h5", {"eval-full": "5"}
