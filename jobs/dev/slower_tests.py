@@ -38,6 +38,7 @@ PATTERNS = (
     "jobs/tests/run/sweep_test.py",
     "jobs/tests/run/tune_test.py",
     "jobs/tests/train/train_options_test.py",
+    "jobs/tests/train/train_restart_test.py",
     "jobs/tests/train/train_streams_test.py",
 )
 
