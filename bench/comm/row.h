@@ -46,8 +46,8 @@ struct Row {
   harness::Columns columns() const;
 };
 
-/// Fits the median times of the rows that have times to the busiest worker's bytes. Returns nothing for fewer than three
-/// such rows, or if one has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
+/// Fits the median times of the rows that have times to the busiest worker's bytes. Returns nothing for fewer than
+/// three such rows, or if one has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
 std::optional<Fit> fit_of_series(std::span<const Row> series);
 
 /// Prints rows in 80 columns, grouped under headings. Heading and row label, joined by "/", rerun the case.
