@@ -138,7 +138,7 @@ def test_the_overview_has_bare_names():
 
 def test_topology_passes_on_arguments_and_exit_code():
     assert "# workers 8," in skewbench("topology", "ring", "8").stdout
-    assert "Usage: skewbench topology" in skewbench("topology").stdout
+    assert "skewbench topology [OPTIONS]" in skewbench("topology").stdout
     assert skewbench("topology", "rng", "8").returncode == 1
 
 
