@@ -6,7 +6,6 @@ import math
 import h5py
 import pytest
 
-import skewbench
 from skewbench import Error
 from skewbench.analysis.comm import codec_costs, comm_report, comm_results, compare_comm, host_links
 from skewbench.analysis.tests.fixture import FolderTest
@@ -195,15 +194,11 @@ def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
     assert "a - c has a latency of 600 us" in host_links.finding(result, host_links.read(result))
 
 
-def test_report_and_read_open_a_result(cli, tmp_path):
-    path = write_with_links(tmp_path, "abcd", {"bd": "20us,10Mbit/s"})
+def test_report_opens_a_result(cli, tmp_path):
+    write_with_links(tmp_path, "abcd", {"bd": "20us,10Mbit/s"})
     output = cli("report", "comm.h5").stdout
     assert max(map(len, output.splitlines())) <= 80
     page = (tmp_path / "comm-report/report.html").read_text()
     assert page.count("<svg") == 2
     for text in ("4 Gbit/s", "b - d"):
         assert text in output and text in page
-
-    frame = skewbench.read(tmp_path)
-    assert frame[["file", "t_p50_s"]].values.tolist() == [[str(path), 0.02], [str(path), 0.008]]
-    assert frame["t_p99_s"].isna().all()  # an older file does not say what its samples were

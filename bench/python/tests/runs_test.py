@@ -19,6 +19,7 @@ import torch
 import skewbench
 from skewbench import pickled_task
 from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.tests.comm_results_test import write_with_links
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
 from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.run import launch
@@ -280,3 +281,10 @@ def task(data):
     assert rows["accuracy_worst_class"].iloc[-1] == 0
     by_class = skewbench.read(rows.file[0], by="class")
     assert by_class[["class", "accuracy"]].tail(2).values.tolist() == [[0, 1], [1, 0]]
+
+
+def test_read_opens_a_communication_result(tmp_path):
+    path = write_with_links(tmp_path, "abcd", {})
+    frame = skewbench.read(tmp_path)
+    assert frame[["file", "t_p50_s"]].values.tolist() == [[str(path), 0.02], [str(path), 0.008]]
+    assert frame["t_p99_s"].isna().all()  # an older file does not say what its samples were

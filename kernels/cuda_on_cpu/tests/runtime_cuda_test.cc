@@ -182,6 +182,7 @@ TEST_F(Runtime, SharedMemoryBeyond48KiBNeedsOptIn) {
   EXPECT_EQ(start_with_shared(data, 100 << 10, true), cudaSuccess);
   EXPECT_EQ(start_with_shared(data, (100 << 10) + 4, false), cudaErrorInvalidValue);
   EXPECT_EQ(start_with_shared(data, 1 << 20, true), cudaErrorInvalidValue);
+  EXPECT_EQ(cudaGetLastError(), cudaErrorInvalidValue);
   const int usual = std::exchange(settings().capability, 7050);
   EXPECT_EQ(start_with_shared(data, 64 << 10, true), cudaSuccess);
   EXPECT_EQ(start_with_shared(data, (64 << 10) + 4, true), cudaErrorInvalidValue);
