@@ -36,7 +36,7 @@ int fsync(int file) {
   struct stat status;
   fstat(file, &status);
   if (found.gl_pathc < 2 || S_ISDIR(status.st_mode)) return 0;
-  write(2, "over quota ", 11);
+  write(2, "over quota\\n", 11);
   errno = EDQUOT;
   return -1;
 }
