@@ -16,10 +16,17 @@ using hdf5::Handle;
 constexpr const char* kSchema = "skewbench-partition";
 constexpr int64_t kSchemaVersion = 1;
 
+/// Returns a negative value on failure. The default format of HDF5 2 would give the root group a timestamp.
+hid_t create_in_earliest_format(const std::string& path) {
+  const hdf5::Handle access = hdf5::access_without_lock();
+  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_EARLIEST, H5F_LIBVER_LATEST), "cannot choose the file format");
+  return H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, access);
+}
+
 class Writer {
  public:
   explicit Writer(const std::string& path)
-      : path_(path), file_(H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, hdf5::access_without_lock()), H5Fclose),
+      : path_(path), file_(create_in_earliest_format(path), H5Fclose),
         properties_(H5Pcreate(H5P_DATASET_CREATE), H5Pclose) {
     // Without timestamps, the same partition gives the same bytes and therefore the same name in a case string.
     check(file_ >= 0 && properties_ >= 0 && H5Pset_obj_track_times(properties_, false) >= 0);
