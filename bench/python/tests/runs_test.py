@@ -19,7 +19,6 @@ import torch
 import skewbench
 from skewbench import pickled_task
 from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.tests.comm_results_test import write_with_links
 from skewbench.analysis.tests.fixture import capture, wait_for, write_file
 from skewbench.jobs.cases.expansion import expand
 from skewbench.jobs.run import launch
@@ -284,7 +283,10 @@ def task(data):
 
 
 def test_read_opens_a_communication_result(tmp_path):
-    path = write_with_links(tmp_path, "abcd", {})
+    options = "--ranks 1 --topologies ring --operations gossip --sizes 4B,4KB --iterations 5 --out comm"
+    code, output = capture([sys.executable, "-m", "skewbench", "bench", "comm", *options.split()], cwd=tmp_path)
+    assert code == 0, output
     frame = skewbench.read(tmp_path)
-    assert frame[["file", "t_p50_s"]].values.tolist() == [[str(path), 0.02], [str(path), 0.008]]
-    assert frame["t_p99_s"].isna().all()  # an older file does not say what its samples were
+    assert frame["bytes"].tolist() == [4, 4000]
+    assert (frame["t_p50_s"] > 0).all()
+    assert frame["t_p99_s"].isna().all()  # it needs 100 rounds
