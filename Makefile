@@ -1,5 +1,5 @@
 # Builds, tests and installs skewbench. The command `skewbench` does everything else.
-# `make help` lists the targets, jobs/setup/README.md explains the variables, and jobs/setup/build.mk compiles and links.
+# `make help` lists the targets, docs/install.md explains the variables, and jobs/setup/build.mk compiles and links.
 
 # Conda's compilers export BUILD as the name of a platform.
 ifneq ($(and $(filter environment,$(origin BUILD)),$(filter %-linux-gnu,$(BUILD))),)
@@ -56,7 +56,7 @@ set_up = $(TOOLCHAIN) DATA=$(call quote,$(DATA)) OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) jobs/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
-ask_launch = $$(PYTHONPATH=bench/python python3 -Bc 'import os; from skewbench.jobs.run import launch; print($(1))' 2>/dev/null || nproc)
+ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.run import launch; print($(1))' 2>/dev/null || nproc)
 CORES = $(call ask_launch,launch.cores())
 CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
 
@@ -79,13 +79,13 @@ run: ## set up, build, train a first sweep, time communication
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.gpu.first_run $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
-	printf '%s\n' '' 'Next, train a case of your own, or follow jobs/tutorial.md:' \
+	$(HEARTBEAT) $(PYTHON) -m tools.gpu.first_run $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
+	printf '%s\n' '' 'Next, train a case of your own, or follow docs/tutorial.md:' \
 	  '  export PATH="$(if $(filter /%,$(BUILD)),,$$PWD/)$(BUILD)/bin:$$PATH"' \
 	  '  skewbench train --model mlp --topology ring --skew dirichlet:0.1'
 
 ## Test
-RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $$($(CUDA_WORKS) && echo on_cpu || echo none) \
+RUN_TESTS = $(PYTHON) -m tools.run_tests --cuda $$($(CUDA_WORKS) && echo on_cpu || echo none) \
   $(if $(ONLY),--only $(call quote,$(ONLY))) $(if $(SANITIZE),--timeout 1800)
 # $(call build_tests,OPTIONS): builds what the tests need that these options choose. Under -n, Python must not start.
 IS_DRY_RUN  = $(findstring n,$(firstword -$(MAKEFLAGS)))
@@ -132,7 +132,7 @@ build: ## build all programs into build/bin, with CUDA if possible
 	+$(PARALLEL_MAKE) programs
 
 python: venv ## add PyTorch to the clone, for `skewbench train --task`
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.setup.python_setup
+	$(HEARTBEAT) $(PYTHON) -m tools.setup.python_setup
 	echo 'python: ready; $(BUILD)/bin/python has PyTorch and skewbench'
 
 INSTALL_TO = $(call quote,$(call absolute,$(DESTDIR))$(call absolute,$(PREFIX)))
@@ -150,7 +150,7 @@ CAN_BUNDLE   = $(if $(SANITIZE),,$(and $(filter x86_64,$(shell uname -m)),$(IS_O
 bundle: bundle-setup ## pack programs, tests and libraries for a bare machine
 	$(if $(CAN_BUNDLE),,$(error make bundle needs x86-64, no SANITIZE and Open MPI; name its compiler with MPICXX=mpicxx.openmpi))
 	+$(PARALLEL_MAKE) BUILD=$(BUNDLE_BUILD) MARCH=$(BUNDLE_MARCH) $(BUNDLED)
-	CXX='$(CXX)' SKEWBENCH_BUILD=$(BUNDLE_BUILD) $(HEARTBEAT) $(PYTHON) -m skewbench.jobs.bundle.pack \
+	CXX='$(CXX)' SKEWBENCH_BUILD=$(BUNDLE_BUILD) $(HEARTBEAT) $(PYTHON) -m tools.bundle.pack \
 	  --out $(BUILD)/skewbench.tar.xz --toolkit '$(CUDA_HOME)' $(BUNDLED)
 
 ## Develop
@@ -160,10 +160,10 @@ format: tools ## format the C++, CUDA and Python sources
 	$(PYTHON) -m ruff format --quiet
 
 lint: tools ## check the repository's rules and formatting
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.lint
+	$(HEARTBEAT) $(PYTHON) -m tools.lint
 
 docs: venv $(SKEWBENCH) ## regenerate the tables in the pages; CHECK=1 only compares
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.docs $(if $(CHECK),--check)
+	$(HEARTBEAT) $(PYTHON) -m tools.docs $(if $(CHECK),--check)
 
 clean: ## remove the build folder
 	rm -rf $(BUILD)
@@ -173,14 +173,14 @@ clean: ## remove the build folder
 
 # Rewrites the known answers in results/answers.csv.
 answers: build
-	$(PYTHON) -m skewbench.jobs.dev.answers
+	$(PYTHON) -m tools.answers
 
 # Compares ten runs with those of REVISION, bit for bit.
 same-bits: build
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.dev.same_bits $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
+	$(HEARTBEAT) $(PYTHON) -m tools.same_bits $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
 
-# --- Steps of other targets, and of jobs/setup/pip_build.py ---
+# --- Steps of other targets, and of python/tools/setup/pip_build.py ---
 .PHONY: programs tests venv tools ready-to-test try-pytorch bundle-setup missing in-parallel
 
 programs: $(PROGRAMS) $(SKEWBENCH)
@@ -199,7 +199,7 @@ ready-to-test: setup
 	+$(call build_tests)
 
 try-pytorch:
-	$(HEARTBEAT) $(PYTHON) -m skewbench.jobs.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
+	$(HEARTBEAT) $(PYTHON) -m tools.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
 
 bundle-setup:
 	$(call set_up,fashion_mnist tools)

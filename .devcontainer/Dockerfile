@@ -1,4 +1,4 @@
-# A Debian with everything that `make run` would take from apt. jobs/setup/README.md has the commands.
+# A Debian with everything that `make run` would take from apt. docs/install.md has the commands.
 # The image holds no copy of the suite. Mount your clone at /skewbench, so that programs and results stay in it.
 FROM debian:13
 

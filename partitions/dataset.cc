@@ -128,7 +128,7 @@ std::vector<Named> list_datasets() {
       {"ag_news",
        "120,000 + 7,600 articles as hashed word counts, 1x4096x1, 4 classes, for mlp and logistic (train.csv, "
        "test.csv)"},
-      {"file:PATH", "your own images in an HDF5 file (see partitions/own_images.md)"},
+      {"file:PATH", "your own images in an HDF5 file (see docs/own_data.md)"},
       {"synthetic:HxWxC,CLASSES,TRAIN,TEST",
        fmt::format("smooth patterns with noise, generated from the seed; default {}", kSyntheticRecipe)},
   };

@@ -29,7 +29,7 @@ using hdf5::Handle;
 constexpr int64_t kCachedOnDiskFrom = 1'000'000'000;  // bytes
 constexpr int64_t kCachedInMemoryFrom = 16'000'000;   // two edits of a smaller file may get the same time
 
-/// The arrays of partition files and image files, in the order in which partitions/tools hashes them.
+/// The arrays of partition files and image files, in the order in which python/skewbench/data hashes them.
 constexpr std::array kHashedArrays = {"indices",     "offsets",     "train/labels", "train/groups",
                                       "test/labels", "test/groups", "train/images", "test/images"};
 

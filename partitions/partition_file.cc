@@ -144,7 +144,7 @@ PartitionFile read_partition_file(const std::string& path) {
   hdf5::silence();
   REQUIRE(H5Fis_hdf5(path.c_str()) != 0,
           "{0} is not an HDF5 file; for lists of sample indices, run `skewbench convert partition {0} --dataset NAME` "
-          "(formats: jobs/convert/README.md)",
+          "(formats: docs/convert.md)",
           path);
   Reader reader(path);
   reader.check(reader.text("schema") == kSchema, "schema");

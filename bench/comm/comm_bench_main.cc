@@ -120,7 +120,7 @@ void join_parameters(std::vector<std::string>& names) {
   names = joined;
 }
 
-/// Collective. Returns the attributes of the result file (results/schema.md).
+/// Collective. Returns the attributes of the result file (docs/schema.md).
 /// Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores,
                           const std::string& device, const std::string& argv) {

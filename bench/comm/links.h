@@ -1,5 +1,5 @@
 // Measures the links between the hosts of a run, and writes them as a network for --network
-// (comm/topology/networks.md).
+// (docs/networks.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Describes the machine and software of a run for the `environment` group of a result file (results/schema.md).
+// Describes the machine and software of a run for the `environment` group of a result file (docs/schema.md).
 #pragma once
 
 #include <string>

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "bench/train/speed/clock.h"
+#include "bench/step/clock.h"
 #include "kernels/base/aligned.h"
 
 namespace skewbench::bench_kernels {

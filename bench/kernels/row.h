@@ -8,7 +8,7 @@
 #include "bench/harness/results.h"
 #include "bench/harness/spread.h"
 #include "bench/kernels/contest.h"
-#include "bench/train/speed/device_peaks.h"
+#include "bench/step/device_peaks.h"
 
 namespace skewbench::bench_kernels {
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "bench/kernels/timer.h"
-#include "bench/train/speed/clock.h"
+#include "bench/step/clock.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {

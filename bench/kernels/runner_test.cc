@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "bench/kernels/operations.h"
-#include "bench/train/speed/clock.h"
+#include "bench/step/clock.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels::runner_test {

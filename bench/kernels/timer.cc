@@ -4,7 +4,7 @@
 
 #include "bench/kernels/counting.h"
 #include "bench/kernels/peaks.h"
-#include "bench/train/speed/clock.h"
+#include "bench/step/clock.h"
 
 namespace skewbench::bench_kernels {
 namespace {

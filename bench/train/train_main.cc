@@ -10,7 +10,7 @@
 #include <cstdlib>
 #include <optional>
 
-#include "bench/train/results/trace.h"
+#include "bench/train/io/trace.h"
 #include "bench/train/run/case_runner.h"
 #include "bench/train/run/timing_run.h"
 #include "bench/train/settings/case_string.h"

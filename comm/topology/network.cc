@@ -1,4 +1,4 @@
-// The named networks. Their figures are stated, not measured; comm/topology/networks.md gives the sources.
+// The named networks. Their figures are stated, not measured; docs/networks.md gives the sources.
 #include "comm/topology/network.h"
 
 #include <algorithm>

@@ -64,7 +64,7 @@ std::vector<Named> list_networks();
 /// Returns "file:PATH.csv" for "PATH.csv", and any other name as it is.
 std::string with_file_prefix(const std::string& name);
 
-/// Reads a file of links, as comm/topology/networks.md describes it. Throws with the line number for a wrong entry,
+/// Reads a file of links, as docs/networks.md describes it. Throws with the line number for a wrong entry,
 /// and for a missing pair of the sites that the workers occupy.
 Sites read_sites(const std::string& path, int workers);
 /// Returns how many sites such a file names.

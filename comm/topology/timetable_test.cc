@@ -1,5 +1,5 @@
 // Tests a timetable's text, and its replay against times by hand.
-// jobs/tests/train/train_network_test.py compares replays with the clocks of real runs.
+// python/tests/train/train_network_test.py compares replays with the clocks of real runs.
 #include "comm/topology/timetable.h"
 
 #include <gtest/gtest.h>

@@ -18,12 +18,12 @@ from reframe.core.backends import getlauncher
 from reframe.core.builtins import run_after, run_before, sanity_function, variable
 from reframe.core.exceptions import PerformanceError
 
-# ReFrame's interpreter need not have the package. It is in bench/python of a clone, or else around this file.
+# ReFrame's interpreter need not have the package. It is in python of a clone, or else around this file.
 TOP = Path(__file__).resolve().parents[2]
-sys.path.append(str(TOP.parent if (TOP / "paths.py").exists() else TOP / "bench/python"))
+sys.path.append(str(TOP.parents[1] if (TOP.parent / "paths.py").exists() else TOP / "python"))
 
-from skewbench.jobs.run import launch  # noqa: E402
 from skewbench.paths import BUILD, ROOT  # noqa: E402
+from skewbench.run import launch  # noqa: E402
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):

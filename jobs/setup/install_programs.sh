@@ -40,7 +40,7 @@ package=$(echo "$staged"/lib/python*/site-packages)/skewbench
 "$build/venv/bin/python" -IB - "$package" "$build" <<'END'
 import sys
 from pathlib import Path
-from skewbench.jobs.setup import layout
+from tools.setup import layout
 layout.copy_package(*map(Path, sys.argv[1:]))
 END
 cat >"$staged/bin/skewbench" <<'END'

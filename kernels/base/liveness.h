@@ -1,5 +1,5 @@
 // Tells whether the writer of a file is alive, across hosts and containers.
-// Python has the same rule in analysis/runs/liveness.py.
+// Python has the same rule in python/skewbench/results/liveness.py.
 #pragma once
 
 #include <chrono>

@@ -1,5 +1,5 @@
 // Tests PowerSGD on models with matrices, which the quadratics of algorithms_mpi_test.cc lack: against its formula,
-// and against bytes and seconds counted by hand. bench/python/tests/powersgd_test.py compares with PyTorch.
+// and against bytes and seconds counted by hand. python/tests/pytorch/powersgd_test.py compares with PyTorch.
 // ranks: 1 3
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The algorithm of --algorithm FILE.py: a generator function in a Python process, which maps this rank's vectors.
-// bench/python/algorithms.md is the user's guide, and bench/python/protocol.md lists the messages.
+// docs/own_algorithm.md is the user's guide, and python/skewbench/pytorch/README.md lists the messages.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "bench/train/results/saved_model.h"
+#include "bench/train/io/saved_model.h"
 #include "bench/train/run/loaded_case.h"
 #include "bench/train/run/measurements.h"
 #include "bench/train/run/restarts.h"

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/results/checkpoint.h"
-#include "bench/train/results/checkpoint_poll.h"
-#include "bench/train/results/progress.h"
+#include "bench/train/io/checkpoint.h"
+#include "bench/train/io/checkpoint_poll.h"
+#include "bench/train/io/progress.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/step/agreed_error.h"
 #include "comm/exchange/mpi_support.h"

@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
-#include "bench/train/results/build_hash.h"
-#include "bench/train/results/checkpoint.h"
-#include "bench/train/results/topology_facts.h"
-#include "bench/train/results/user_sources.h"
+#include "bench/train/io/build_hash.h"
+#include "bench/train/io/checkpoint.h"
+#include "bench/train/io/topology_facts.h"
+#include "bench/train/io/user_sources.h"
 #include "bench/train/run/host_images.h"
 #include "bench/train/settings/checks.h"
 #include "bench/train/tasks/python_task.h"

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "bench/harness/environment.h"
-#include "bench/train/results/result_file.h"
+#include "bench/train/io/result_file.h"
 #include "bench/train/run/preflight.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"

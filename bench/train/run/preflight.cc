@@ -13,8 +13,8 @@
 #include <span>
 
 #include "bench/harness/environment.h"
-#include "bench/train/results/build_hash.h"
-#include "bench/train/results/checkpoint.h"
+#include "bench/train/io/build_hash.h"
+#include "bench/train/io/checkpoint.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"

@@ -1,9 +1,9 @@
 // Resumes a run from its checkpoint, and saves it for the next attempt. results/checkpoint.h has the files.
 #pragma once
 
-#include "bench/train/results/checkpoint.h"
-#include "bench/train/results/checkpoint_poll.h"
-#include "bench/train/results/progress.h"
+#include "bench/train/io/checkpoint.h"
+#include "bench/train/io/checkpoint_poll.h"
+#include "bench/train/io/progress.h"
 #include "bench/train/run/timers.h"
 
 namespace skewbench::train {

@@ -4,8 +4,8 @@
 #include <numeric>
 #include <span>
 
-#include "bench/train/results/topology_facts.h"
-#include "bench/train/results/user_sources.h"
+#include "bench/train/io/topology_facts.h"
+#include "bench/train/io/user_sources.h"
 #include "bench/train/step/agreed_error.h"
 
 namespace skewbench::train {

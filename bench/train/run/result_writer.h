@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "bench/train/results/checkpoint.h"
+#include "bench/train/io/checkpoint.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/loaded_case.h"
 

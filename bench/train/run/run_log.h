@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "bench/train/results/progress.h"
+#include "bench/train/io/progress.h"
 #include "bench/train/run/loaded_case.h"
 
 namespace skewbench::train {

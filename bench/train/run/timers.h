@@ -1,7 +1,7 @@
 // The real seconds of a run, in total and by phase. They go on counting after a restart.
 #pragma once
 
-#include "bench/train/results/result_file.h"
+#include "bench/train/io/result_file.h"
 #include "bench/train/step/context.h"
 
 namespace skewbench::train {

@@ -1,6 +1,6 @@
 #include "bench/train/run/timing_run.h"
 
-#include "bench/train/results/progress.h"
+#include "bench/train/io/progress.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"

@@ -6,8 +6,8 @@
 #include <iostream>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/io/build_hash.h"
 #include "bench/train/models/models.h"
-#include "bench/train/results/build_hash.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/defaults.h"
 #include "bench/train/settings/settings.h"
@@ -21,7 +21,7 @@ namespace {
 /// A case stores this option as its model.
 const Option kTask = {"task", "",
                       "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset "
-                      "defaults to own. With --case, it says where the file is. See bench/python/README.md.",
+                      "defaults to own. With --case, it says where the file is. See docs/own_model.md.",
                       kCommon};
 
 const OptionGroup kExecution = {

@@ -1,7 +1,7 @@
 // Parses the driver's command line, and answers --help, --list and the other options that print instead of training.
 #pragma once
 
-#include "bench/train/results/checkpoint.h"
+#include "bench/train/io/checkpoint.h"
 #include "bench/train/settings/options.h"
 
 namespace skewbench::train {

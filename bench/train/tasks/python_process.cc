@@ -88,7 +88,7 @@ std::string address_for_python(const Arena& arena, const void* data) {
 
 PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads)
     : name_(std::move(name)) {
-  std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.serve"},
+  std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.pytorch.serve"},
                            environment = python_environment(threads);
   command.insert(command.end(), arguments.begin(), arguments.end());
   std::vector<int> open_files;

@@ -1,4 +1,4 @@
-// The Python process beside a rank, and the socket to it. bench/python/protocol.md lists the messages.
+// The Python process beside a rank, and the socket to it. python/skewbench/pytorch/README.md lists the messages.
 #pragma once
 
 #include <functional>
@@ -19,7 +19,7 @@ std::string address_for_python(const Arena& arena, const void* data);
 
 class PythonProcess {
  public:
-  /// Starts `python -m skewbench.serve ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python`
+  /// Starts `python -m skewbench.pytorch.serve ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python`
   /// beside this program. Errors call it by `name`. The process is killed when the calling thread ends.
   /// Throws if the interpreter cannot be executed.
   PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads);

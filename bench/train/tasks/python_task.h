@@ -1,5 +1,5 @@
 // The task of --task: a PyTorch module in a Python process, which maps this rank's vectors.
-// See bench/python/protocol.md.
+// See python/skewbench/pytorch/README.md.
 #pragma once
 
 #include <optional>

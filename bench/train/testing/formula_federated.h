@@ -1,6 +1,6 @@
 // The reference formulas of the algorithms with local rounds, for formulas.h.
 // Every shard has one sample here, so an epoch is one step.
-// jobs/tests/train/train_options_test.py has the formulas for unequal shards. Included by tests only.
+// python/tests/train/train_options_test.py has the formulas for unequal shards. Included by tests only.
 #pragma once
 
 #include <set>

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/results/result_formats.h"
+#include "bench/train/io/result_formats.h"
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"

@@ -1,1 +1,0 @@
-"""Reads and judges: sweep files, result files, reports, figures and published tables."""

@@ -1,0 +1,107 @@
+// Writes the HDF5 file of a finished run.
+#include <functional>
+#include <numeric>
+
+#include "bench/train/io/result_formats.h"
+#include "kernels/base/hdf5_handles.h"
+
+namespace skewbench::train::result_formats {
+namespace {
+
+using hdf5::Handle;
+using Dims = std::vector<hsize_t>;
+
+hid_t type_of(const double*) { return H5T_NATIVE_DOUBLE; }
+hid_t type_of(const int64_t*) { return H5T_NATIVE_INT64; }
+hid_t type_of(const int32_t*) { return H5T_NATIVE_INT32; }
+hid_t type_of(const uint8_t*) { return H5T_NATIVE_UINT8; }
+
+template <class Values>
+void write_dataset(hid_t file, const std::string& name, const Dims& dims, const Values& values) {
+  const hsize_t count = std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies());
+  REQUIRE(values.size() == count, "dataset '{}' has {} values instead of {}", name, values.size(), count);
+  const hid_t type = type_of(values.data());
+  const Handle space(H5Screate_simple(static_cast<int>(dims.size()), dims.data(), nullptr), H5Sclose);
+  Handle set = hdf5::take(H5Dcreate2(file, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
+                          "dataset '{}'", name);
+  hdf5::check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "dataset '{}'", name);
+  hdf5::check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
+}
+
+/// Concatenates values_of(row) over all rows.
+template <class Row, class Projection = std::identity>
+auto flatten(const std::vector<Row>& rows, Projection values_of = {}) {
+  std::vector<std::ranges::range_value_t<decltype(values_of(rows.front()))>> values;
+  for (const Row& row : rows)
+    for (const auto value : values_of(row)) values.push_back(value);
+  return values;
+}
+
+void write_rows(hid_t file, const RunDescription& run, const std::vector<EvaluationRow>& rows) {
+  for (const Column& column : kColumns) {
+    Dims dims = {rows.size()};
+    if (column.width != Width::one) dims.push_back(width_of(column.width, run));
+    const auto write = [&](auto field) {
+      write_dataset(file, column.name, dims,
+                    flatten(rows, [field](const EvaluationRow& row) { return as_vector(row.*field); }));
+    };
+    std::visit(write, column.field);
+  }
+  for (std::size_t i = 0; i < run.recorded.size(); ++i)
+    write_dataset(file, "recorded/" + run.recorded[i].first, {rows.size(), width_of(Width::workers, run)},
+                  flatten(rows, [i](const EvaluationRow& row) { return row.recorded[i]; }));
+}
+
+void write_attribute(hid_t file, const std::filesystem::path& path, const std::string& text) {
+  const std::string name = path.filename();
+  const Handle parent =
+      hdf5::take(H5Oopen(file, path.parent_path().c_str(), H5P_DEFAULT), H5Oclose, "attribute '{}'", name);
+  if (path != "/schema" && path != "/pid") return hdf5::write_text(parent, name, text);
+  const int64_t number = std::stoll(text);
+  const Handle space(H5Screate(H5S_SCALAR), H5Sclose);
+  const Handle attribute(H5Acreate2(parent, name.c_str(), H5T_NATIVE_INT64, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose);
+  hdf5::check(H5Awrite(attribute, H5T_NATIVE_INT64, &number), "attribute '{}'", name);
+}
+
+/// The latest format has metadata checksums.
+Handle latest_format() {
+  hdf5::silence();
+  Handle access = hdf5::access_without_lock();
+  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_LATEST, H5F_LIBVER_LATEST), "selecting the format");
+  return access;
+}
+
+}  // namespace
+
+void create_hdf5(const std::string& path) {
+  Handle file =
+      hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, latest_format()), H5Fclose, "creating the file");
+  hdf5::check(file.close(), "creating the file");
+}
+
+void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run,
+                const std::vector<EvaluationRow>& rows, const std::vector<EdgeRow>& edges,
+                std::span<const double> trajectory) {
+  Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, latest_format()), H5Fclose, "opening the file");
+  for (const char* group : {"config", "environment", "model", "partition", "recorded", "topology"})
+    hdf5::take(H5Gcreate2(file, group, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "group '{}'", group);
+
+  const auto workers = static_cast<hsize_t>(run.workers), length = static_cast<hsize_t>(run.vector_length);
+  write_dataset(file, "topology/edges", {run.edges.size(), 4}, flatten(run.edges));
+  write_dataset(file, "partition/samples", {workers}, run.samples);
+  if (!run.class_histogram.empty())
+    write_dataset(file, "partition/class_histogram", {workers, run.class_histogram.front().size()},
+                  flatten(run.class_histogram));
+  if (!run.groups.empty()) write_dataset(file, "partition/groups", {run.groups.size(), 2}, flatten(run.groups));
+  write_dataset(file, "evaluated_workers", {run.evaluated_workers.size()}, run.evaluated_workers);
+  write_dataset(file, "edge_bytes", {edges.size(), 4}, flatten(edges, [](const EdgeRow& edge) {
+                  return std::array{edge.from, edge.to, edge.payload, edge.wire};
+                }));
+  if (run.trajectory)
+    write_dataset(file, "trajectory", {trajectory.size() / (workers * length), workers, length}, trajectory);
+  write_rows(file, run, rows);
+  for (const auto& [name, text] : attributes) write_attribute(file, "/" + name, text);
+  hdf5::check(file.close(), "closing the file");
+}
+
+}  // namespace skewbench::train::result_formats

@@ -1,0 +1,15 @@
+// What a result says about its topology.
+#pragma once
+
+#include "bench/train/io/result_file.h"
+#include "comm/topology/topology.h"
+
+namespace skewbench::train {
+
+/// Returns the name, size, diameter, largest degree and spectrum. This may take a second or two.
+TextPairs describe_topology(const topology::Topology& topology);
+
+/// Returns rows of phase, lane, from and to. The name `complete` says everything about that graph, so it gets none.
+std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology);
+
+}  // namespace skewbench::train

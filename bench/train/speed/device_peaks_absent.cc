@@ -1,9 +1,0 @@
-#include "bench/train/speed/device_peaks.h"
-#include "kernels/base/error.h"
-
-namespace skewbench::train {
-
-Peaks device_peaks() { fail("{}", device::why_unusable()); }
-void launch_hold(uint32_t*, int64_t, device::Stream) { fail("{}", device::why_unusable()); }
-
-}  // namespace skewbench::train

@@ -1,1 +1,0 @@
-"""Starts processes: the command, the runner, benchmarks and Slurm jobs."""

@@ -1,1 +1,0 @@
-"""Tools for developers, which make starts."""

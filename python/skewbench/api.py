@@ -1,0 +1,387 @@
+"""Trains from a script or notebook, and reads results as pandas DataFrames."""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import glob
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import warnings
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import numpy
+import pandas
+
+from skewbench import Error
+from skewbench.cases import case_state, driver, present_task, sweep_cases
+from skewbench.comm import comm_results
+from skewbench.paths import IN_CLONE, ROOT
+from skewbench.report import evaluations
+from skewbench.results import results_file, user_code
+from skewbench.results.outcome import Outcome
+from skewbench.results.stored import StoredRun
+from skewbench.run import grid, runner
+from skewbench.run.grid import Request
+
+if TYPE_CHECKING:
+    from skewbench.pytorch.tasks.torch_task import TorchTask
+
+_PR_SET_PDEATHSIG = 1
+_MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
+_PANDAS_VERSION = tuple(int(part) for part in pandas.__version__.split(".")[:2])
+_EXACT_NUMBERS = {"float_precision": "round_trip"} if _PANDAS_VERSION < (3, 1) else {}  # the default since then
+_FIRST_COLUMNS = ["epoch", "step", "accuracy", "loss", "train_loss"]  # pandas shows only the outer columns
+
+
+def train(
+    task: Callable | TorchTask | str | os.PathLike | list | None = None,
+    *,
+    cases: Iterable[dict] | None = None,
+    out: str | os.PathLike | None = None,
+    callback: Callable[[dict], object] | None = None,
+    again: bool = False,
+    progress: bool = True,
+    **options: object,
+) -> pandas.DataFrame:
+    """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
+
+    A case that has a result in `out` is not trained again, unless its samples, settings or files have changed since.
+
+    Args:
+        task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
+            None trains the built-in network that the option `model` names.
+        cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
+        out: a folder, or NAME.h5 for a single case. The default is a folder that lasts as long as this interpreter.
+            No result is overwritten: one that is trained again first moves to the subfolder older-N.
+        callback: receives each evaluation as it happens, as a dict with the columns of read(). The rows of a stored
+            result come at once. An exception in it ends the run, and is passed on.
+        again: whether to train even the cases that have a result.
+        progress: whether to print the runs' logs.
+        **options: those of `skewbench train --help-all`, with underscores: workers=16, eval_every="50steps",
+            ranks=2. True gives a flag, and None selects the default. `algorithm` may be a function algorithm(w), or a
+            functools.partial of one. Lists of values, also of tasks, make a grid of all their combinations.
+
+    Returns:
+        One row per case and evaluation, with the columns of read(). A run that diverges has the `state` "DIVERGED".
+
+    Raises:
+        Error: before any training if the options of a case are rejected, or when a run fails. A traceback of the
+            user's code is printed first. Finished cases keep their results.
+        KeyboardInterrupt: after all processes of the run have ended.
+    """
+    if _is_inside_a_task():
+        raise Error(
+            "a file that the task loads calls skewbench.train; put that call under `if __name__ == '__main__':`"
+        )
+    if callback is not None and not callable(callback):
+        raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
+    folder, file = _split_destination(out)
+    present_task.TASKS.start(Path.cwd(), _python_variables())
+    outcomes = []
+    with _scratch_folder(folder) as scratch:
+        requests = grid.expand({"task": task, **options}, cases, Path(scratch))
+        if file and len(requests) > 1:
+            raise Error(f"out={file} holds one case, but there are {len(requests)}; name a folder")
+        for number, request in enumerate(requests, start=1):
+            if progress and len(requests) > 1:
+                print(f"[{number}/{len(requests)}] {request.label}", flush=True)
+            if file:
+                request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
+            outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
+    for outcome in outcomes:
+        environment = outcome.required_run.environment
+        if "warning" in environment:
+            warnings.warn(f"{environment['warning']} (in {outcome.name})", stacklevel=2)
+    for note in user_code.tell_apart(outcomes):
+        warnings.warn(note, stacklevel=2)
+    return _frame(outcomes)
+
+
+def _obtain(request: Request, scratch: Path, callback: Callable | None, again: bool, progress: bool) -> Outcome:
+    """Returns the outcome of a case, which is trained unless its stored result will do. It lies beside `scratch`."""
+    folder = scratch.parent
+    outcome = sweep_cases.find_case(folder, request)
+    file = folder / f"{request.stem}.h5"
+    listener = _Listener(file, callback)
+    if outcome.state == "UNREADABLE" or (file.exists() and not outcome.complete):
+        raise Error(
+            f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
+        )
+    place = None
+    if outcome.complete:
+        reason = "again=True" if again else _why_insufficient(outcome, request)
+        if not reason:
+            if progress:
+                print(f"not trained again: {file} has the result", flush=True)
+            listener.deliver(outcome)
+            return outcome
+        place = runner.archive(file)
+        if progress:
+            print(f"training again ({reason}); the earlier result is now {place}", flush=True)
+
+    exit_code, log = _run(_arguments(request.options | {"out": file}), progress, listener.poll)
+    if place and exit_code != 0 and not any(map(driver.EVALUATION_ROW.search, log)):  # the driver has refused the run
+        place.rename(file)
+    _report_messages(exit_code, [grid.shorten(line, scratch) for line in log], progress)
+    outcome = sweep_cases.find_case(folder, request)
+    if not outcome.complete:
+        raise Error(f"the run has left no result of {request.name}: {outcome.reason}")
+    if outcome.edited:
+        warnings.warn(f"{file} is OUTDATED already{user_code.edits_text([outcome])}", stacklevel=3)
+    listener.deliver(outcome)
+    return outcome
+
+
+def _why_insufficient(outcome: Outcome, request: Request) -> str:
+    """Says why a stored result is not what the request would give now. Empty if it is."""
+    if outcome.edited:
+        return f"{outcome.edited[0]} has changed"
+    if outcome.outdated:
+        return "skewbench has changed"
+    if outcome.required_run.lacks_model(request.options.get("save-model")):
+        return "the model was not saved"
+    environment = {"threads": "1", **outcome.required_run.environment}
+    for name in ("ranks", "threads", "variant"):  # no part of the case, but of its times
+        if name in request.options and str(request.options[name]) != environment.get(name):
+            return f"it was not run with {name}={request.options[name]}"
+    data = re.search(r" --data[= ](.*?)( --|$)", environment.get("argv", ""))
+    if (data[1] if data else "") != str(request.options.get("data", "")):
+        return "data= names another folder"
+    if "trace" in request.options and not os.path.exists(request.options["trace"]):
+        return "there is no trace"
+    return ""
+
+
+class _Listener:
+    """Passes each evaluation of the run that writes `file` to a callback, once."""
+
+    def __init__(self, file: Path, callback: Callable[[dict], object] | None) -> None:
+        self._text_file = file.with_suffix(".running.txt")
+        self._callback = callback
+        self._delivered = 0
+        self._size = 0
+
+    def poll(self) -> None:
+        """Looks for further rows. Call it only after the run has begun: a dead run's file may lie there before."""
+        if self._callback is None:
+            return
+        try:
+            size = self._text_file.stat().st_size
+            if size == self._size:
+                return
+            run = results_file.read_run(self._text_file)
+        except (FileNotFoundError, results_file.UnreadableResult):  # the run has just finished
+            return
+        self._size = size
+        self.deliver(Outcome(run.config, run.case, "RUNNING", run))
+
+    def deliver(self, outcome: Outcome) -> None:
+        """Passes on the rows that the callback has not seen."""
+        if self._callback is None or outcome.required_run.evaluations <= self._delivered:
+            return
+        for row in _frame([outcome]).iloc[self._delivered :].to_dict("records"):
+            self._delivered += 1
+            self._callback(row)
+
+
+def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None = None) -> pandas.DataFrame:
+    """Reads result files. A file that cannot be read causes a warning.
+
+    Args:
+        paths: a file, a folder, a pattern such as "runs/**/*.h5", or a list of these. A folder includes its
+            unfinished runs.
+        by: "class" or "worker" gives a row for each of them instead, with file, case, state, epoch and step. A class
+            has the averaged model's `accuracy`, NaN without test samples. A worker has all that was recorded of it,
+            such as `share_of_updates` and `staleness`. Stored runs have neither.
+
+    Returns:
+        One row per run and evaluation. docs/metrics.md defines all columns; here they have underscores.
+
+        epoch, step, samples: the progress.
+        accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
+        accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
+        accuracy_worst_class: that of the averaged model on its worst class.
+        NAME, NAME_of_average: each of the task's metrics=, for the mean worker and the averaged model.
+        payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
+        virtual_seconds, mean_route_taken: the slowest worker's virtual clock, and the way of exact means on it.
+        file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
+            "OUTDATED" if a module or data file of yours that the run has read is different now.
+        sources: only if runs have read different versions of such a file. It tells them apart.
+
+        Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
+
+    Raises:
+        Error: if a path matches nothing, if no file can be read, or if no run has values `by` class or worker.
+    """
+    if by not in (None, "class", "worker"):
+        raise Error(f"by= must be 'class' or 'worker', but is {by!r}")
+    if isinstance(paths, (str, os.PathLike)):
+        paths = [paths]
+    files = [file for path in paths for file in _expand(path)]
+    benchmarks = comm_results.find(files)
+    if benchmarks:
+        if by:
+            raise Error(f"results of `bench comm` have no values by {by}")
+        return pandas.DataFrame(
+            {**row, "file": str(file)} for file in benchmarks for row in comm_results.read(file).rows
+        )
+    results = sweep_cases.load_runs(files, "")
+    if not results.cases and results.notes:
+        raise Error(results.notes[0].removeprefix("not read: "))
+    if not results.cases:
+        raise Error(f"there is no result in {', '.join(files)}")
+    old = sum(case.required_run.has_old_clock for case in results.cases)
+    if old:
+        results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
+    for note in results.notes:
+        warnings.warn(note, stacklevel=2)
+    return _frame(results.cases) if by is None else _frame_by(results.cases, by)
+
+
+def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
+    """Returns a row for each run, evaluation and "class" or "worker". Runs without such values cause a warning."""
+    frames = []
+    for outcome in outcomes:
+        run = outcome.required_run
+        columns = {}
+        if by == "worker":
+            columns = run.recorded
+        elif run.accuracy_by_class is not None:
+            columns = {"accuracy": run.accuracy_by_class}
+        first = next(iter(columns.values()), None)
+        if first is None or first.size == 0 or isinstance(run, StoredRun):
+            continue
+        evaluation, number = numpy.indices(first.shape).reshape(2, -1)
+        progress = {name: run.rows[name][evaluation] for name in ("epoch", "step")}
+        values = {name: table.ravel() for name, table in columns.items()}
+        if run.has_old_clock:
+            values.pop(results_file.CLOCK, None)
+        identity = {"file": str(run.path), "case": outcome.case, "state": outcome.state}
+        frames.append(pandas.DataFrame({**progress, by: number, **values, **identity}))
+    if not frames:
+        raise Error(f"none of these {len(outcomes)} runs has values by {by}")
+    if len(frames) < len(outcomes):
+        warnings.warn(f"{len(outcomes) - len(frames)} of {len(outcomes)} runs have no values by {by}", stacklevel=3)
+    return pandas.concat(frames, ignore_index=True)
+
+
+def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
+    for outcome in outcomes:
+        outcome.options["file"] = outcome.required_run.path
+    with tempfile.NamedTemporaryFile() as table:  # through text, so that pandas finds the type of each option
+        evaluations.write_csv(outcomes, table.name)
+        rows = pandas.read_csv(table.name, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
+    rows = rows[[*_FIRST_COLUMNS, *rows.columns.drop(_FIRST_COLUMNS)]]
+    return rows.rename(columns=lambda name: name.replace("-", "_"))
+
+
+def _expand(path: str | os.PathLike) -> list[str]:
+    path = os.path.expanduser(path)
+    if os.path.exists(path):
+        return [path]
+    matches = sorted(glob.glob(path, recursive=True))
+    if not matches:
+        raise Error(f"no file or folder matches {path}")
+    return matches
+
+
+def _is_inside_a_task() -> bool:
+    main_module = getattr(sys.modules["__main__"], "__spec__", None)
+    return main_module is not None and main_module.name == "skewbench.pytorch.serve"
+
+
+def _split_destination(out: str | os.PathLike | None) -> tuple[Path, Path | None]:
+    """Returns the folder and the file that `out` names."""
+    if out is None:
+        return Path(_session_folder().name), None
+    path = Path(out).expanduser()
+    if path.suffix == ".h5":
+        return path.parent, path
+    return path, None
+
+
+@functools.cache
+def _session_folder() -> tempfile.TemporaryDirectory:
+    """Holds the results of calls without `out`, until the interpreter ends."""
+    return tempfile.TemporaryDirectory(prefix="skewbench-results-")
+
+
+def _scratch_folder(parent: Path) -> tempfile.TemporaryDirectory:
+    """Makes a folder for the pickled task. It lies beside the result, where ranks on other hosts can read it."""
+    try:
+        parent.mkdir(parents=True, exist_ok=True)
+        return tempfile.TemporaryDirectory(prefix=".skewbench-", dir=parent)
+    except OSError as error:
+        raise Error(f"cannot write to {parent}: {error.strerror}") from None
+
+
+def _arguments(options: dict) -> list[str]:
+    """Converts {"eval-every": 2, "trajectory": True} to ["--eval-every=2", "--trajectory"]."""
+    return [f"--{name}" if value is True else f"--{name}={value}" for name, value in options.items()]
+
+
+def _python_variables() -> dict[str, str]:
+    """Returns the environment variables that make the driver use this interpreter and this package."""
+    variables = {"SKEWBENCH_PYTHON": sys.executable}
+    if IN_CLONE:
+        folders = [str(ROOT / "python"), os.environ.get("PYTHONPATH")]
+        variables["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
+    return variables
+
+
+def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]) -> tuple[int, list[str]]:
+    """Runs `skewbench train`, which takes over the signals of its process. Returns its exit code and log."""
+    prctl = ctypes.CDLL(None).prctl
+    log = []
+    with subprocess.Popen(
+        [sys.executable, "-m", "skewbench", "train", *arguments],
+        env={**os.environ, **_python_variables()},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        start_new_session=True,
+        preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),  # ends the run if this process is killed
+    ) as process:
+        assert process.stdout
+        try:
+            for line in process.stdout:
+                log.append(line.rstrip("\n"))
+                if progress and not line.startswith(_MESSAGE_PREFIXES):
+                    print(line, end="", flush=True)  # a notebook does not show what a child writes
+                if driver.EVALUATION_ROW.search(line):
+                    on_evaluation()
+        except BaseException:
+            process.terminate()
+            try:
+                process.communicate()  # the run saves a checkpoint
+            finally:
+                process.kill()  # after a second interrupt
+            raise
+    return process.returncode, log
+
+
+def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
+    """Turns the messages in a run's log into warnings, or into an Error if the run failed."""
+    messages = [line.partition(": ")[2] for line in log if line.startswith(_MESSAGE_PREFIXES)]
+    if exit_code == 0:
+        if not was_printed:  # such as a dropped column
+            sentences = driver.unwrapped("\n".join(log)).splitlines()
+            sys.stderr.writelines(f"{sentence}\n" for sentence in sentences if sentence.startswith("NOTE: "))
+        for message in messages:
+            warnings.warn(message, stacklevel=4)
+        return
+    if exit_code == case_state.CHECKPOINT:
+        raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
+    if not was_printed:  # it may hold a traceback
+        sys.stderr.writelines(f"{line}\n" for line in log if not line.startswith(_MESSAGE_PREFIXES))
+    distinct = dict.fromkeys(messages)  # all of them, since a task may print a line that looks like one
+    raise Error("; ".join(distinct) or f"the run ended with exit code {exit_code}")

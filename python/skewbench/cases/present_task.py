@@ -1,0 +1,72 @@
+"""Builds a user's task again, to see whether it still has the samples and the model that a result was made from."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from skewbench import paths, user_sources
+from skewbench.cases import driver
+from skewbench.cases.case import Case
+from skewbench.results import liveness, user_code
+from skewbench.results.results_file import Run
+
+_OF_THE_LAUNCH = ("ranks", "out", "trace", "save-model")
+_MTIME_RESOLUTION = 1.0  # seconds, as on Lustre
+
+
+class PresentTasks:
+    """Remembers the checksums of tasks for the length of one command."""
+
+    def __init__(self) -> None:
+        self.start(paths.WORK, {})
+
+    def start(self, folder: Path, environment: dict[str, str]) -> None:
+        """Begins a command whose runs start in this folder, with these further variables."""
+        self._folder = folder
+        self._environment = environment
+        self._began = time.monotonic()
+        self._checksums: dict[tuple, str] = {}
+
+    def differs(self, case: Case, run: Run) -> bool:
+        """Returns whether the case's task is no longer that of its finished run, or cannot be built to show it."""
+        recorded = user_code.task_checksums(run)
+        if not recorded or run.state != "complete":
+            return False
+        if liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._began:  # this command made it
+            return False
+        return self.checksum(case) not in recorded
+
+    def checksum(self, case: Case) -> str:
+        """Returns the checksum of the case's task as it is now, or "" if the task cannot be built."""
+        key = case.options.get("task"), case.options.get("data"), user_code.task_key(case.config)
+        if key not in self._checksums:
+            self._checksums[key] = self._build(case)
+        return self._checksums[key]
+
+    def _build(self, case: Case) -> str:
+        """Goes through the driver, because a task may ask it for --dataset. Returns "" after a warning if it fails."""
+        options = {name: value for name, value in case.options.items() if name not in _OF_THE_LAUNCH}
+        with tempfile.TemporaryDirectory() as scratch:
+            answer = Path(scratch, "checksum")
+            process = subprocess.run(
+                [str(case.train), *driver.arguments(options), f"--out={scratch}/unused.h5"],
+                cwd=self._folder,
+                env={**os.environ, **self._environment, user_sources.ANSWER_FILE: str(answer)},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+            )
+            if answer.exists():
+                return answer.read_text()
+        reason = process.stderr.rpartition("train: ")[2].partition("\n")[0]
+        print(f"skewbench: task() of {case.stem} cannot be built, so it counts as changed: {reason}", file=sys.stderr)
+        return ""
+
+
+TASKS = PresentTasks()

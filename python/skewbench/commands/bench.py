@@ -1,0 +1,129 @@
+"""`skewbench bench`: the benchmarks."""
+
+from __future__ import annotations
+
+import functools
+import re
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import click
+
+from skewbench import paths
+from skewbench.comm import comm_results, compare_comm
+from skewbench.commands.shared import POSITIVE, Group, ProgramCommand
+from skewbench.measure import comm, compute
+from skewbench.measure.target import Target
+from skewbench.report import layout
+
+TRAIN_PARTS = ("networks", "training", "memory", "start-up")
+DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
+
+
+def benchmark(function: Callable[..., int]) -> Callable[..., None]:
+    """Adds --cluster and --dry-run. The function gets them as a Target, and returns the exit code."""
+
+    @click.option("--cluster", metavar="FILE", help="Submit to Slurm; see jobs/clusters/cpu.toml.")
+    @click.option("--dry-run", is_flag=True, help="Print the launch lines, and write nothing.")
+    @functools.wraps(function)
+    def with_target(cluster: str | None, dry_run: bool, **options: object) -> None:
+        name = click.get_current_context().command.name
+        assert name
+        sys.exit(function(Target(name, cluster, dry_run), **options))
+
+    return with_target
+
+
+@click.group(cls=Group)
+def command() -> None:
+    """Measure communication, kernels and training speed.
+
+    Each benchmark checks its results, and starts its own ranks. Files go to results/bench/.
+    """
+
+
+@command.command("comm", cls=ProgramCommand, program="comm_bench")
+@click.option("--quick", is_flag=True, help="Only a few rows, in a few seconds.")
+@click.option("--ranks", metavar="N[,N...]", help="MPI processes. [one per core or GPU, at least 2]")
+@click.option("--nodes", type=POSITIVE, metavar="N", help="With --cluster. [from the cluster file]")
+@benchmark
+def bench_comm(target: Target, quick: bool, ranks: str | None, nodes: int | None, options: tuple[str, ...]) -> int:
+    """Time gossip, RelaySum, all-reduce, codecs and links.
+
+    \b
+        skewbench bench comm --transports neighbours,mpi --sizes 4:16M:4
+        skewbench bench comm --cluster jobs/clusters/cpu.toml --nodes 4
+
+    Without options that choose rows, it surveys sizes, operations, topologies and codecs. There are 16 workers, or one
+    per rank if that is more. If the cluster file reserves GPUs, it times MPI and NCCL on them. `skewbench report` opens
+    the result again.
+    """
+    if nodes and not target.cluster:
+        raise click.UsageError("--nodes needs --cluster FILE.")
+    if ranks and not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", ranks):
+        raise click.UsageError(f"--ranks needs positive numbers, as in 2,4,8, not '{ranks}'.")
+    rank_counts = [int(count) for count in ranks.split(",")] if ranks else []
+    return comm.run(target, list(options), rank_counts, nodes, quick)
+
+
+@command.command("kernels", cls=ProgramCommand, program="bench_kernels")
+@benchmark
+def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
+    """Time each kernel on the shapes of real networks.
+
+    \b
+        skewbench bench kernels --networks resnet20 --batches 32 --only conv2d
+
+    The kernels run on the host, or on a GPU that --cluster reserves. --place overrides that.
+    """
+    return compute.kernels(target, list(options))
+
+
+@command.command("train")
+@click.option("--only", type=click.Choice(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
+@click.option("--ranks", type=POSITIVE, default=2, metavar="N", help="MPI processes. [2]")
+@click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the usual one.")
+@benchmark
+def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | None) -> int:
+    """Time whole training steps, and measure memory and start-up.
+
+    A Slurm job leaves out the start-up.
+    """
+    return compute.training(target, list(only or TRAIN_PARTS), ranks, data)
+
+
+@command.command("pytorch")
+@click.argument("models", nargs=-1, metavar="[MODEL]...")
+@click.option("--device", type=click.Choice(list(DEVICES)), help="[gpu if there is one]")
+@click.option("--batch", type=POSITIVE, default=32, metavar="N", help="Samples per step. [32]")
+@click.option("--repetitions", type=POSITIVE, default=15, metavar="N", help="Measurements per median. [15]")
+@benchmark
+def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, batch: int, repetitions: int) -> int:
+    """Time training steps by turns with PyTorch.
+
+    \b
+        skewbench bench pytorch lenet resnet20
+
+    It uses the PyTorch of tasks: that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
+    """
+    networks = [model.lower() for model in models]
+    return compute.beside_pytorch(target, networks, DEVICES[device] if device else None, batch, repetitions)
+
+
+@command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")
+@benchmark
+def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
+    """Time kernels and steps on a GPU, beside cuDNN and PyTorch.
+
+    Starts gpu_day with --full --minutes 120 --phases kernels,steps,pytorch,ncu, and writes to results/bench/gpu/.
+    """
+    return compute.gpu_day(target, list(options))
+
+
+@command.command("compare")
+@click.argument("a", metavar="A.h5", type=Path)
+@click.argument("b", metavar="B.h5", type=Path)
+def compare(a: Path, b: Path) -> None:
+    """Compare two results of `bench comm`, row by row."""
+    layout.show(compare_comm.comparison(comm_results.read(a), comm_results.read(b)))

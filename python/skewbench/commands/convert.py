@@ -1,0 +1,187 @@
+"""`skewbench convert`: converts the graph, latency and partition files of other programs."""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import click
+
+from skewbench import Error
+from skewbench.commands.shared import Group
+from skewbench.convert import partition, reading
+from skewbench.data import published_splits
+from skewbench.graphs import programs
+from skewbench.report import layout
+from skewbench.run.progress import advise, command_text
+from skewbench.waiting import Waiting
+
+file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+out_option = click.option(
+    "--out", type=click.Path(path_type=Path), help="A new file. [named after FILE, in this folder]"
+)
+
+
+class Converter(click.Command):
+    """Adds the file's name to an error, and the commands that resolve an ambiguity."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta["typed"] = ["convert", self.name, *args]
+        return super().parse_args(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except Error as error:
+            message = f"cannot convert {ctx.params['file']}: {error}"
+            if isinstance(error, reading.Ambiguous):
+                message += ". Run one of:" if len(error.choices) > 1 else ". To convert it anyway, run:"
+                for options in error.choices:
+                    message += "\n" + command_text(ctx.meta["typed"] + options)
+            raise Error(message) from None
+
+
+def _new_path(out: Path | None, file: Path, ending: str) -> Path:
+    out = out or Path(reading.uncompressed(file).stem + ending)
+    if out.exists():
+        raise Error(f"{out} already exists and will not be overwritten; choose another --out")
+    return out
+
+
+def _write_text(out: Path, text: str) -> None:
+    """Writes atomically, because the start of an edge list is a valid one too."""
+    out.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=out.parent) as folder:
+        partial = Path(folder, out.name)
+        partial.write_text(text, encoding="utf-8")
+        partial.replace(out)
+
+
+def _report(notes: list[str], train_options: list[str]) -> None:
+    for note in notes:
+        click.echo(layout.wrap(note))
+    advise("Train on it with", ["train", *train_options])
+
+
+def _check_bandwidth(bandwidth: str) -> None:
+    links = f"from,to,latency,bandwidth\na,b,1ms,{bandwidth}\n"
+    try:
+        programs.output("topology", "--network", "file:/dev/stdin", "--workers", 2, "--links", given=links)
+    except Error:
+        raise Error(
+            f"--bandwidth must be positive and have a unit, as in 1Gbit/s or 125MB/s, not '{bandwidth}'"
+        ) from None
+
+
+@click.group(cls=Group)
+def command() -> None:
+    """Convert a graph, latency matrix or partition from elsewhere.
+
+    Each command reports what it drops, merges or renumbers.
+    """
+
+
+@command.command("topology", cls=Converter)
+@file_argument
+@out_option
+@click.option("--directed/--undirected", default=None, help="How to read the edges. [from the file]")
+@click.option("--header/--no-header", default=None, help="Whether to skip the first line. [from the file]")
+@click.option("--adjacency-list/--no-adjacency-list", default=None, help="A line is a node and its neighbours.")
+@click.option("--largest-component", is_flag=True, help="Drop the nodes outside the largest component.")
+def convert_topology(
+    file: Path,
+    out: Path | None,
+    directed: bool | None,
+    header: bool | None,
+    adjacency_list: bool | None,
+    largest_component: bool,
+) -> None:
+    """Convert a graph for --topology.
+
+    FILE is an edge list, an adjacency matrix or list, GML or GraphML, with any node labels.
+    """
+    from skewbench.convert import topology  # NetworkX is slow to load
+
+    out = _new_path(out, file, ".topology.txt")
+    notes: list[str] = []
+    with Waiting("Converting the graph"):
+        _write_text(out, topology.convert(file, directed, header, adjacency_list, largest_component, notes))
+    _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
+
+
+@command.command("network", cls=Converter)
+@file_argument
+@out_option
+@click.option("--unit", type=click.Choice(["s", "ms", "us", "km"]), help="Of the values. 200 km take 1 ms. [required]")
+@click.option("--round-trip/--one-way", default=None, help="Round-trip times are halved. [required]")
+@click.option("--bandwidth", metavar="RATE", help="Of every link, such as 1Gbit/s. [required]")
+@click.option("--column", metavar="NAME", help="The latency, in a list of links or a graph.")
+@click.option("--header/--no-header", default=None, help="Whether a matrix starts with site IDs. [from the file]")
+@click.option("--shortest-paths", is_flag=True, help="Route over other sites where a link is missing.")
+def convert_network(
+    file: Path,
+    out: Path | None,
+    unit: str | None,
+    round_trip: bool | None,
+    bandwidth: str | None,
+    column: str | None,
+    header: bool | None,
+    shortest_paths: bool,
+) -> None:
+    """Convert latencies for --network.
+
+    FILE is a square matrix (text, JSON or NumPy), a table with a row per link, GML or GraphML.
+    """
+    from skewbench.convert import network  # NetworkX is slow to load
+
+    out = _new_path(out, file, ".network.csv")
+    if unit is None or bandwidth is None or round_trip is None:
+        example = ([] if unit else ["--unit", "ms"]) + ([] if bandwidth else ["--bandwidth", "1Gbit/s"])
+        choices = [[*example, "--round-trip"], [*example, "--one-way"]] if round_trip is None else [example]
+        message = "it needs --unit, --bandwidth, and --round-trip or --one-way; adjust the values below"
+        raise reading.Ambiguous(message, *choices)
+    _check_bandwidth(bandwidth)
+    notes: list[str] = []
+    with Waiting("Converting the latencies"):
+        graph = network.read_latencies(file, column, header, unit, round_trip, notes)
+        network.fill_missing_links(graph, shortest_paths, notes)
+        _write_text(out, network.links_text(graph, bandwidth, notes))
+    _report(notes, ["--model", "mlp", "--network", f"file:{out}", "--workers", str(len(graph))])
+
+
+@command.command("partition", cls=Converter)
+@file_argument
+@out_option
+@click.option("--dataset", metavar="NAME", required=True, help="As in `skewbench train`; `own` for a task's data.")
+@click.option("--data", type=click.Path(path_type=Path), help="The folder of the dataset.")
+@click.option("--key", "keys", metavar="NAME", multiple=True, help="Where a nested file has the indices. Repeatable.")
+@click.option("--clients", metavar="REGEX", help="The keys that are clients. Others are ignored.")
+@click.option("--columns", nargs=2, metavar="SAMPLE CLIENT", help="Of a table, by name or by number from 0.")
+@click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0]")
+@click.option("--zero-padded", is_flag=True, help="Drop the zeros at the end of each list.")
+@click.option("--allow-repeats", is_flag=True, help="Keep samples that are listed more than once.")
+@click.option("--allow-pickle", is_flag=True, help="Load pickled objects. Only for files that you trust.")
+def convert_partition(
+    file: Path,
+    out: Path | None,
+    dataset: str,
+    data: Path | None,
+    keys: tuple[str, ...],
+    allow_pickle: bool,
+    **options: Any,
+) -> None:
+    """Convert lists of sample indices for --skew.
+
+    FILE has a list for each client, as JSON, a Python literal, .npy, .npz or .pkl.
+    """
+    out = _new_path(out, file, ".partition.h5")
+    notes: list[str] = []
+    with Waiting("Converting the partition"):
+        content = partition.select(reading.read_object(file, allow_pickle), keys)
+        name, labels = partition.read_labels(dataset, data)
+        shards = partition.convert(content, labels, partition.Options(**options), notes)
+        published_splits.write_shards(out, shards, labels, dataset=name, spec="converted", seed=0)
+    model = ["--task", "TASK.py"] if labels is None else ["--model", "mlp", "--dataset", dataset]
+    folder = ["--data", str(data)] if data else []
+    _report(notes, [*model, *folder, "--skew", f"file:{out}"])

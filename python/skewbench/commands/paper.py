@@ -1,0 +1,223 @@
+"""`skewbench paper`: published tables and claims."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from skewbench import paths
+from skewbench.cases import paper_runs, sweep_cases
+from skewbench.commands import shared
+from skewbench.papers import (
+    agreement,
+    claims,
+    claims_report,
+    comparison,
+    published,
+    steps_figure,
+    summary,
+    tables,
+    verdict,
+)
+from skewbench.papers.scoreboard import Scoreboard
+from skewbench.report import layout
+from skewbench.run import launch, papers, slurm
+from skewbench.run.progress import advise, say
+from skewbench.run.runner import Runner, Settings
+from skewbench.waiting import Waiting
+
+format_option = click.option(
+    "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
+)
+details_option = click.option("--details", is_flag=True, help="Print everything, as the formats other than text do.")
+READING = "Comparing the runs with the papers"
+
+
+@click.group(cls=shared.Group)
+def command() -> None:
+    """Reproduce published tables and test the papers' claims."""
+
+
+@command.command()
+@click.argument("name")
+@click.option("--smoke", is_flag=True, help="Run the table's small twin, which a laptop can.")
+@click.option("--variant", default="", metavar="NAME", help="Run only this [variant.NAME] of the table's file.")
+@click.option("--tune", is_flag=True, help="Also search our own learning rates where the paper publishes one.")
+@shared.jobs
+@shared.ranks
+@shared.only
+@shared.overrides
+@shared.store
+@click.option("--cluster", metavar="FILE", help="Submit the cases to Slurm; see jobs/clusters/.")
+@shared.dry_run
+def run(
+    name: str,
+    smoke: bool,
+    variant: str,
+    tune: bool,
+    jobs: int,
+    ranks: int | None,
+    only: str,
+    overrides: list[str],
+    store: bool,
+    cluster: str | None,
+    dry_run: bool,
+) -> None:
+    """Run the cases of a published table.
+
+    Ctrl-C saves checkpoints, and the same command resumes. `skewbench paper list` estimates the cost.
+    """
+    if smoke and variant:
+        raise click.UsageError("--smoke has no variants; give only one of --smoke and --variant")
+    if cluster and store:
+        raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
+    if cluster and (ranks or jobs > 1):
+        raise click.UsageError("--ranks and --jobs are for this machine; with --cluster, its file sets them")
+    table = published.load_table(name)
+    name = table.name
+    files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
+    if cluster and slurm.read_cluster(cluster).reserves_gpus:
+        files = [file.on_gpus() for file in files]
+    parts = papers.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
+    if cluster:
+        papers.submit_table(parts, cluster, dry_run)
+        return
+    runner = Runner(Settings(jobs, ranks, store=store))
+    papers.run_table(runner, parts, dry_run)
+    counts_differ = False
+    if not (dry_run or runner.is_stopped):
+        if table.is_exact:
+            counts_differ = report_step_counts(table)
+        advise("For the comparison", ["paper", "show", name])
+    sys.exit(runner.finish() or int(counts_differ))
+
+
+def report_step_counts(table: published.PublishedTable) -> bool:
+    """Compares the user's own runs of an exact table with the paper, and draws them. Stored runs do not count.
+
+    Returns whether any step count differs from the published one.
+    """
+    with Waiting(READING):
+        results = comparison.compare(table, paper_runs.own_runs([table.name]).outcomes)
+    results = [result for result in results if not result.departures]
+    if not results:
+        return False
+    say(f"Your runs: {summary.equal_counts(results)}.")
+    figure = sweep_cases.RUNS / table.name / "figure.svg"
+    with Waiting("Drawing the figure"):
+        steps_figure.draw(table, results, figure)
+    say(f"Figure: {paths.relative(figure)}")
+    return any(result.judgement.verdict == verdict.OFF for result in results)
+
+
+@command.command("list")
+@format_option
+def list_tables(format: str) -> None:
+    """List the published tables, and which of them we have run."""
+    with Waiting(READING):
+        block = tables.list_block()
+    layout.show(block, format=format)
+    if format == "text":
+        advise("To see a table beside our runs", ["paper", "show", block.rows[0][0]])
+
+
+@command.command()
+@click.argument("name")
+@click.option("--cell", metavar="ROW/COLUMN", help="List the runs behind one cell.")
+@click.option("--details", is_flag=True, help="Add verdicts, caveats, and runs at other learning rates.")
+@shared.figure
+@format_option
+def show(name: str, cell: str | None, details: bool, figure: Path | None, format: str) -> None:
+    """Print a table's published numbers beside ours.
+
+    Ours come from the stored runs and from your own runs of the table.
+    """
+    table = published.load_table(name)
+    with Waiting(READING):
+        found = paper_runs.runs_of(table)
+        results = comparison.compare(table, found.outcomes)
+    if cell:
+        blocks = [tables.cell_block(table, results, cell)]
+    elif details:
+        blocks = tables.table_blocks(table, results)
+    else:
+        blocks = [summary.block(table, results)]
+    blocks[-1].notes = found.faults + blocks[-1].notes
+    layout.show(*blocks, format=format)
+    if format == "text" and not (cell or details):
+        advise("For verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
+    if figure:
+        with Waiting("Drawing the figure"):
+            if table.is_exact:
+                steps_figure.draw(table, results, figure)
+            else:
+                agreement.draw(agreement.points_of(table, results), figure)
+
+
+@command.command()
+@click.option("--brief", is_flag=True, help="Print only the counts by paper, in any format.")
+@details_option
+@shared.figure
+@format_option
+def scoreboard(brief: bool, details: bool, figure: Path | None, format: str) -> None:
+    """Count the published numbers that our stored runs confirm.
+
+    The figure sets each published accuracy against ours.
+    """
+    is_summary = format == "text" and not details
+    with Waiting(READING):
+        board = Scoreboard(comparison.stored_runs())
+        blocks = [board.brief()] if brief or is_summary else [board.overview(), board.by_table(), board.missing()]
+    layout.show(*blocks, format=format)
+    if is_summary and not brief:
+        advise("For the reasons, and the counts of each table", ["paper", "scoreboard", "--details"])
+    if figure:
+        with Waiting("Drawing the figure"):
+            agreement.draw(board.accuracies(), figure)
+
+
+@command.command("claims")
+@click.argument("names", nargs=-1, metavar="[NAME]...")
+@click.option("--run", is_flag=True, help="First run the cases that are missing.")
+@shared.jobs_on_all_cores
+@shared.overrides
+@shared.store
+@details_option
+@shared.figure
+@format_option
+def judge_claims(
+    names: tuple[str, ...],
+    run: bool,
+    jobs: int | None,
+    overrides: list[str],
+    store: bool,
+    details: bool,
+    figure: Path | None,
+    format: str,
+) -> None:
+    """Measure the papers' claims in small runs.
+
+    NAME is a file of jobs/claims, without .toml. The effect sizes come from
+    the stored runs and your own, and need no dataset.
+    """
+    if not run and (jobs or overrides or store):
+        raise click.UsageError("--jobs, --set and --store need --run")
+    runner = Runner(Settings(jobs or launch.cores(), store=store))
+    if run:
+        papers.run_claims(runner, claims.files(names), overrides)
+    if runner.signal:
+        sys.exit(runner.finish())
+    with Waiting("Judging the claims") as waiting:
+        judged = [paper_runs.judged_claim(path) for path in waiting.over(claims.files(names))]
+    if names or details or format != "text":
+        layout.show(*claims_report.report(judged, format, details), format=format)
+    else:
+        overview = claims_report.overview(judged)
+        layout.show(overview)
+        advise("For the effect sizes of one claim", ["paper", "claims", overview.rows[0][0]])
+    if figure:
+        with Waiting("Drawing the figure"):
+            claims_report.draw(judged, figure)
+    sys.exit(runner.finish())

@@ -1,0 +1,198 @@
+"""`skewbench report`: the tables, figures and HTML page of results."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from skewbench import Error, names, paths
+from skewbench.cases import sweep_cases
+from skewbench.comm import comm_report, comm_results
+from skewbench.measure import comm
+from skewbench.report import answer, layout, table
+from skewbench.report.result_table import CLOCKS, METRICS, Grid
+from skewbench.results.outcome import SweepResults
+from skewbench.results.results_file import METRIC_PREFIX
+from skewbench.waiting import Waiting
+
+MOST_LINES = 80  # of tables in the terminal
+
+
+@click.command()
+@click.argument("sources", nargs=-1, required=True, metavar="FILE.toml|PATH...")
+@click.option(
+    "--format",
+    type=click.Choice(layout.FORMATS),
+    help="Print only the main table, in this format, and write nothing.",
+)
+@click.option("--brief", is_flag=True, help="Put accuracy and bytes into one table, the best method first.")
+@click.option(
+    "--table",
+    "table_name",
+    type=click.Choice(["accuracy", "loss", "cost", "traffic", "speed-up", "codecs", "links", "rows"]),
+    metavar="NAME",
+    help="Print only this table, and write nothing: accuracy, loss, cost, traffic or speed-up. "
+    "Of `bench comm`: codecs, links or rows.",
+)
+@click.option(
+    "--metric",
+    metavar="NAME",
+    default="mean",
+    help="Accuracy in the figures and the answer: mean, worst, average (the averaged model), worst_class (its "
+    "worst class), top5 or own (after --eval-own). A name from a task's metrics= prints only its table. [mean]",
+)
+@click.option(
+    "--clock",
+    type=click.Choice(list(CLOCKS)),
+    help="Clock of all times. [virtual if a case sets it or is stored, else measured]",
+)
+@click.option(
+    "--target",
+    type=click.FloatRange(0, 100),
+    metavar="PERCENT",
+    help="Accuracy at which bytes and time are taken. [from the sweep file, else 80]",
+)
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="DIR",
+    help="Folder of the report. [that of the sweep, else results/comparison]",
+)
+def command(
+    sources: tuple[str, ...],
+    format: str | None,
+    brief: bool,
+    table_name: str | None,
+    metric: str,
+    clock: str | None,
+    target: float | None,
+    out: Path | None,
+) -> None:
+    """Make the tables, figures and HTML page of results.
+
+    Give one sweep file, or any result files, folders and CSVs of stored runs. A sweep may be unfinished.
+    Or give one result of `bench comm`.
+
+    \b
+        skewbench report jobs/sweeps/first.toml
+        skewbench report ring.h5 chain.h5 --out ring-or-chain
+        skewbench report results/stored/scaling.csv --brief --format latex
+    """
+    benchmarks = comm_results.find(map(paths.find, sources))
+    if benchmarks:
+        if brief or metric != "mean" or clock or target is not None:
+            raise Error("--brief, --metric, --clock and --target apply to training runs, not to `bench comm`")
+        _report_benchmark(benchmarks, table_name, format, out)
+        return
+
+    metric = names.spelling(metric, [*METRICS, "accuracy"])
+    with Waiting("Reading the runs"):
+        sweep = load(sources)
+        grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
+        blocks = table.all_blocks(sweep, grid, target)
+    if metric not in (*METRICS, "accuracy", *grid.metric_names):
+        raise Error(f"these runs have no metric '{metric}', only {', '.join([*METRICS, *grid.metric_names])}")
+    if metric == "own" and not grid.own_score_names:
+        raise Error("--metric own needs runs that were trained with --eval-own")
+    if metric in grid.metric_names:
+        if table_name or brief or out:
+            raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")
+        table_name = METRIC_PREFIX + metric
+    if table_name:
+        table_name = names.spelling(table_name, blocks)
+        if table_name not in blocks:
+            raise Error(f"these runs have no table '{table_name}', only {', '.join(blocks)}")
+        layout.show(blocks[table_name], format=format or "text")
+        return
+
+    tables = list(blocks.values())
+    is_brief = (brief or bool(sweep.brief)) and grid.has_accuracy
+    if is_brief:
+        tables.insert(0, table.brief_block(sweep, grid))
+    if format:
+        layout.show(tables[0], format=format)
+        return
+
+    shown: Sequence[layout.Block | str]
+    if is_brief:
+        shown = tables[:1]
+        lines = [*table.heading(sweep, grid, table.MAIN_SETTINGS), sweep.brief]
+    else:
+        shown = _fitting(sweep, grid, tables)
+        lines = [*table.heading(sweep, grid), table.clock_description(grid)]
+    heading = "\n".join(layout.wrap(line) for line in lines if line)
+    paragraphs = [*answer.findings(grid), " ".join(answer.cautions(grid))]
+    layout.show(heading, *shown, *(_wrapped(text) for text in paragraphs if text))
+    tuning = answer.tuning_advice(sweep, grid)
+    if tuning:
+        layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")
+    write(sweep, grid, tables, out or sweep.folder)
+
+
+def _report_benchmark(files: list[Path], table_name: str | None, format: str | None, out: Path | None) -> None:
+    if len(files) > 1:
+        raise Error(
+            f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
+            "or give two to `skewbench bench compare`"
+        )
+    result = comm_results.read(files[0])
+    if not table_name and not format:
+        comm.report(result, out)
+        return
+    blocks = comm_report.tables(result)
+    table_name = table_name or ("codecs" if "codecs" in blocks else "rows")
+    if table_name not in blocks:
+        raise Error(f"this result has no table '{table_name}', only {', '.join(blocks)}")
+    layout.show(blocks[table_name], format=format or "text")
+
+
+def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> Sequence[layout.Block | str]:
+    """Returns all tables if they are short. Otherwise it returns at most the main one, with a hint."""
+    if _line_count(tables) <= MOST_LINES:
+        return tables
+    main = table.brief_block(sweep, grid) if grid.has_accuracy else tables[0]
+    if _line_count([main]) <= MOST_LINES:
+        return [main, "The report has more tables. `--table NAME` prints one of them here."]
+    return ["The tables are long, and are in the report. `--table NAME` prints one here."]
+
+
+def _line_count(tables: list[layout.Block]) -> int:
+    return sum(len(layout.as_text(block).splitlines()) for block in tables)
+
+
+def _wrapped(text: str) -> str:
+    """Keeps each % on the line of its number."""
+    return layout.wrap(text.replace(" %", "\N{NO-BREAK SPACE}%")).replace("\N{NO-BREAK SPACE}", " ")
+
+
+def load(sources: tuple[str, ...]) -> SweepResults:
+    """Returns the results that the arguments name. Raises Error if there is no case."""
+    if not any(source.endswith(".toml") for source in sources):
+        sweep = sweep_cases.load_runs(sources, paths.WORK / "results/comparison", check_build=True)
+        if len(sources) == 1:
+            sweep.name = Path(sources[0]).resolve().stem
+    elif len(sources) == 1:
+        sweep = sweep_cases.load_sweep(sources[0])
+    else:
+        raise Error("a sweep file must be the only argument; to compare sweeps, name their folders in results/runs")
+    if not sweep.cases:
+        raise Error("; ".join([f"there is no result in {', '.join(sources)}", *sweep.notes]))
+    return sweep
+
+
+def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
+    """Writes the report, and says where it is."""
+    with Waiting("Drawing the figures"):
+        from skewbench.report import report  # Matplotlib is slow to load, and tables do not need it
+
+        report.write(sweep, grid, blocks, folder)
+    if folder.is_relative_to(Path.cwd()):
+        folder = folder.relative_to(Path.cwd())
+    lines = [
+        f"report:  {folder / 'report.html'}",
+        f"figures: {folder / 'figures'}/ (PDF, SVG, PNG)",
+        f"numbers: {folder / 'evaluations.csv'}",
+    ]
+    layout.show("\n" + "\n".join(lines))

@@ -1,0 +1,119 @@
+"""`skewbench rerun`: a stored run, trained again."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+import click
+
+from skewbench import Error
+from skewbench.cases.expansion import expand
+from skewbench.commands import shared
+from skewbench.report import layout
+from skewbench.results import stored
+from skewbench.results.results_file import Run
+from skewbench.results.stored import StoredRun
+from skewbench.run.progress import duration, say
+from skewbench.run.runner import Runner, Settings, Task
+from skewbench.sweeps.sweep_file import SweepFile
+from skewbench.waiting import Waiting
+
+# {column of a stored run: its name for the user}
+RESULTS = {
+    "step": "steps",
+    "accuracy_mean": "mean accuracy",
+    "accuracy_worst": "worst accuracy",
+    "loss_of_average": "loss",
+    "payload_bytes": "bytes sent",
+}
+ORIGIN = {"revision": "revision", "instruction_set": "instruction set", "compiler": "compiler", "onednn": "oneDNN"}
+SAME_BITS = "SAME BITS: every result of every worker is exactly the stored one."
+SAME_VALUES = "SAME VALUES: every stored result came out again. Times were not compared."
+LONG_RUN = 10  # core-seconds from which the user is told what to expect
+
+
+def find(prefix: str) -> StoredRun:
+    """Returns the stored run whose ID begins like this. Raises Error unless there is exactly one."""
+    ids = sorted({run.id for run in stored.runs() if run.id.startswith(prefix.lower())})
+    if len(ids) > 1:
+        raise Error(f"{len(ids)} IDs begin with '{prefix}', such as {ids[0]} and {ids[1]}; give more digits")
+    run = stored.find(ids[0] if ids else prefix).run
+    assert isinstance(run, StoredRun)
+    return run
+
+
+def case_lines(case: str) -> str:
+    """Breaks a case string after its slashes, so that it fits a terminal."""
+    return layout.wrap(case.replace("/", "/ "), "  ").replace("/ ", "/")
+
+
+def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
+    """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
+    content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
+    (case,) = expand(SweepFile(content, overrides=overrides)).cases
+    if case.options.get("save-model", "none") != "none":
+        raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")
+    case.label = original.id
+    folder = Path(tempfile.mkdtemp(prefix="skewbench_rerun_"))
+    outcomes = runner.run([Task(case, folder)])
+    if not runner.failures:
+        shutil.rmtree(folder)
+    return outcomes[0].run if outcomes and outcomes[0].finished else None
+
+
+def comparison(original: StoredRun, again: Run) -> layout.Block:
+    """Returns the last evaluation and the origin of both runs."""
+    before, now = original.row, stored.row_of(again)
+    rows = []
+    for column, name in RESULTS.items():
+        values = [before[column].split()[-1], now[column].split()[-1]]
+        if values != ["nan", "nan"]:
+            rows.append([name, *values])
+    rows += [[name, before[column][:16], now[column][:16]] for column, name in ORIGIN.items()]
+    return layout.Block("", ["", "stored", "now"], rows, 1)
+
+
+def differences_text(columns: list[str]) -> str:
+    """Names the columns of stored.differences() in plain words."""
+    named = [RESULTS[column] for column in columns if column in RESULTS]
+    return ", ".join(named) or "results that the table does not show"
+
+
+@click.command()
+@click.argument("run_id", metavar="ID")
+@shared.ranks
+@shared.overrides
+def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
+    """Train a stored run again, and compare the two.
+
+    ID is the run's 8 hex digits, or enough of the first ones. `skewbench paper show NAME --cell ROW/COLUMN` lists
+    them. The exit code is 1 if a result differs.
+    """
+    with Waiting("Reading the stored runs"):
+        original = find(run_id)
+    say(f"Training the stored run {original.id} again:")
+    click.echo(case_lines(original.case))
+    if original.core_seconds >= LONG_RUN:
+        say(f"Expect about {duration(original.core_seconds)} on one core.")
+    runner = Runner(Settings(ranks=ranks))
+    again = train_again(runner, original, overrides)
+    if again is None:
+        if runner.failures and "file:" in original.case:
+            say("A stored run names a file of your own without its folder. Add that, as in --set OPTION=file:PATH.")
+        sys.exit(runner.finish() or 1)
+    click.echo()
+    layout.show(comparison(original, again))
+    click.echo()
+    differences = stored.differences(original, again)
+    if not differences:
+        say(SAME_VALUES if original.has_old_clock else SAME_BITS)
+        return
+    say(f"DIFFERENT BITS in {differences_text(differences)}.")
+    if original.diverged and again.diverged:
+        say("Both runs diverged. Version 1.0 ended such a run some steps sooner, so the last evaluation may differ.")
+    say("Another revision, instruction set, compiler or oneDNN may round differently.")
+    say("If one of them differs, compare the change with the spread over seeds.")
+    sys.exit(1)

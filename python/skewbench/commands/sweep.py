@@ -1,0 +1,147 @@
+"""`skewbench sweep`: a grid of cases."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import click
+
+from skewbench import Error
+from skewbench.cases.expansion import check_tasks
+from skewbench.cases.sweep_cases import as_submitted
+from skewbench.commands import shared
+from skewbench.run import slurm, sweeps
+from skewbench.run.progress import advise, say
+from skewbench.run.runner import Runner, Settings
+from skewbench.run.tune import add_tune_table, first_trials
+from skewbench.sweeps import sweep_file
+
+
+class SweepCommands(shared.Group):
+    """Reminds of the verb if a file comes first."""
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
+        if args[0].endswith(".toml"):
+            ctx.fail(f"The verb is missing, as in `skewbench sweep run {args[0]}`.")
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=SweepCommands)
+def command() -> None:
+    """Run a grid of cases, here or through Slurm.
+
+    \b
+        skewbench sweep run jobs/sweeps/first.toml --jobs 2
+
+    A sweep is a TOML file; docs/sweeps.md describes it.
+    """
+
+
+@command.command()
+@click.argument("file")
+@shared.jobs
+@shared.ranks
+@shared.only
+@shared.overrides
+@click.option(
+    "--timeout",
+    type=click.FloatRange(min=0, min_open=True),
+    metavar="SECONDS",
+    help="Time limit per case. [from the file, else none]",
+)
+@click.option(
+    "--again",
+    metavar="all|REGEX",
+    callback=shared.check_pattern,
+    help="Replace the outdated results of these cases.",
+)
+@shared.store
+@shared.dry_run
+def run(
+    file: str,
+    jobs: int,
+    ranks: int | None,
+    only: str,
+    overrides: list[str],
+    timeout: float | None,
+    again: str | None,
+    store: bool,
+    dry_run: bool,
+) -> None:
+    """Run the cases that have no result yet.
+
+    Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
+    does not stop the others; it sets the exit code to 1, and runs again next time.
+    """
+    sweep = sweeps.load(sweep_file.load(file, overrides), only)
+    runner = Runner(Settings(jobs, ranks, timeout, again="" if again == "all" else again, store=store))
+    sweeps.run(runner, sweep, dry_run)
+    if not (dry_run or sweep.brief or runner.is_stopped):
+        advise("For a table and figures", ["report", file])
+    sys.exit(runner.finish())
+
+
+@command.command()
+@click.argument("file")
+@shared.only
+@shared.overrides
+def status(file: str, only: str, overrides: list[str]) -> None:
+    """Count the cases by state, and say why some have failed."""
+    sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), only))
+
+
+@command.command()
+@click.argument("file")
+@shared.jobs
+@shared.ranks
+@click.option(
+    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take the rates whose key matches."
+)
+@shared.overrides
+@click.option(
+    "--holdout",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help="Append a [tune] table to a file without one. Its trials validate on N held-out training samples.",
+)
+def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
+    """Search a learning rate for each case of a sweep.
+
+    The file's [tune] table describes the search. The rates go to NAME.rates.toml beside the file, and `sweep run`
+    then uses them. They do not depend on --jobs.
+    """
+    if holdout is not None:
+        add_tune_table(file, holdout, overrides)
+    grid = sweep_file.load(file, overrides)
+    if "tune" not in grid.content:
+        raise Error(f"{file} needs a [tune] table; --holdout N adds one that validates on N training samples")
+    wanted = len(grid.rate_keys())
+    if not wanted:
+        raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
+    check_tasks(grid)
+    choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key, re.IGNORECASE)}
+    runner = Runner(Settings(jobs, ranks))
+    runner.run(first_trials(grid, choices))
+    say(f"{grid.rates_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
+    if not grid.untuned():
+        settings = [word for override in overrides for word in ("--set", override)]
+        advise("To train with them", ["sweep", "run", file, *settings])
+    sys.exit(runner.finish())
+
+
+@command.command()
+@click.argument("file")
+@click.option("--cluster", required=True, metavar="FILE", help="The cluster's settings; see jobs/clusters/.")
+@shared.only
+@shared.overrides
+@click.option("--dry-run", is_flag=True, help="Print a summary and one job script, and submit nothing.")
+def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bool) -> None:
+    """Submit the cases that have no result yet to Slurm.
+
+    Cases that are running or queued are skipped, so the same command resumes.
+    """
+    grid = sweep_file.load(file, overrides)
+    if slurm.read_cluster(cluster).reserves_gpus:
+        grid = grid.on_gpus()
+    slurm.submit_sweep(sweeps.load(grid, only), cluster, dry_run)

@@ -1,0 +1,254 @@
+"""`skewbench train`: starts the driver (bench/train/train_main.cc) under MPI, and sees that no rank outlives it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import threading
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from skewbench import Error, paths
+from skewbench.cases.driver import KEPT_LINES, first_cause
+from skewbench.commands.shared import POSITIVE, ProgramCommand, error_text
+from skewbench.run import launch, progress
+from skewbench.sweeps import file_names
+
+DEFAULT_FOLDER = paths.WORK / "results/runs/train"
+# The driver answers these by itself, without MPI.
+QUERIES = {"--help-all", "--version", "--list", "--show-case", "--show-config", "--show-configs"}
+INTERRUPTED = "Interrupted. The same command starts again, from a checkpoint if there is one."
+
+
+@dataclass
+class Launch:
+    """The command line that starts a case's ranks."""
+
+    command: list[str]
+    on_device: bool
+
+
+def driver() -> str:
+    """Returns the driver's path. It is relative where that is shorter, because results store their command line."""
+    path = paths.program("train")
+    if path.is_relative_to(os.getcwd()):
+        return os.path.join(".", os.path.relpath(path))  # a launcher looks for a bare name in PATH
+    return str(path)
+
+
+def case_of(options: Sequence[str]) -> str:
+    """Has the driver check its options, and returns their case string. Exits with the driver's code if it refuses."""
+    program = driver()
+    check = subprocess.run([program, *options, "--show-case"], capture_output=True, text=True, errors="replace")
+    sys.stderr.write(error_text(check.stderr))
+    if check.returncode != 0:
+        sys.exit(check.returncode)
+    if not check.stdout.strip():  # only rank 0 prints
+        raise Error(f"`skewbench train` starts its own ranks, so start it once, or give {program} to srun or mpirun")
+    return check.stdout.strip()
+
+
+def free_folder(run_name: str) -> Path:
+    """Returns DEFAULT_FOLDER, or the first of FOLDER-2, FOLDER-3 and so on that has no result of this run yet."""
+    folder = DEFAULT_FOLDER
+    number = 1
+    while any(folder.glob(f"*-{file_names.run_id(run_name)}.h5")):
+        number += 1
+        folder = DEFAULT_FOLDER.with_name(f"{DEFAULT_FOLDER.name}-{number}")
+    return folder
+
+
+def note_other_lengths(case: str, folder: Path) -> None:
+    """Says how to extend the runs in `folder` that have a checkpoint, and differ from `case` only in --epochs."""
+    length = re.compile(r"/epochs=[^/]*")
+    stems = {path.name.rpartition(".step-")[0] for path in folder.glob("*.step-*.checkpoint")}
+    for stem in sorted(stems):
+        with contextlib.suppress(OSError):
+            text = (folder / f"{stem}.running.txt").read_text(errors="replace")
+            other = re.search(r"^case\t(.*)", text, re.MULTILINE)
+            is_own = stem.endswith(file_names.run_id(case))
+            if other and not is_own and length.sub("", other[1]) == length.sub("", case):
+                out = shlex.quote(os.path.relpath(folder / f"{stem}.h5"))
+                click.echo(f"NOTE: to extend the unfinished run with these options instead, pass --out {out}")
+
+
+def workers_of(case: str) -> int:
+    """Returns the number of workers in a case string."""
+    return int(re.findall(r"/n(\d+)/", case)[0])
+
+
+def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
+    """Chooses the launch line."""
+    program = driver()
+    threads = int(launch.option_value(options, "--threads") or 1)
+    on_device = "device=cuda" in case.split("/")
+    if ranks is None:
+        ranks = min(launch.default_ranks(on_device, threads), workers_of(case))
+    fills_machine = ranks * threads >= launch.cores()
+    command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
+    return Launch(command, on_device)
+
+
+class Training:
+    """One run of the driver. From its creation on, a signal asks for a checkpoint and a stop."""
+
+    def __init__(self) -> None:
+        self.process: subprocess.Popen | None = None
+        self.stop_requested = False
+        self._hides_rank_states = False
+        self._errors: deque[str] = deque(maxlen=KEPT_LINES)
+        launch.catch_signals()
+        signal.signal(signal.SIGUSR1, self._request_stop)
+
+    def run(self, planned: Launch) -> int:
+        """Trains, and returns the exit code as a shell would: 0, 1 after an error, or 42 after SIGUSR1."""
+        self.process = launch.start_training(
+            planned.command,
+            launch.environment(planned.on_device),
+            stdout=subprocess.PIPE if Path("/dev/stdout").is_fifo() else None,
+            stderr=subprocess.PIPE,
+            text=True,
+            errors="replace",
+        )
+        output = threading.Thread(target=self._forward_output, daemon=True)
+        output.start()
+        try:
+            signal.signal(signal.SIGTSTP, self._suspend)
+            if self.stop_requested:
+                launch.request_checkpoint(self.process)
+            self._forward_errors()
+            code = self.process.wait()
+            output.join()
+        except SystemExit as stop:
+            self._stop(is_ctrl_c=stop.code == 128 + signal.SIGINT)
+            output.join(5)
+            raise
+        finally:
+            launch.catch_signals(signal.SIG_IGN)
+            launch.end(self.process)
+        if code != 0 and not self.stop_requested:
+            self._print_cause()
+        if code >= 0:
+            return code
+        print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
+        return 128 - code
+
+    def _stop(self, is_ctrl_c: bool) -> None:
+        """Lets the ranks save a checkpoint. They also report their state, which is the diagnosis of a hung run."""
+        assert self.process
+        launch.catch_signals(signal.SIG_IGN)
+        self.stop_requested = True
+        self._hides_rank_states = is_ctrl_c
+        forwarder = threading.Thread(target=self._forward_errors, daemon=True)
+        forwarder.start()
+        launch.stop_with_checkpoint(self.process)
+        launch.end(self.process)
+        forwarder.join(5)
+        if is_ctrl_c:
+            progress.write(f"\n{INTERRUPTED}\n", sys.stderr)
+
+    def _print_cause(self) -> None:
+        cause = first_cause(self._errors)
+        if cause and not cause.startswith("train: "):  # the driver's own errors are already printed
+            print(error_text(f"train: {cause}"), file=sys.stderr)
+
+    def _suspend(self, *_: object) -> None:
+        if self.process is not None:
+            launch.suspend(self.process)
+
+    def _request_stop(self, *_: object) -> None:
+        self.stop_requested = True
+        if self.process is not None:
+            launch.request_checkpoint(self.process)
+
+    def _forward_output(self) -> None:
+        """Copies the run's stdout to a pipe, and stops the run with a checkpoint if the reader exits.
+
+        Ctrl-C also ends a `tee`, and a launcher that writes to a closed pipe kills its ranks.
+        """
+        assert self.process
+        for line in self.process.stdout or ():
+            is_written = progress.write(line, sys.stdout)
+            if not is_written and not self.stop_requested:
+                self._request_stop()
+
+    def _forward_errors(self) -> None:
+        """Copies the run's stderr, without the launcher's report on the exit code after an error or a stop."""
+        assert self.process and self.process.stderr
+        hide_launcher = False
+        for line in launch.watch(self.process, self.process.stderr):
+            self._errors.append(line)
+            from_driver = line.startswith("train: ")
+            if from_driver or (self.stop_requested and line.startswith("-----")):
+                hide_launcher = True
+            if self._hides_rank_states and not first_cause([line]):
+                continue
+            if from_driver or not hide_launcher:
+                progress.write(error_text(line) if from_driver else line, sys.stderr)
+
+
+def _with_found_example(word: str) -> str:
+    """Lets python/examples/FILE.py be the task or the algorithm from any folder."""
+    example = re.fullmatch(r"(--task=|--algorithm=)?(python/examples/\w+\.py)(.*)", word)
+    if not example:
+        return word
+    option, file, arguments = example.groups("")
+    return f"{option}{paths.find(file)}{arguments}"
+
+
+@click.command(cls=ProgramCommand, program="train")
+@click.option(
+    "--ranks",
+    type=POSITIVE,
+    metavar="N",
+    help="MPI processes. A case gives the same result on any number. [one per core or GPU, at most one per worker]",
+)
+@click.option("--dry-run", is_flag=True, help="Check the options and print the launch line.")
+def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
+    """Train one case and write its result file.
+
+    \b
+        skewbench train --workers 8 --topology ring --skew dirichlet:0.1
+
+    Defaults are in brackets, and `skewbench list` shows the names to choose from. Without --out, the result goes to
+    results/runs/train/. Ctrl-C, SIGTERM and SIGUSR1 save a checkpoint and stop the run; the same command then resumes.
+    """
+    options = [_with_found_example(word) for word in options]
+    if QUERIES.intersection(map(str.lower, options)):
+        os.execv(driver(), [driver(), *options])
+
+    training = None if dry_run else Training()
+    case = case_of(options)
+    names_workers = launch.option_value(options, "--workers") or launch.option_value(options, "--case")
+    if ranks and ranks > workers_of(case) and not names_workers:
+        click.echo(f"Chosen: --workers {ranks}, one for each rank.", err=True)
+        options = [*options, "--workers", str(ranks)]
+        case = case_of(options)
+    folder = None
+    if launch.option_value(options, "--time-on"):
+        ranks = ranks or 1
+    elif not launch.option_value(options, "--out"):
+        folder = free_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
+        options = ["--out", f"{os.path.relpath(folder)}/", *options]
+    planned = plan(case, options, ranks)
+    if training is None:
+        click.echo(shlex.join(planned.command))
+        return
+
+    if folder:
+        folder.mkdir(parents=True, exist_ok=True)
+        if folder != DEFAULT_FOLDER:
+            progress.say(f"Chosen: --out {os.path.relpath(folder)}/, because this case has run before.")
+    out = launch.option_value(options, "--out")
+    if out.endswith("/") and not launch.option_value(options, "--variant"):
+        note_other_lengths(case, Path(out))
+    sys.exit(training.run(planned))

@@ -1,0 +1,143 @@
+"""Draws one quantity against another over the course of training, with a band over the seeds."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from skewbench.figures import figure_style
+from skewbench.figures.figure_style import plt, ticker
+from skewbench.report import methods
+from skewbench.report.result_table import Cell, Grid
+from skewbench.results.results_file import Run
+
+PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
+MOST_MARKERS = 12  # on one curve
+
+
+@dataclass
+class Quantity:
+    """What an axis shows. `values` gives one number for each evaluation of a run."""
+
+    label: str
+    values: Callable[[Run], np.ndarray]
+    log: bool = False
+
+    def over_seeds(self, runs: list[Run]) -> np.ndarray:
+        """Returns [seeds, evaluations], as far as the shortest run goes. Values that cannot be drawn are NaN.
+
+        Runs that evaluate by virtual time may differ in that number. The last point then has the end of each.
+        """
+        length = min(run.evaluations for run in runs)
+        values = np.array([self.values(run)[:length] for run in runs], dtype=float)
+        if all(run.verdict == "PASSED" and run.config.get("stop-at", "none") == "none" for run in runs):
+            values[:, -1] = [self.values(run)[-1] for run in runs]
+        values[np.isinf(values)] = np.nan
+        if self.log:
+            values[values <= 0] = np.nan
+        return values
+
+
+@dataclass
+class Curve:
+    """One method at one skew and one number of workers."""
+
+    name: str
+    look: dict
+    skew: str
+    workers: int
+    cell: Cell
+
+
+def all_curves(grid: Grid) -> list[Curve]:
+    """Returns a curve for each cell that has an evaluation, ordered by workers, then skew, then row."""
+    names = [methods.label(grid, row) for row in grid.rows]
+    algorithms = {name: row.options["algorithm"] for name, row in zip(names, grid.rows)}
+    looks = dict(zip(algorithms, figure_style.looks_of(list(algorithms.values()))))
+    curves = []
+    for name, row in zip(names, grid.rows):
+        for skew, cell in row.cells.items():
+            if cell.runs:
+                curves.append(Curve(name, looks[name], skew, int(cell.runs[0].config["workers"]), cell))
+    return sorted(curves, key=lambda curve: (curve.workers, grid.skews.index(curve.skew)))
+
+
+def draw(curves: list[Curve], across: Quantity, up: Quantity, levels: Sequence[Curve] = ()) -> plt.Figure | None:
+    """Draws a panel for each skew and number of workers. Returns None if no curve has a point.
+
+    Curves that are also in `levels` become horizontal lines at their last value.
+    """
+    if not any(_points(curve, across, up)[0].size for curve in curves):
+        return None
+    curves = [curve for curve in curves if curve in levels or _points(curve, across, up)[0].size]
+    has_several_sizes = len({curve.workers for curve in curves}) > 1
+    by_title = defaultdict(list)
+    for curve in curves:
+        title = curve.skew
+        if has_several_sizes:
+            title += f", {curve.workers} workers"
+        by_title[title].append(curve)
+
+    width = PANEL_WIDTHS.get(len(by_title), 2)
+    figure, panels, columns = figure_style.panels(len(by_title), across.label, width=width, height=2.2, sharey=True)
+    for panel, (title, members) in zip(panels, by_title.items()):
+        panel.set_title(title)
+        for curve in members:
+            if curve in levels:
+                panel.axhline(up.over_seeds(curve.cell.runs)[:, -1].mean(), **curve.look)
+            else:
+                _draw_curve(panel, curve, *_points(curve, across, up))
+    for panel in panels[::columns]:
+        panel.set_ylabel(up.label)
+
+    shared = panels[0]
+    if across.log:
+        shared.set_xscale("log")
+        figure_style.log_ticks(shared.xaxis)
+    else:
+        shared.set_xlim(left=0)
+        shared.xaxis.set_major_locator(ticker.MaxNLocator(5, steps=[1, 2, 5, 10]))
+    if up.log:
+        shared.set_yscale("log")
+        figure_style.log_ticks(shared.yaxis)
+    elif all(panel.dataLim.y0 >= 0 for panel in panels):
+        shared.set_ylim(bottom=0)
+    add_legend(figure, curves)
+    return figure
+
+
+def add_legend(figure: plt.Figure, curves: list[Curve]) -> None:
+    """Names the curves below the figure."""
+    figure_style.legend_below(figure, {curve.name: curve.look for curve in curves})
+
+
+def _points(curve: Curve, across: Quantity, up: Quantity) -> tuple[np.ndarray, np.ndarray]:
+    """Returns x [points] as the mean over seeds, and y [seeds, points]."""
+    x = across.over_seeds(curve.cell.runs).mean(axis=0)
+    y = up.over_seeds(curve.cell.runs)
+    is_drawn = np.isfinite(x) & np.isfinite(y).all(axis=0)
+    return x[is_drawn], y[:, is_drawn]
+
+
+def _draw_curve(panel: plt.Axes, curve: Curve, x: np.ndarray, y: np.ndarray) -> None:
+    colour = curve.look["color"]
+    mean = y.mean(axis=0)
+    if len(y) > 1:
+        panel.fill_between(x, y.min(axis=0), y.max(axis=0), color=colour, alpha=0.2, linewidth=0)
+    panel.plot(x, mean, markevery=1 + len(x) // MOST_MARKERS, **curve.look)
+    if curve.cell.diverged:
+        panel.plot(x[-1], mean[-1], marker="x", markersize=9, markeredgewidth=2, color=colour)
+
+
+def legend_text(curves: list[Curve]) -> str:
+    """Returns the sentences of a caption that explain the bands and crosses of draw()."""
+    seeds = max((len(curve.cell.runs) for curve in curves), default=1)
+    text = "One seed."
+    if seeds > 1:
+        text = f"Lines are means over {seeds} seeds; bands span the lowest to the highest seed."
+    if any(curve.cell.diverged for curve in curves):
+        text += " A cross ends a curve of which a seed diverged."
+    return text

@@ -1,0 +1,96 @@
+"""The numbers of a run that tables and claims compare, named METRIC or METRIC@TARGET."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from skewbench import Error
+
+if TYPE_CHECKING:
+    from skewbench.results.results_file import Run
+
+# The metrics that are accuracies.
+TOP_K = {"accuracy": 1, "worst": 1, "average": 1, "worst_class": 1, "after_gossip": 1, "top5": 5}
+LABELS = {
+    "accuracy": "accuracy in %",  # of the mean worker
+    "worst": "worst worker's accuracy in %",
+    "average": "averaged model's accuracy in %",
+    "worst_class": "averaged model's accuracy in % on its worst class",
+    "top5": "top-5 accuracy in %",
+    "after_gossip": "accuracy in % after the closing rounds of averaging",
+    "payload": "bytes per worker",
+    "payload_up": "upload bytes per worker",
+    "virtual_seconds": "virtual seconds",
+    "steps": "steps",
+}
+
+
+def label(name: str) -> str:
+    """Returns a metric in words, without its target."""
+    metric = name.partition("@")[0]
+    return LABELS.get(metric, metric.replace("_", " "))
+
+
+def curve(run: Run, metric: str) -> np.ndarray:
+    """Returns a metric at each evaluation. A name that is not in LABELS is one that the algorithm records."""
+    if metric == "accuracy":
+        return run.accuracy_percent("mean")
+    if metric in ("worst", "average", "worst_class", "top5"):
+        return run.accuracy_percent(metric)
+    if metric == "after_gossip":
+        return 100 * run.recorded["accuracy_after_gossip"].mean(axis=1)
+    if metric == "payload":
+        return run.payload_per_worker()
+    if metric == "payload_up":
+        up_and_down = run.payload_up_and_down()
+        if up_and_down is None:
+            raise Error(f"the metric payload_up needs the topology star, not {run.config['topology']}")
+        return up_and_down[:, 0]
+    if metric == "virtual_seconds":
+        return run.seconds("virtual")
+    if metric == "steps":
+        return run.rows["step"]
+    return run.recorded_means()[metric]
+
+
+def chance_level(run: Run, metric: str) -> float:
+    """Returns the accuracy of guessing in %, or NaN if the metric is no accuracy or the classes are unknown."""
+    if metric not in TOP_K or run.class_histogram is None:
+        return math.nan
+    classes = run.class_histogram.shape[1]
+    return 100 * TOP_K[metric] / classes
+
+
+def value_of(run: Run, name: str, last: int = 1, epoch: float | None = None) -> float:
+    """Returns one number of a run. A diverged run has the accuracy of guessing, and reaches no target.
+
+    METRIC is the mean of the `last` evaluations, or the value at `epoch` (NaN if it has no evaluation).
+    METRIC@TARGET is the value on reaching the target, or infinity. The target is an accuracy in %, such as 80 or
+    95:top5. On quadratics it is a distance from the lowest loss.
+    """
+    metric, _, target = name.partition("@")
+    values = curve(run, metric)
+    if target:
+        reached = _has_reached(run, target)
+        if run.diverged or not reached.any():
+            return math.inf
+        return float(values[reached][0])
+    if epoch is not None:
+        distance = np.abs(run.rows["epoch"] - epoch)
+        if distance.min() < 0.5:  # evaluations fall on whole steps
+            return float(values[distance.argmin()])
+    if run.diverged:
+        return chance_level(run, metric)
+    if epoch is not None:
+        return math.nan
+    return run.at_the_end(values, last)
+
+
+def _has_reached(run: Run, target: str) -> np.ndarray:
+    goal, _, kind = target.partition(":")
+    if math.isnan(run.lowest_loss):
+        return run.accuracy_percent(kind or "mean") >= float(goal)
+    return run.rows["loss_of_average"] - run.lowest_loss <= float(goal)

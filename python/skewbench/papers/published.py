@@ -1,0 +1,290 @@
+"""Reads a published table, jobs/papers/NAME.toml, and makes the sweeps that fill it.
+
+docs/papers.md describes the format. The paper's numbers come from the CSV files in results/published.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from skewbench import Error, names, paths
+from skewbench.papers import metrics, published_steps
+from skewbench.papers.published_steps import PublishedSteps
+from skewbench.sweeps.sweep_file import SweepFile
+from skewbench.sweeps.toml_file import as_list, read_toml
+
+PUBLISHED = paths.ROOT / "results/published"
+TABLES = paths.ROOT / "jobs/papers"
+CSV_HEADER = (
+    "paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
+    "std_kind,seeds,epochs,source"
+)
+NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
+# In `hyperparams`: "lr=0.1;", or "lr 0.1 " within a sentence.
+PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e-]+)(?=;|$)| ([\d.]+)[ ;])")
+
+
+@dataclass(eq=False)
+class PublishedCell:
+    """One number of a paper, and the options of the cases that reproduce it."""
+
+    row: str
+    column: str
+    published: dict[str, str]  # its row in the CSV; empty for a cell that we added
+    metric: str  # as metrics.value_of() takes it, like `last` and `epoch`
+    last: int
+    epoch: float | None
+    margin: float  # in points of accuracy, or else in % of the published value
+    allowed: dict[str, list[str]]  # what makes a run belong to this cell; empty if the suite lacks the method
+    setup: dict[str, str]  # every option that the paper states
+    own_options: dict[str, str]  # those that come from its row and column
+    seeds: list[int]
+    rate: str | None  # the published learning rate, if all seeds share one
+    no_verdict: list[str]  # the reasons why no run can confirm or refute the number
+    exact: PublishedSteps | None  # the paper's single runs, if ours must equal them seed by seed
+
+    @property
+    def name(self) -> str:
+        return f"{self.row}/{self.column}"
+
+    @property
+    def is_accuracy(self) -> bool:
+        return self.metric in metrics.TOP_K
+
+    @property
+    def margin_text(self) -> str:
+        if not self.is_accuracy:
+            return f"{self.margin:g} %"
+        return "1 point" if self.margin == 1 else f"{self.margin:g} points"
+
+    def rate_of(self, seed: int) -> str | None:
+        """Returns the published learning rate for a seed, or None."""
+        if self.exact and seed in self.exact.rates:
+            return str(self.exact.rates[seed])
+        return self.rate
+
+
+@dataclass
+class PublishedTable:
+    """The contents of a table's file."""
+
+    name: str
+    paper: str
+    title: str
+    axis: str  # what varies across the columns
+    cells: list[PublishedCell]
+    setup: dict[str, str]  # the options that all cells share, with `assumed`
+    assumed: dict[str, str]  # our choices where the paper is silent
+    against: dict[str, str]  # the options of the baseline run, if the numbers are relative to one
+    notes: list[str]
+    run: dict  # this and the next two: sections in the format of a sweep file
+    variants: dict[str, dict]
+    smoke: dict
+
+    @property
+    def is_exact(self) -> bool:
+        return all(cell.exact for cell in self.cells)
+
+    @property
+    def smoke_name(self) -> str:
+        return f"{self.name}-small"
+
+
+def table_names() -> list[str]:
+    """Returns the names of all published tables."""
+    stems = sorted(path.stem for path in TABLES.glob("*.toml"))
+    return [name for name in stems if not name.endswith(".rates")]
+
+
+def sweep_names() -> list[str]:
+    """Returns the names of the sweeps that `paper run` starts at full scale, for all tables."""
+    sweeps = []
+    for name in table_names():
+        sweeps += [name, *_variants_to_run(read_toml(TABLES / f"{name}.toml").get("variant", {}))]
+    return sweeps
+
+
+def _variants_to_run(variants: dict[str, dict]) -> dict[str, dict]:
+    return {name: section for name, section in variants.items() if not section.get("only_by_name")}
+
+
+def read_csv(path: Path) -> list[dict[str, str]]:
+    """Returns the rows of a file of published numbers. Values remain text, because some are `diverged`."""
+    with open(path, newline="", encoding="utf-8-sig") as file:
+        reader = csv.DictReader(file)
+        if reader.fieldnames != CSV_HEADER.split(","):
+            raise Error(f"{path} does not have the header of a published table")
+        return list(reader)
+
+
+def load_table(name: str) -> PublishedTable:
+    """Returns the table jobs/papers/NAME.toml. Raises Error unless each cell selects exactly one published number."""
+    name = names.choose("table", name, table_names())
+    content = _read_with_parent(name)
+    try:
+        assumed = _as_text(content.get("assumed", {}))
+        return PublishedTable(
+            name=name,
+            cells=_read_cells(content, f"{name}.toml"),
+            paper=content["paper"],
+            title=content["title"],
+            axis=content.get("axis", "skew"),
+            setup=_as_text(content.get("setup", {})) | assumed | _as_text(content.get("ours", {})),
+            assumed=assumed,
+            against=_as_text(content.get("against", {})),
+            notes=content.get("notes", []),
+            run=content.get("run", {}),
+            variants=content.get("variant", {}),
+            smoke=content.get("smoke", {}),
+        )
+    except KeyError as key:
+        raise Error(f"{name}.toml lacks the key {key}, or its CSV lacks that column") from None
+
+
+def _read_with_parent(name: str) -> dict:
+    content = read_toml(TABLES / f"{name}.toml")
+    if "like" not in content:
+        return content
+    parent = read_toml(TABLES / f"{content['like']}.toml")
+    if "smoke" in parent and "smoke" in content:
+        content["smoke"]["defaults"] = parent["smoke"]["defaults"] | content["smoke"].get("defaults", {})
+    inherited = {key: value for key, value in parent.items() if key not in NOT_INHERITED}
+    return inherited | content
+
+
+def _as_text(options: dict) -> dict[str, str]:
+    """Returns each value as text. Of a list of allowed values it takes the first, which is the published one."""
+    return {key: str(as_list(value)[0]) for key, value in options.items()}
+
+
+def _read_cells(content: dict, where: str) -> list[PublishedCell]:
+    numbers = [number for file in as_list(content["csv"]) for number in read_csv(PUBLISHED / file)]
+    cells = []
+    for row in content["row"]:
+        for column in content["column"]:
+            if "columns" in row and column["label"] not in row["columns"]:
+                continue
+            number = {}
+            if "published" in row:
+                wanted = content.get("published", {}) | column["published"] | row["published"]
+                number = select(numbers, wanted, f"{where}, cell '{row['label']}/{column['label']}'")
+            cells.append(_make_cell(content, row, column, number))
+    return cells
+
+
+def select(numbers: list[dict], wanted: dict, where: str) -> dict[str, str]:
+    """Returns the one row of a CSV with the wanted values. A part of `hyperparams` is enough. Raises Error."""
+    for key, value in wanted.items():
+        if key == "hyperparams":
+            numbers = [number for number in numbers if value in number[key]]
+        else:
+            numbers = [number for number in numbers if value == number[key]]
+    if len(numbers) != 1:
+        raise Error(f"{where}: {len(numbers)} published numbers match instead of one")
+    return numbers[0]
+
+
+def _make_cell(content: dict, row: dict, column: dict, number: dict) -> PublishedCell:
+    keys = content | column | row
+    own_ours = column.get("ours", {}) | row["ours"]
+    own_setup = _as_text(column.get("setup", {}) | row.get("setup", {}))
+    stated_rate = own_setup.pop("lr", None)
+    ours = content.get("ours", {}) | own_ours
+    allowed = {key: [str(item) for item in as_list(value)] for key, value in ours.items()}
+    no_verdict = [part["no_verdict"] for part in (content, column, row) if "no_verdict" in part]
+    if not row["ours"]:
+        allowed = {}
+        no_verdict.append("the suite lacks this method")
+    exact = published_steps.read(number) if content.get("exact") else None
+    seeds = list(exact.steps) if exact else keys["seeds"]
+    if isinstance(seeds, int):
+        seeds = list(range(1, seeds + 1))
+    return PublishedCell(
+        row=row["label"],
+        column=column["label"],
+        published=number,
+        metric="steps" if exact else keys["metric"],
+        last=keys.get("last", 1),
+        epoch=keys.get("epoch"),
+        margin=0 if exact else keys["margin"],
+        allowed=allowed,
+        setup=_as_text(content.get("setup", {})) | own_setup | _as_text(ours),
+        own_options=own_setup | _as_text(own_ours),
+        seeds=seeds,
+        rate=None if exact else _published_rate(number, stated_rate),
+        no_verdict=no_verdict,
+        exact=exact,
+    )
+
+
+def _published_rate(number: dict, stated_rate: str | None) -> str | None:
+    """Returns the learning rate in a row of the CSV, or else the one that the table's file states."""
+    match = PUBLISHED_RATE.search(number.get("hyperparams", ""))
+    return (match[1] or match[2]) if match else stated_rate
+
+
+def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:
+    """Returns the sweeps that fill a table: the one named as the table, and then its variants. Raises Error.
+
+    With `smoke` it returns only the small twin, NAME-small. With `variant` it returns only that one.
+    A variant that is `only_by_name` comes in no other way.
+    """
+    table = load_table(name)
+    name = table.name
+    if smoke and not table.smoke:
+        raise Error(f"{name} has no smoke test, because a laptop can run it at full scale")
+    if variant and variant not in table.variants:
+        raise Error(f"{name} has no variant '{variant}'")
+    if smoke:
+        sections = {table.smoke_name: {"reason": "whether every cell of the table can be run"} | table.smoke}
+    elif variant:
+        sections = {variant: table.variants[variant]}
+    else:
+        sections = {name: table.run} | _variants_to_run(table.variants)
+    rates_folder = TABLES if paths.IN_CLONE else paths.WORK  # an installed suite may be read-only
+    files = []
+    for sweep, section in sections.items():
+        content = _sweep_content(table, sweep, section)
+        files.append(SweepFile(content, rates_folder / f"{sweep}.rates.toml", path=f"jobs/papers/{name}.toml"))
+    return files
+
+
+def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
+    """Returns the contents of a sweep file for a section of a table. Without a grid, it gets the cases of all cells."""
+    sweep = section | {"name": name}
+    sweep.pop("only_by_name", None)
+    if "grid" in section:
+        return sweep
+    overrides = section.get("defaults", {})
+    grids = []
+    for cell in table.cells:
+        for grid in _grids_of(cell, table.against, overrides, tunes="tune" in section):
+            if grid not in grids:
+                grids.append(grid)
+    if not grids:
+        raise Error(f"{table.name} has no published learning rates, so {name} must state or tune 'lr'")
+    evaluations = max(cell.last for cell in table.cells)
+    return sweep | {"defaults": {"eval-full": evaluations} | table.setup | overrides, "grid": grids}
+
+
+def _grids_of(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
+    """A cell runs at its published rate, and at a tuned one if the sweep tunes."""
+    if not cell.allowed:
+        return []
+    if cell.exact:
+        return [cell.own_options | cell.exact.options(seed) | overrides for seed in cell.seeds]
+    grids = []
+    for baseline in ({}, against):
+        options = {"seed": cell.seeds} | cell.own_options | baseline
+        options = {key: value for key, value in options.items() if key not in overrides}
+        if "lr" in overrides:
+            grids.append(options)
+            continue
+        if cell.rate:
+            grids.append(options | {"lr": cell.rate})
+        if tunes:
+            grids.append(options)
+    return grids

@@ -1,0 +1,96 @@
+"""What `skewbench paper show` prints by default: the published value, ours with its spread, and the difference."""
+
+from __future__ import annotations
+
+import math
+
+from skewbench.papers import comparison, costs, tables, verdict
+from skewbench.papers.comparison import CellResult
+from skewbench.papers.published import PublishedTable
+from skewbench.report.layout import Block
+
+MARKS = {
+    "*": "our set-up differs from the paper's, or the paper's is not fully known",
+    "†": "at a learning rate of our own",
+    "‡": "includes runs that diverged, or ended near chance level",
+}
+
+
+def block(table: PublishedTable, results: list[CellResult]) -> Block:
+    """Returns a row for each published number, with notes on how to read them."""
+    shown = comparison.main_results([result for result in results if result.cell.published])
+    compared = "equal" if table.is_exact else "difference"
+    header = ["", table.axis, "published"]
+    if shown:
+        header += ["ours", compared]
+    rows = []
+    for cell in table.cells:
+        if not cell.published:
+            continue
+        row = [cell.row, cell.column, cell.published["value"]]
+        if cell in shown:
+            texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
+            row += [texts["ours"] + _marks(shown[cell]), texts[compared] or "-"]
+        elif shown:
+            row += ["-", "-"]
+        rows.append(row)
+    notes = [*_legend(table, list(shown.values())), *_notes_on_runs(table, results)]
+    return Block(table.title, header, rows, 2, notes)
+
+
+def equal_counts(results: list[CellResult]) -> str:
+    """Says how many runs of an exact table, of those in the paper's set-up, have the published step count."""
+    equal = runs = 0
+    for result in results:
+        if result.judgement.equal is not None:
+            equal += result.judgement.equal
+            runs += len(result.judgement.values)
+    return f"{equal} of {runs} step counts equal the published ones"
+
+
+def _marks(result: CellResult) -> str:
+    marks = ""
+    if result.departures or result.cell.no_verdict:
+        marks += "*"
+    if result.rate == comparison.TUNED:
+        marks += "†"
+    if result.judgement.failed:
+        marks += "‡"
+    return marks
+
+
+def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
+    if not results:
+        return []
+    notes = ["ours: mean ± standard deviation of n seeds"]
+    if any(result.judgement.is_ratio for result in results):
+        notes[0] += "; of ratios, the geometric mean"
+    if table.is_exact:
+        notes.append(equal_counts(results))
+    compared = [result.cell for result in results if result.judgement.difference]
+    if compared:
+        units = tables.unique(("points" if cell.is_accuracy else "%" for cell in compared), " or ")
+        notes.append(f"difference: ours minus published, in {units}, with its 95 % interval")
+    if any(verdict.published_sample(cell).count == math.inf for cell in compared):
+        notes.append("a published value without a known spread counts as exact")
+    used = "".join(map(_marks, results))
+    return notes + [f"({mark}) {meaning}" for mark, meaning in MARKS.items() if mark in used]
+
+
+def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str]:
+    notes = []
+    outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
+    if outdated:
+        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
+    cells = [cell for cell in table.cells if cell.published]
+    missing = comparison.missing_runs(table, cells, results)
+    if missing:
+        notes.append(f"{len(missing)} runs are missing{_cost_text(missing)}")
+    return notes
+
+
+def _cost_text(runs: list[dict]) -> str:
+    estimate = costs.Costs().estimate(runs)
+    if math.isnan(estimate.seconds):
+        return ""
+    return f", which would take an estimated {estimate.hours} core-hours"

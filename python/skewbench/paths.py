@@ -1,0 +1,40 @@
+"""Where the suite's files are. A clone and an installed package have the same folders below ROOT."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from skewbench import Error
+
+PACKAGE = Path(__file__).resolve().parent
+IN_CLONE = not (PACKAGE / "share").is_dir()
+
+# Holds jobs/, results/, python/examples/ and build/.
+ROOT = PACKAGE.parents[1] if IN_CLONE else PACKAGE / "share"
+# Holds the compiled programs, in bin/.
+BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
+# New results go to results/ below this folder.
+WORK = Path(os.environ.get("SKEWBENCH_WORK") or (ROOT if IN_CLONE else Path.cwd())).absolute()
+
+
+def program(name: str) -> Path:
+    """Returns the path of a compiled program, such as "train". Raises Error if it is not built."""
+    path = BUILD / "bin" / name
+    if os.access(path, os.X_OK):
+        return path
+    if name == "bench_kernels" and not IN_CLONE:
+        raise Error("Google Benchmark was missing when skewbench was installed; add it and install skewbench again")
+    raise Error(f"{path} is not built; run `make build`")
+
+
+def find(path: str | os.PathLike) -> Path:
+    """Returns the path as it is if it exists, else the suite's own file of that name below ROOT, if there is one."""
+    if not Path(path).exists() and (ROOT / path).exists():
+        return ROOT / path
+    return Path(path)
+
+
+def relative(text: object) -> str:
+    """Makes the paths in a text relative to WORK, so that they are short and the same on every machine."""
+    return str(text).replace(f"{WORK}/", "")

@@ -1,0 +1,365 @@
+"""TaskRunner turns a TorchTask into the Task of bench/train/step/task.h."""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import hashlib
+import math
+import random
+import sys
+import warnings
+import zlib
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+import torch
+from torch import Tensor, nn
+from torch.overrides import TorchFunctionMode
+
+from skewbench import Error
+from skewbench.pytorch.tasks import batches, loss_terms, model_outputs
+from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Replay
+from skewbench.pytorch.tasks.model_inputs import ModelCaller
+from skewbench.pytorch.tasks.module_state import Modes
+from skewbench.pytorch.tasks.scorer import ForwardPass, Loader, Scorer
+from skewbench.pytorch.tasks.torch_task import TorchTask
+
+PROBE_SAMPLES = 4
+SLOWEST_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
+
+
+@dataclass
+class Selection:
+    """Samples of the "train" or "test" set that are not loaded yet."""
+
+    part: str
+    indices: list[int]
+
+
+def _is_list(source: object) -> bool:
+    """Returns whether labels= or groups= lists values, and so says nothing about another dataset."""
+    return not (source is None or isinstance(source, str) or callable(source))
+
+
+def _numbering(train: list[int | str], test: list[int | str]) -> dict[int | str, int]:
+    """Numbers labels in sorted order. Those of the test set alone come last."""
+
+    def integers_first(label):
+        return isinstance(label, str), label
+
+    ordered = sorted(set(train), key=integers_first) + sorted(set(test) - set(train), key=integers_first)
+    return {label: i for i, label in enumerate(ordered)}
+
+
+class TaskRunner:
+    """Computes the gradients and evaluations of all workers of a rank.
+
+    Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
+    method raises Error for a task that the suite cannot train.
+
+    Attributes:
+        tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
+        has_accuracy, metric_names, evaluations_add_up: see Scorer.
+        notes: sentences for the log.
+        first_results: see FlatModule.
+        samples_repeat: whether samples are the same when they are loaded again.
+        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
+        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
+    """
+
+    def __init__(self, task: TorchTask, device: str = "cpu") -> None:
+        if not isinstance(task, TorchTask):
+            raise Error(f"task() must return a skewbench.TorchTask, but returned the type {type(task).__name__}")
+        self._task = task
+        self._device = torch.device(device)
+        self._modules = {"": task.model.to(device)}
+        if isinstance(task.loss, nn.Module):
+            self._modules["loss"] = task.loss.to(device)
+        self._call_model = ModelCaller(task)
+        self._probe_key = (torch.initial_seed(),)
+        self._seed_own_generators = lambda: None  # until FlatModule has found them
+        self._modes = Modes(self._modules)
+        self.notes = list(self._modes.notes)
+        self._share_module()
+        self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
+        if self.why_not_one_sample["test"]:
+            self.notes.append(
+                "evaluation merges a last batch of one sample into the batch before it, "
+                f"because {self.why_not_one_sample['test']}"
+            )
+        self.tensors = self._flat.tensors
+        self.first_results = self._flat.first_results
+        self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
+        self._flat.release()
+        self.notes += self._scorer.notes
+        self.has_accuracy = self._scorer.has_accuracy
+        self.metric_names = self._scorer.metric_names
+        self.evaluations_add_up = self._scorer.adds_up
+        self.eval_batch = task.eval_batch
+
+    def _share_module(self) -> None:
+        """Prepares the module to serve many workers, and notes the input that it does not use."""
+        task = self._task
+        probes = [self._spread_batch(PROBE_SAMPLES), self._spread_batch(PROBE_SAMPLES + 2, shift=1)]
+        self._flat = FlatModule({"": task.model, "loss": task.loss}, self._modes, probes, task.find_unused_parameters)
+        self._seed_own_generators = self._flat.seed_generators
+        self.notes += self._flat.notes
+        self._first_batch = probes[0].load()
+
+        def compute(batch):
+            for is_training in (True, False):
+                self._forward(batch, is_training)
+                self._flat.release()
+
+        self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
+        self.samples_repeat = batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load())
+        if not self.samples_repeat:
+            self.notes.append(
+                "the same samples differ when they are loaded again, so results depend on the number of ranks "
+                "and may count as outdated "
+                "(let transforms and collate= draw from the global generators of torch, random or numpy)"
+            )
+
+    def _try_one_sample(self, is_training: bool) -> str:
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")
+                self._forward(self._spread_batch(1).load(), is_training)
+        except Exception as error:  # batch norm raises a ValueError, and squeeze() leads to all kinds
+            first_line = str(error).strip().partition("\n")[0]
+            return f"the model fails on one sample ({type(error).__name__}: {first_line})"
+        finally:
+            self._flat.release()
+        return ""
+
+    def _spread_batch(self, count: int, shift: int = 0) -> Replay:
+        """Loads training samples that are evenly spread over the set."""
+        size = len(self._task.train)
+        key = self._probe_key
+        batch, _ = self._load(self.batch("train", [(i * size // count + shift) % size for i in range(count)]), key)
+        return self._replay(batch, key)
+
+    def _replay(self, batch: object, key: Sequence[int]) -> Replay:
+        def load():
+            self._seed(key)
+            return batches.apply(batches.copy_of, batch)  # forward() may write to its input
+
+        return Replay(load, lambda samples, is_training: self._forward(samples, is_training).loss)
+
+    def _seed(self, key: Iterable[int]) -> None:
+        key_hash = hashlib.blake2b(repr(tuple(key)).encode(), digest_size=7)
+        seed = int.from_bytes(key_hash.digest(), "little")
+        torch.default_generator.manual_seed(seed)  # torch.manual_seed would visit every kind of device
+        if self._device.type == "cuda":
+            torch.cuda.manual_seed_all(seed)
+        random.seed(seed)
+        if "numpy" in sys.modules:
+            sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
+        self._seed_own_generators()
+
+    def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
+        """Seeds the generators, and returns the batch on the device and its number of samples."""
+        self._seed(key)
+        count = len(batch.indices if isinstance(batch, Selection) else batch[0])
+        if count == 0:
+            raise Error("a worker has no samples for its batch")
+        if isinstance(batch, Selection):
+            samples = self._collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
+        elif self._task.collate:
+            images, labels = batch
+            samples = self._task.collate(list(zip(images, labels.tolist())))
+        else:
+            samples = batch
+        return batches.apply(lambda tensor: tensor.to(self._device), samples), count
+
+    def _collate(self, samples: list) -> object:
+        """Calls collate=. If that fails, it tries again without the columns that only serve to split the data."""
+        collate = self._task.collate
+        if not collate:
+            return batches.collate(samples)
+        bare = self._call_model.without_split_columns(samples)
+        try:
+            return collate(samples)
+        except Exception:  # a stock collator cannot turn a writer's name into a tensor
+            if bare is None:
+                raise
+            return collate(bare)
+
+    def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
+        """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
+        self._modes.set(is_training)
+        target = batches.target_of(batch)
+        if target is None and self._task.loss is not None:
+            raise Error(
+                "loss= needs a target, so a sample must be a tuple (inputs..., target) "
+                "or a dict with the key 'label' or 'labels'"
+            )
+        with torch.set_grad_enabled(is_training):
+            if self._task.loss is None:
+                with loss_terms.watching(watcher):
+                    output = self._call_model(batch)
+                loss = model_outputs.loss_of(output)
+            else:
+                output = model_outputs.unwrap(self._call_model(batch))
+                with loss_terms.watching(watcher):
+                    loss = self._task.loss(output, target)
+        if not isinstance(loss, Tensor):
+            raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
+        if loss.numel() != 1:
+            raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")
+        return ForwardPass(loss, output)
+
+    @functools.cached_property
+    def _labels(self) -> dict[str, list[int]]:
+        task = self._task
+        self._seed(())
+        train = batches.read_labels("train", task.train, task.labels)
+        if self.knows_test_labels():
+            test = batches.read_labels("test", task.test, task.labels if task.test_labels is None else task.test_labels)
+        else:
+            test = train[:1] * len(task.test)
+        number = _numbering(train, test)
+        return {"train": [number[label] for label in train], "test": [number[label] for label in test]}
+
+    def knows_test_labels(self) -> bool:
+        """Returns False if labels("test") are only placeholders, because labels= is a list for the training set."""
+        return self._task.test_labels is not None or not _is_list(self._task.labels)
+
+    @functools.cached_property
+    def _train_groups(self) -> list[int | str]:
+        self._seed(())
+        return batches.read_labels("train", self._task.train, self._task.groups, "group")
+
+    def groups(self, part: str) -> list[int]:
+        """Returns the groups of "train" or "test", numbered like labels(). It is empty if the task names none."""
+        task = self._task
+        if task.groups is None:
+            return []
+        groups = self._train_groups
+        if part == "test":
+            if task.test_groups is None and _is_list(task.groups):
+                return []
+            source = task.groups if task.test_groups is None else task.test_groups
+            self._seed(())
+            groups = batches.read_labels("test", task.test, source, "group")
+        number = _numbering(self._train_groups, groups)
+        return [number[group] for group in groups]
+
+    def labels(self, part: str) -> list[int]:
+        """Returns the labels of "train" or "test", numbered in sorted order. Those of the test set alone come last."""
+        return self._labels[part]
+
+    def fingerprint(self) -> str:
+        """Returns a hash of the layout, the constant tensors, the sizes of the datasets and a few samples."""
+        checksum = zlib.crc32(repr((self.tensors, len(self._task.train), len(self._task.test))).encode())
+        tensors = list(self._flat.constants)
+        batches.apply(tensors.append, self._first_batch)
+        for tensor in tensors:
+            if torch.is_tensor(tensor) and tensor.layout == torch.strided and tensor.numel():
+                tensor = tensor.detach().cpu().contiguous()
+                byte_array = ctypes.c_char * (tensor.numel() * tensor.element_size())
+                checksum = zlib.crc32(byte_array.from_address(tensor.data_ptr()), checksum)
+        return f"{checksum:08x}"
+
+    def place(self, offsets: Sequence[int]) -> None:
+        """Sets the first element of each of `tensors` in a vector."""
+        self._flat.place(offsets)
+        statistics = [at for at, (_, kind, _, _) in zip(offsets, self.tensors) if kind == "running_statistic"]
+        self._parameter_range = slice(min(statistics, default=None))
+
+    def initial_parameters(self, out: Tensor) -> None:
+        """Writes the model's initial values to the vector `out`, with zeros in the gaps."""
+        self._flat.write_initial(out)
+
+    def modules(self, x: Tensor | None = None) -> dict[str, nn.Module]:
+        """Returns {"": model, "loss": loss, if it is a module}. With a vector `x`, they have its values.
+
+        They are then in training mode like new modules, so that adapters are not merged into the frozen weights.
+        """
+        if x is not None:
+            self._flat.bind(x)
+        return self._modules
+
+    def batch(self, part: str, indices: Iterable[int]) -> Selection:
+        """Selects samples. They are loaded on use, so that random transforms draw from the worker's key."""
+        return Selection(part, batches.as_list(indices))
+
+    def gradient(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> float | None:
+        """Writes the gradient at the vector `x` and the batch's statistics to `out`, and returns the mean loss.
+
+        `batch` comes from batch(), or is (images [count, C, H, W], labels [count]). `key` is (seed, worker, samples
+        drawn earlier). It seeds the global generators of torch, random and numpy. The loss is None if it is a mean
+        over no targets.
+        """
+        samples, _ = self._load(batch, key)
+        self._flat.bind(x)
+        loss = self._forward(samples, is_training=True).loss
+        self._flat.finish_training(loss, x, out, self._replay(samples, key))
+        if math.isnan(loss.item()) and self._excuse_empty_mean(x, batch, out, key):
+            return None
+        return loss.item()
+
+    def decay_of_statistics(self, size: int) -> float:
+        """Returns the share of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+
+        A moving average that sees one batch again and again moves less each time, by that factor. `size` is the
+        length of a vector.
+        """
+        x, of_batch = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
+        self.initial_parameters(x)
+        statistics = slice(self._parameter_range.stop, None)
+        batch = self.batch("train", [i * len(self._task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
+        moves = []
+        for _ in range(3):
+            self.gradient(x, batch, of_batch, self._probe_key)
+            moves.append(STATISTIC_MOMENTUM * (of_batch - x)[statistics])
+            x[statistics] += moves[-1]
+        first, second = moves[1] / moves[0], moves[2] / moves[1]
+        is_average = (second < SLOWEST_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
+        return max([1 - STATISTIC_MOMENTUM, *second[is_average].tolist()])
+
+    def _excuse_empty_mean(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> bool:
+        """Repeats a training batch whose loss was NaN, and returns whether a mean over no targets is the cause.
+
+        PyTorch's own losses then have a finite gradient. One that divides by 0 itself has not, and gets zeros in `out`.
+        """
+        watcher = loss_terms.TermWatcher()
+        self._flat.bind(x)
+        loss = self._forward(self._load(batch, key)[0], is_training=True, watcher=watcher).loss
+        self._flat.release()
+        if out[self._parameter_range].isfinite().all():
+            return watcher.saw_empty_mean
+        if not loss_terms.has_no_targets(watcher.terms_of(loss)):
+            return False
+        out[self._parameter_range] = 0
+        return True
+
+    def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
+        key = batch.indices[:1] if isinstance(batch, Selection) else ()
+        return lambda: self._load(batch, key)
+
+    def evaluate(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], is_last: bool = True) -> tuple[float, ...]:
+        """Adds a batch to the evaluation of the vector `x`.
+
+        After the last batch, it returns the sums of the loss, the top-1 hits and the top-5 hits, then the weight that
+        divides the first and the number of targets that divides the others, then the metrics. Before, it returns ().
+        """
+        self._flat.bind(x)
+        self._scorer.add(self._loader(batch))
+        self._flat.release()
+        return self._scorer.finish() if is_last else ()
+
+    @property
+    def class_shares(self) -> list[float]:
+        """The distinct shares of the classes among the targets of the last evaluation. Empty if they are unknown."""
+        return self._scorer.class_shares
+
+    @property
+    def class_counts(self) -> list[tuple[int, int, int]]:
+        """(class, targets, top-1 hits) for each class in the last evaluation. Empty if they are unknown."""
+        return self._scorer.class_counts

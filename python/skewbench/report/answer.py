@@ -1,0 +1,277 @@
+"""The answer of a report: a few plain sentences on what its runs show, and on how far to trust them."""
+
+from __future__ import annotations
+
+import math
+import shlex
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from skewbench.report import methods
+from skewbench.report.result_table import CLOCK_OPTIONS, METRICS, Cell, Grid
+from skewbench.report.table import OUTDATED_MARK
+from skewbench.results.outcome import Outcome, SweepResults
+from skewbench.sweeps.sweep_file import KEEP_THE_RATE
+
+SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
+MOST_NAMES = 3  # in a sentence
+# Rows that differ only in these options show the same method.
+NOT_OF_A_METHOD = {
+    *KEEP_THE_RATE,
+    *CLOCK_OPTIONS,
+    *("workers", "dataset", "shard-order", "epochs", "drop", "absence", "lr", "file"),
+}
+VALIDATION_FRACTION = 0.1  # of the training set, in the suggested tuning command
+
+
+@dataclass
+class Result:
+    """The last accuracies, or the last losses, of a method's seeds."""
+
+    method: str
+    workers: int
+    skew: str
+    values: list[float]
+    samples: float  # that a run has trained on
+
+    @property
+    def mean(self) -> float:
+        return float(np.mean(self.values))
+
+
+class Advice(NamedTuple):
+    """A warning, and the shell command that resolves it."""
+
+    text: str
+    command: str
+
+
+def findings(grid: Grid) -> list[str]:
+    """Says which method is ahead, and what skew and more workers cost. Unfinished and diverged runs do not count."""
+    results = _results(grid)
+    if not results:
+        return ["No run has a result to show."]
+    if len(results) > 1 and set(grid.values("stop-at")) - {"none"}:
+        return ["These runs stop when they reach a target, so their last values do not rank them."]
+    if len(grid.values("dataset")) > 1 or (not grid.has_accuracy and len(grid.values("model")) > 1):
+        return ["These runs solve different tasks, so their last values do not rank them."]
+    hardest = max(results, key=lambda result: (grid.skews.index(result.skew), result.workers))
+    rivals = [result for result in results if (result.skew, result.workers) == (hardest.skew, hardest.workers)]
+    found = [_ranking(grid, rivals)]
+    diverged = _diverged_methods(grid)
+    if diverged:  # they may be the worst of all
+        found.insert(0, f"{listed(diverged)} diverged. This summary leaves out every setting with a diverged seed.")
+    if grid.has_accuracy:
+        found.append(_cost_of_skew(grid, [result for result in results if result.workers == hardest.workers], rivals))
+        found.append(_cost_of_workers([result for result in results if result.skew == hardest.skew]))
+    return [text for text in found if text]
+
+
+def cautions(grid: Grid) -> list[str]:
+    """Says what limits the findings: single seeds, a sorted split, and diverged, missing or outdated runs."""
+    sentences = []
+    seeds = [len(result.values) for result in _results(grid)]
+    if seeds == [1]:
+        sentences.append("This is one seed, and another would give a somewhat different number.")
+    elif 1 in seeds:
+        which = "Each number comes" if max(seeds) == 1 else "Some numbers come"
+        sentences.append(f"{which} from one seed, so small differences may be chance.")
+    if any(_has_sorted_labels_on_sparse_graph(case) for case in grid.cases):
+        advice = "" if "random" in grid.values("shard-order") else ", so compare with --shard-order random"
+        sentences.append(
+            "In sequential shard order, a label split is sorted by class. On a sparse graph that can exaggerate "
+            f"the cost of skew{advice}."
+        )
+
+    diverged = _diverged_methods(grid)
+    if diverged:
+        sentences.append(f"{_share(grid, Cell(grid.cases).diverged)} diverged: {listed(diverged)}.")
+    states = Counter(case.state.lower() for case in grid.cases if not case.finished and case.state != "DIVERGED")
+    if states:
+        counts = ", ".join(f"{count} {state}" for state, count in states.most_common())
+        sentences.append(f"{_share(grid, sum(states.values()))} did not finish: {counts}.")
+    if any(run.environment.get("warning") for run in grid.runs):
+        sentences.append("Mind the warning below the first table.")
+    if any(case.outdated for case in grid.cases):
+        sentences.append(f"Numbers with {OUTDATED_MARK} come from another version of the code.")
+    return sentences
+
+
+def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
+    """Returns a warning if the report compares methods at a shared learning rate that is not known to be tuned."""
+    rates = _shared_learning_rates(grid)
+    file = sweep.file
+    if not rates or not grid.runs or (file and file.rate_keys()):
+        return None
+    text = f"The methods share one learning rate ({listed(rates)}). Tuning it for each can change their order. "
+    if file is None:
+        text += "If you have not done so, list the cases in a sweep file, and run:"
+    elif any("lr" in choice for choice in file.choices):
+        text += "Remove lr from each [[grid]], and run:"
+    else:
+        text += "This sweep is untuned. To tune it:"
+
+    command = ["skewbench", "sweep", "tune", str(file.path) if file else "FILE.toml"]
+    if file is None or "tune" not in file.content:
+        command += ["--holdout", str(_validation_samples(grid))]
+    return Advice(text, shlex.join(command))
+
+
+def _shared_learning_rates(grid: Grid) -> list[str]:
+    """Returns the learning rates if all methods that meet at a skew and worker count share one."""
+    options = [name for name in grid.varied if name not in NOT_OF_A_METHOD]
+    rates, compared = defaultdict(set), defaultdict(set)
+    for case in grid.cases:
+        setting = case.options.get("skew"), case.options.get("workers")
+        rates[setting].add(case.options.get("lr"))
+        compared[setting].add(tuple(case.options.get(name) for name in options))
+    shared = [rates[setting] for setting in rates if len(compared[setting]) > 1]
+    if any(len(values) > 1 for values in shared):
+        return []
+    return [rate for rate in grid.values("lr") if {rate} in shared]
+
+
+def _validation_samples(grid: Grid) -> int:
+    if "quadratics" in grid.values("model"):  # they have no test set to protect
+        return 0
+    sizes = []
+    for run in grid.runs:
+        if run.rows["epoch"][-1] > 0:
+            sizes.append(run.rows["samples"][-1] / run.rows["epoch"][-1])
+    return max(1, round(VALIDATION_FRACTION * min(sizes, default=0)))
+
+
+def _has_sorted_labels_on_sparse_graph(case: Outcome) -> bool:
+    skew = case.options.get("skew", "")
+    is_sorted = skew.startswith("label:") and skew != "label:0" and case.options.get("shard-order") != "random"
+    family = case.options.get("topology", "").partition(":")[0]
+    order_matters = family not in ("complete", "star", "none", "random_regular", "stl_fw")
+    return is_sorted and order_matters and int(case.options.get("workers", 0)) > 3
+
+
+def _diverged_methods(grid: Grid) -> list[str]:
+    rows = [row for row in grid.rows if any(cell.diverged for cell in row.cells.values())]
+    return list(dict.fromkeys(methods.label(grid, row) for row in rows))
+
+
+def _share(grid: Grid, count: int) -> str:
+    return "The run" if len(grid.cases) == 1 else f"{count} of {len(grid.cases)} runs"
+
+
+def _results(grid: Grid) -> list[Result]:
+    results = []
+    for row in grid.rows:
+        method = methods.label(grid, row)
+        for skew, cell in row.cells.items():
+            runs = cell.finished
+            values = cell.accuracies(grid.metric)
+            if not grid.has_accuracy:
+                values = [run.rows["loss_of_average"][-1] for run in runs]
+            if values and np.isfinite(values).all():
+                samples = np.mean([run.rows["samples"][-1] for run in runs])
+                results.append(Result(method, int(runs[0].config["workers"]), skew, values, samples))
+    return results
+
+
+def _ranking(grid: Grid, rivals: list[Result]) -> str:
+    rivals = sorted(rivals, key=lambda result: result.mean, reverse=grid.has_accuracy)
+    best, last = rivals[0], rivals[-1]
+    opening = _opening(grid, best)
+    whose = f" ({METRICS[grid.metric]})" if grid.has_accuracy and grid.metric != "mean" else ""
+    if _value(grid, best) == _value(grid, last):
+        who = _subject([result.method for result in rivals], "end")
+        quantity = "an accuracy" if grid.has_accuracy else "a loss"
+        return f"{opening}{who} with {quantity} of {_value(grid, best)}{whose}."
+
+    quantity = "highest accuracy" if grid.has_accuracy else "lowest loss"
+    sentences = [f"{opening}{best.method} has the {quantity}{whose}: {_value(grid, best)}."]
+    close = [other.method for other in rivals[1:] if _may_be_chance(best, other)]
+    if len(rivals) == 2:
+        sentences.append(f"{last.method} has {_value(grid, last)}.")
+        if close:
+            sentences.append("The difference may be chance.")
+    else:
+        if close:
+            sentences.append(f"Its lead over {listed(close)} may be chance.")
+        sentences.append(f"{last.method} comes last, with {_value(grid, last)}.")
+        if last.method in close and len(last.values) > 1:
+            sentences.append(f"Its seeds range from {min(last.values):.3g} to {max(last.values):.3g}.")
+    samples = [result.samples for result in rivals]
+    if max(samples) > 1.1 * min(samples):
+        sentences.append("The methods did not train on equally many samples.")
+    return " ".join(sentences)
+
+
+def _opening(grid: Grid, result: Result) -> str:
+    """Returns the words that tell a result's skew and workers, such as "On IID data, "."""
+    if not grid.has_accuracy and grid.skews == ["iid"]:  # such a task may differ between workers by its own means
+        return f"With {result.workers} workers, "
+    text = "On IID data" if result.skew == "iid" else f"At the skew {result.skew}"
+    return f"{text} with {result.workers} workers, " if "workers" in grid.varied else f"{text}, "
+
+
+def _subject(names: list[str], verb: str) -> str:
+    return f"{listed(names)} {verb}" if len(names) > 1 else f"{names[0]} {verb}s"
+
+
+def _value(grid: Grid, result: Result) -> str:
+    return f"{round(result.mean, 5):.1f} %" if grid.has_accuracy else f"{result.mean:.4g}"  # rounded as in the tables
+
+
+def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> str:
+    """Compares each of `hardest` with the same method at the weakest skew of `results`."""
+    weakest = min((result.skew for result in results), key=grid.skews.index)
+    before = {result.method: result for result in results if result.skew == weakest}
+    pairs = [(before[after.method], after) for after in hardest if after.method in before]
+    if not pairs or weakest == hardest[0].skew:
+        return ""
+    losses = {after.method: start.mean - after.mean for start, after in pairs}
+    names = sorted(losses, key=lambda name: losses[name])
+    robust = [name for name in names if losses[name] < SMALL_LOSS]
+    sentences = []
+    if robust != names:
+        start, worst = max(pairs, key=lambda pair: losses[pair[1].method])
+        verb = "loses the most:" if len(names) > 1 else "loses"
+        sentences.append(f"{worst.method} {verb} {losses[worst.method]:.1f} points.")
+        if _may_be_chance(start, worst):
+            sentences.append("That may be chance.")
+    if robust:
+        sentences.append(f"{_subject(robust, 'lose')} less than {SMALL_LOSS:g} points.")
+    elif len(names) > 1:
+        sentences.append(f"{names[0]} loses the least: {losses[names[0]]:.1f} points.")
+    return f"From {weakest} to {hardest[0].skew}, {' '.join(sentences)}"
+
+
+def _cost_of_workers(results: list[Result]) -> str:
+    """Tells of the method whose accuracy changes most from its fewest to its most workers."""
+    series = defaultdict(list)
+    for result in sorted(results, key=lambda result: result.workers):
+        series[result.method].append(result)
+    pairs = [(members[0], members[-1]) for members in series.values() if members[0].workers < members[-1].workers]
+    if not pairs:
+        return ""
+    few, many = max(pairs, key=lambda pair: abs(pair[0].mean - pair[1].mean))
+    text = f"From {few.workers} to {many.workers} workers, {few.method} goes from {few.mean:.1f} to {many.mean:.1f} %."
+    return f"{text} That may be chance." if _may_be_chance(few, many) else text
+
+
+def _may_be_chance(one: Result, other: Result) -> bool:
+    """Student's t test, two-sided at 5 %. It cannot judge two single seeds, of which cautions() warns."""
+    freedom = len(one.values) + len(other.values) - 2
+    if freedom == 0:
+        return False
+    from scipy import special  # it is slow to load, and tables do not need it
+
+    squares = sum(np.var(result.values) * len(result.values) for result in (one, other))
+    error = math.sqrt(squares / freedom * (1 / len(one.values) + 1 / len(other.values)))
+    return abs(one.mean - other.mean) <= special.stdtrit(freedom, 0.975) * error
+
+
+def listed(names: list[str]) -> str:
+    """Returns "A", "A and B", or "A, B and 5 others"."""
+    if len(names) > MOST_NAMES:
+        names = [*names[: MOST_NAMES - 1], f"{len(names) - MOST_NAMES + 1} others"]
+    return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]

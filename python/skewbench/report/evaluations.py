@@ -1,0 +1,37 @@
+"""Writes runs as CSV, with one row for each run and evaluation. docs/metrics.md describes the columns."""
+
+from __future__ import annotations
+
+import csv
+from pathlib import Path
+
+from skewbench.results import results_file
+from skewbench.results.outcome import Outcome
+from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
+
+
+def rows_of(case: Outcome) -> list[dict]:
+    """Returns a row for each evaluation of a case. Values of workers or ranks are averaged."""
+    run = case.required_run
+    columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
+    columns["accuracy_worst"] = run.accuracy_percent("worst") / 100
+    columns["accuracy_worst_class"] = run.accuracy_percent("worst_class") / 100
+    columns["seconds_training"] = run.seconds()
+    for name, means in sorted(run.recorded_means().items()):
+        short_name = name.removeprefix(results_file.METRIC_PREFIX)
+        is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state"}  # as "precision" is
+        columns[name if is_taken else short_name] = means
+    columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
+    options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
+    identity = {"case": case.case, "state": case.state, **options, "mean_route_taken": run.mean_route}
+    return [identity | dict(zip(columns, numbers)) for numbers in zip(*columns.values())]
+
+
+def write_csv(cases: list[Outcome], path: Path | str) -> None:
+    """Writes the evaluations of all cases that have a run."""
+    rows = [row for case in cases if case.run is not None for row in rows_of(case)]
+    names = dict.fromkeys(name for row in rows for name in row)
+    with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
+        writer = csv.DictWriter(file, list(names))
+        writer.writeheader()
+        writer.writerows(rows)

@@ -1,0 +1,318 @@
+"""Arranges the cases of a sweep in a grid: a row for each set of options, a column for each skew, seeds in a cell."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+import numpy as np
+
+from skewbench.report.layout import bytes_text, time_text
+from skewbench.results.outcome import STATES, Outcome
+from skewbench.results.results_file import Run
+from skewbench.sweeps.file_names import LAUNCH
+from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
+
+METRICS = {
+    "mean": "mean worker",
+    "worst": "worst worker",
+    "average": "averaged model",
+    "worst_class": "averaged model's worst class",
+    "top5": "mean worker's top 5",
+    "own": "mean worker on its own test samples",
+}
+CLOCKS = {"measured": "training time", "virtual": "virtual time"}
+CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the virtual clock
+MAIN_OPTIONS = ("algorithm", "norm", "topology")
+
+
+@dataclass
+class Cell:
+    """The cases that differ only in their seed."""
+
+    cases: list[Outcome]
+
+    @property
+    def runs(self) -> list[Run]:
+        """The runs that have an evaluation, finished or not."""
+        return [case.run for case in self.cases if case.run is not None and case.run.evaluations > 0]
+
+    @property
+    def diverged(self) -> int:
+        """The number of seeds that diverged."""
+        return sum(case.state == "DIVERGED" for case in self.cases)
+
+    @property
+    def finished(self) -> list[Run]:
+        """The finished runs. There are none if any seed diverged, because a mean over the others would hide that."""
+        if self.diverged:
+            return []
+        return [case.required_run for case in self.cases if case.finished]
+
+    @property
+    def is_under_way(self) -> bool:
+        """Whether some seed has an evaluation, and none has finished, diverged or failed."""
+        has_ended = any(case.finished or case.state in ("DIVERGED", "FAILED") for case in self.cases)
+        return bool(self.runs) and not has_ended
+
+    def accuracies(self, metric: str) -> list[float]:
+        """Returns the last accuracy of each finished run, in percent."""
+        return [run.accuracy_percent(metric)[-1] for run in self.finished]
+
+    def accuracy_text(self, metric: str) -> str:
+        """Returns "88.6" for one seed, "88.6±0.2" for several, "(74.1)" before any has finished, or a state."""
+        if self.is_under_way:
+            latest = [run.accuracy_percent(metric)[-1] for run in self.runs]
+            return f"({np.mean(latest):.1f})"
+        values = self.accuracies(metric)
+        if not values:
+            return self._state_text()
+        mean = round(float(np.mean(values)), 5)  # a tie such as 74.35 must round alike from a result file and a CSV
+        text = f"{mean:.1f}"
+        if len(values) > 1 and not math.isnan(mean):
+            text += f"±{np.std(values, ddof=1):.1f}"
+        return text + self._share_text(len(values))
+
+    def loss_text(self) -> str:
+        """Returns the last loss of the averaged model, as the mean over seeds."""
+        losses = [run.rows["loss_of_average"][-1] for run in self.finished]
+        if not losses:
+            return self._state_text()
+        return f"{np.mean(losses):.4g}" + self._share_text(len(losses))
+
+    def metric_text(self, name: str, of_average: bool) -> str:
+        """Returns the last value of a task's own metric, for the averaged model or the mean worker."""
+        if not self.finished:
+            return self._state_text()
+        if any(name not in run.metric_names for run in self.finished):
+            return "-"
+        if of_average:
+            values = [run.metric_of_average(name)[-1] for run in self.finished]
+        else:
+            values = [run.metric_of_workers(name)[-1].mean() for run in self.finished]
+        return self._mean_text(values)
+
+    def _mean_text(self, values: list[float]) -> str:
+        text = f"{np.mean(values):.4g}"
+        if len(values) > 1 and np.isfinite(values).all():
+            text += f"±{np.std(values, ddof=1):.2g}"
+        return text + self._share_text(len(values))
+
+    def own_text(self, name: str) -> str:
+        """Returns the last score of the mean worker on its own test samples. An accuracy is in percent."""
+        if not self.finished:
+            return self._state_text()
+        if any(name not in run.own_score_names for run in self.finished):
+            return "-"
+        if name == "accuracy":
+            return self.accuracy_text("own")
+        return self._mean_text([run.own_scores(name)[-1].mean() for run in self.finished])
+
+    def payload_text(self) -> str:
+        """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
+        sent = [run.payload_per_worker()[-1] for run in self.finished]
+        return bytes_text(np.mean(sent)) if sent else "-"
+
+    def cost_text(self, target: float, cost: str) -> str:
+        """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker first had `target` percent."""
+        if not self.finished:
+            return self._state_text()
+        if cost == "virtual" and any(run.has_old_clock for run in self.finished):
+            return "-"
+        reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
+        if not reached:
+            return "not reached" + self._share_text(len(self.finished))
+        if len(reached) < len(self.finished):  # a mean over the lucky seeds would flatter the method
+            return f"reached by {len(reached)} of {len(self.finished)}"
+
+        mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
+        if cost in CLOCKS:
+            text = time_text(mean)
+        elif np.ndim(mean) == 0:
+            text = bytes_text(mean)
+        else:
+            text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
+        if cost == "measured" and any(run.oversubscribed for run in reached):
+            text += "*"
+        return text + self._share_text(len(reached))
+
+    def _share_text(self, seeds: int) -> str:
+        return f" ({seeds}/{len(self.cases)})" if seeds < len(self.cases) else ""
+
+    def _state_text(self) -> str:
+        if self.diverged and len(self.cases) > 1:
+            return f"diverged {self.diverged}/{len(self.cases)}"
+        return worst_state(self.cases).lower()
+
+
+def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
+    """Returns the cost at the first evaluation that reaches the target. Bytes on a star are [up, down]."""
+    evaluation = np.argmax(run.accuracy_percent() >= target)
+    if cost in CLOCKS:
+        return run.seconds(cost)[evaluation]
+    up_and_down = run.payload_up_and_down()
+    if up_and_down is not None:
+        return up_and_down[evaluation]
+    return run.payload_per_worker()[evaluation]
+
+
+@dataclass
+class Row:
+    """The cases that differ only in skew and seed."""
+
+    options: dict[str, str]  # MAIN_OPTIONS, and those that vary in the grid
+    cells: dict[str, Cell]  # by skew
+
+
+class Grid:
+    """All cases of a sweep, as `rows` and `skews`, the weakest skew first.
+
+    `metric`, a key of METRICS, is the accuracy that figures and the answer show.
+    `clock` is a key of CLOCKS. By default it is virtual if a case sets that clock or has no measured times.
+    """
+
+    def __init__(self, cases: Iterable[Outcome], metric: str = "mean", clock: str | None = None) -> None:
+        self.cases = sorted(cases, key=lambda case: _natural(case.options.get("seed", "")))
+        self.runs = Cell(self.cases).runs
+        self.metric = metric
+        self.clock = clock or self._default_clock()
+        self.skews = sorted({case.options.get("skew", "") for case in self.cases}, key=self._skew_order)
+
+        names = _row_options(self.cases)
+        rows: dict[tuple, Row] = {}
+        for case in self.cases:
+            options = {name: _row_value(case, name) for name in names}
+            row = rows.setdefault(tuple(map(_natural, options.values())), Row(options, {}))
+            row.cells.setdefault(case.options.get("skew", ""), Cell([])).cases.append(case)
+        self.rows = [rows[key] for key in sorted(rows)]
+        self.varied = [name for name in names if len({row.options[name] for row in self.rows}) > 1]
+
+    @property
+    def cells(self) -> list[Cell]:
+        return [cell for row in self.rows for cell in row.cells.values()]
+
+    @property
+    def has_accuracy(self) -> bool:
+        """False for tasks without classes, such as quadratics."""
+        return not self.runs or any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in self.runs)
+
+    @property
+    def timed_runs(self) -> list[Run]:
+        """The runs whose times on `clock` may be shown."""
+        return [run for run in self.runs if self.clock != "virtual" or not run.has_old_clock]
+
+    @property
+    def has_times(self) -> bool:
+        """False if there are runs, but none of them is among `timed_runs`."""
+        return bool(self.timed_runs) or not self.runs
+
+    @property
+    def metric_names(self) -> list[str]:
+        """The tasks' own metrics."""
+        return sorted({name for run in self.runs for name in run.metric_names})
+
+    @property
+    def own_score_names(self) -> list[str]:
+        """The values that runs with --eval-own have recorded."""
+        return sorted({name for run in self.runs for name in run.own_score_names})
+
+    def values(self, option: str) -> list[str]:
+        """Returns the distinct values of an option, in order."""
+        return sorted({case.options[option] for case in self.cases if option in case.options}, key=_natural)
+
+    def label_skew(self, skew: str) -> float | None:
+        """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has classes."""
+        cases = [case for case in self.cases if case.options.get("skew") == skew]
+        distances = [run.label_skew() for run in Cell(cases).runs]
+        measured = [distance for distance in distances if distance is not None]
+        return float(np.mean(measured)) if measured else None
+
+    def _default_clock(self) -> str:
+        is_set = any(f"/{option}=" in case.case for case in self.cases for option in CLOCK_OPTIONS)
+        is_untimed = any(np.isnan(run.seconds()).all() for run in self.runs)  # as stored runs are
+        return "virtual" if is_set or is_untimed else "measured"
+
+    def _skew_order(self, skew: str) -> tuple:
+        """Sorts iid first, then by measured skew if it is known, then by family and strength."""
+        family, _, argument = skew.partition(":")
+        strength = number(argument) or 0.0
+        if family.startswith("dirichlet"):
+            strength = -strength  # a smaller concentration is a stronger skew
+        measured = self.label_skew(skew)
+        return family != "iid", 1.0 if measured is None else measured, family, strength, argument
+
+
+def _row_value(case: Outcome, option: str) -> str:
+    """Returns the value of an option. Runs from before --shard-order existed were sequential."""
+    return case.options.get(option, "sequential" if option == "shard-order" else "")
+
+
+def _row_options(cases: list[Outcome]) -> list[str]:
+    """Returns MAIN_OPTIONS, and the other options that vary among the cases that have them."""
+    values = defaultdict(set)
+    for case in cases:
+        for name, value in case.options.items():
+            values[name].add(value)
+    # A run from before an option existed differs from every case whose string names that option.
+    # So does a case without a launch setting from one that has it.
+    for name in values:
+        if name in LAUNCH and any(name not in case.options for case in cases):
+            values[name].add("")
+        is_named = any(f"/{name}=" in case.case for case in cases)
+        if is_named and any(case.run is not None and name not in case.options for case in cases):
+            values[name].add("")
+    ignored = {*MAIN_OPTIONS, *NOT_PART_OF_A_CASE, "skew", "seed", "task"}  # `model` names the task too
+    varied = [name for name in values.keys() - ignored if len(values[name]) > 1]
+    # Rows are sorted in this order. Options that were tuned for each number of workers must not shuffle those.
+    options = [*MAIN_OPTIONS, *sorted(varied, key=lambda name: (name != "workers", name))]
+
+    def combinations(*names: str) -> int:
+        return len({tuple(_row_value(case, name) for name in names) for case in cases})
+
+    # A learning rate that is tuned for each cell would tear the rows apart.
+    others = [name for name in options if name != "lr"]
+    one_rate_per_case = combinations(*others, "skew", "seed") == combinations(*options, "skew", "seed")
+    if one_rate_per_case and combinations(*others) < combinations(*options):
+        return others
+    return options
+
+
+def worst_state(cases: Iterable[Outcome]) -> str:
+    """Returns the state that comes first in STATES. One that is not listed there counts as worse than all."""
+    return min((case.state for case in cases), key=_state_order)
+
+
+def tally(cases: Iterable[Outcome]) -> str:
+    """Counts the cases by state, as in "2 FAILED, 12 PASSED"."""
+    counts = Counter(case.state for case in cases)
+    return ", ".join(f"{counts[state]} {state}" for state in sorted(counts, key=_state_order))
+
+
+def _state_order(state: str) -> int:
+    return STATES.index(state) if state in STATES else -1
+
+
+def sampling_notes(counts: Iterable[tuple[int, int]]) -> list[str]:
+    """Returns a note if some workers were not evaluated. `counts` holds (evaluated workers, workers) of each run."""
+    parts = [f"{evaluated} of {workers}" for evaluated, workers in sorted(set(counts)) if evaluated < workers]
+    return [f"only a sample of the workers was evaluated: {', '.join(parts)}"] if parts else []
+
+
+def number(text: str) -> float | None:
+    """Parses a finite number, or returns None."""
+    try:
+        value = float(text)
+    except ValueError:
+        return None
+    return value if math.isfinite(value) else None
+
+
+def _natural(text: str) -> tuple:
+    """Sorts numbers by their value, and before words. That holds within a text too, as in 300steps or every=10."""
+    if number(text) is not None:
+        return ("", number(text)), text
+    parts = re.split(r"(\d+(?:\.\d+)?)", text)  # the numbers are at the odd places
+    return tuple(float(part) if place % 2 else part for place, part in enumerate(parts)), text

@@ -1,0 +1,357 @@
+"""The tables of a sweep, and its heading. docs/metrics.md defines the numbers."""
+
+from __future__ import annotations
+
+import collections
+import functools
+import math
+import re
+from collections.abc import Callable, Mapping
+
+import numpy as np
+
+from skewbench.report import methods, speed_up
+from skewbench.report.layout import Block, bytes_text
+from skewbench.report.result_table import (
+    CLOCKS,
+    METRICS,
+    Cell,
+    Grid,
+    Row,
+    number,
+    sampling_notes,
+    tally,
+    worst_state,
+)
+from skewbench.results import stored, user_code
+from skewbench.results.outcome import SweepResults
+from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
+
+DEFAULT_TARGET = 80.0  # percent
+OUTDATED_MARK = "‡"
+NO_CASE = "·"
+MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
+MOST_NAMED_RUNS = 3  # in a warning
+SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
+ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
+
+CellText = Callable[[Cell], str]
+
+
+def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTINGS) -> list[str]:
+    """Returns two lines: the settings that all cases share, and the number of cases in each state."""
+    parts = []
+    for option in ("dataset", "model", *settings):
+        values = grid.values(option)
+        if len(values) != 1 or values[0] in ("", "own"):
+            continue
+        is_from_file = values[0].startswith("file:")
+        if option == "init" and grid.values("norm") == ["own"] and not is_from_file:  # a task initialises its model
+            continue
+        parts.append(_setting_text(option, values[0]))
+    title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name
+    count = "1 case" if len(grid.cases) == 1 else f"{len(grid.cases)} cases"
+    return [title, f"{count}: {tally(grid.cases) or 'no results yet'}"]
+
+
+def _setting_text(option: str, value: str) -> str:
+    if option in ("dataset", "model"):
+        return value
+    if option == "epochs" and value.endswith("steps"):
+        return value.replace("steps", " steps")
+    return f"{option} {value}"
+
+
+def clock_description(grid: Grid) -> str:
+    """Says what the times are: the network and speeds of the virtual clock, or the machine that was measured."""
+    if grid.clock == "measured":
+        machines = {f"{run.environment.get('ranks')} on {run.environment.get('cpu')}" for run in grid.runs}
+        return (
+            "Training time is wall time without evaluation. "
+            f"Device: {' or '.join(grid.values('device'))}. Ranks: {'; '.join(sorted(machines)) or 'none yet'}."
+        )
+    sentences = [_virtual_clock_text(grid)] if grid.has_times else []
+    sentences += [f"{note[0].upper()}{note[1:]}." for note in _old_clock_notes(grid)]
+    return " ".join(sentences)
+
+
+def _virtual_clock_text(grid: Grid) -> str:
+    configs = [run.config for run in grid.timed_runs] or [case.options for case in grid.cases]
+    without_network = [config for config in configs if config.get("network") == "none"]
+
+    def milliseconds(seconds: float) -> str:
+        return f"{1000 * seconds:g} ms"
+
+    links = [f"on the network {name}" for name in _distinct(configs, "network") if name != "none"]
+    if without_network:
+        latency = _stated(without_network, "latency", milliseconds)
+        bandwidth = _stated(without_network, "bandwidth", lambda rate: bytes_text(rate) + "/s")
+        links.append(f"with a latency of {latency} and a bandwidth of {bandwidth}")
+    compute = _stated(configs, "sample-time", milliseconds)
+    text = "Times are simulated, and are those of the slowest worker."
+    text += f" Messages travel {' or '.join(links)}. Computing takes {compute} per sample."
+    routes = sorted({_route_text(run) for run in grid.timed_runs} - {""})
+    if routes:
+        text += f" An average over all workers is sent {' or '.join(routes)}."
+        if routes != [ROUTES["direct"]] and any(map(_may_encode_means, configs)):
+            text += f" In bf16 or int8, it is always sent {ROUTES['direct']}."
+    streams = [rate for rate in _distinct(configs, "stream") if rate != "none"]
+    if streams:
+        text += f" Samples arrive at a rate of {' or '.join(streams)} per second."
+    return text
+
+
+def _may_encode_means(config: Mapping[str, str]) -> bool:
+    """Whether a run may take means in bf16 or int8. A Python algorithm decides that in each call."""
+    return config.get("codec") in ("bf16", "int8") or ".py@" in config["algorithm"]
+
+
+def _route_text(run: Run) -> str:
+    route = run.mean_route
+    if isinstance(run, stored.StoredRun):  # a row keeps the route that was asked for, and not the one that was taken
+        route = run.config["mean-route"]
+        if route == "fastest" and run.config["topology"] != "complete":  # the default, which gossip has too
+            return ""
+    kind, _, hub = route.partition(":")
+    if kind == "hub":
+        return f"through worker {hub}" if hub else "through one worker"
+    return ROUTES.get(kind, route)
+
+
+def _distinct(configs: list[dict[str, str]], option: str) -> list[str]:
+    return sorted({config[option] for config in configs if option in config})
+
+
+def _stated(configs: list[dict[str, str]], option: str, as_text: Callable[[float], str]) -> str:
+    values = _distinct(configs, option)
+    return " or ".join(value if number(value) is None else as_text(float(value)) for value in values)
+
+
+def _old_clock_notes(grid: Grid) -> list[str]:
+    """Returns a note if the times of some runs are left out."""
+    untimed = len(grid.runs) - len(grid.timed_runs)
+    return [f"no times for {untimed} of {len(grid.runs)} runs: they were {OLD_CLOCK}"] if untimed else []
+
+
+def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
+    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, own, metrics, traffic, speed-up.
+
+    Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
+    """
+    if grid.has_accuracy:
+        metrics = ["mean", "worst", "average"]
+        if grid.metric in ("top5", "worst_class"):
+            metrics.append(grid.metric)
+        columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
+        blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
+        blocks["accuracy"].notes += _notes(sweep, grid)
+    else:
+        blocks = {"loss": _block(grid, "Loss of the averaged model", {"loss": Cell.loss_text})}
+        blocks["loss"].notes += _notes(sweep, grid)
+    if grid.own_score_names:
+        blocks["own"] = _own_block(grid)
+    for name in grid.metric_names:
+        blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
+    blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": Cell.payload_text})
+    if speed_up.all_series(grid):
+        blocks["speed-up"] = speed_up.block(grid)
+    return blocks
+
+
+def brief_block(sweep: SweepResults, grid: Grid) -> Block:
+    """Returns a sweep in one table, the best method first: accuracies, the worst worker, and the bytes sent."""
+    strongest = grid.skews[-1]
+    accuracy = functools.partial(Cell.accuracy_text, metric=grid.metric)
+    worst = functools.partial(Cell.accuracy_text, metric="worst")
+    labels = ["workers"] if "workers" in grid.varied else []
+
+    rows = []
+    for row in _best_first(grid):
+        texts = [methods.label(grid, row)]
+        texts += [row.options[option] for option in labels]
+        texts += [_cell_text(row, skew, accuracy) for skew in grid.skews]
+        texts += [_cell_text(row, strongest, worst), _cell_text(row, strongest, Cell.payload_text)]
+        rows.append(texts)
+
+    header = ["method", *labels, *grid.skews, "worst", "sent"]
+    notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
+    title = f"Accuracy of the {METRICS[grid.metric]} in %"
+    return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
+
+
+def _best_first(grid: Grid) -> list[Row]:
+    """Sorts by the accuracy at the strongest skew. Rows that differ only along a numeric axis stay in its order."""
+    axes = ["workers", *(option for option in grid.varied if _is_numeric_axis(grid, option))]
+    series = collections.defaultdict(list)
+    for row in grid.rows:
+        series[methods.label(grid, row, without=axes)].append(row)
+
+    def merit(rows: list[Row]) -> float:
+        return np.mean([np.nan_to_num(_mean_accuracy(grid, row, grid.skews[-1])) for row in rows])
+
+    return [row for rows in sorted(series.values(), key=merit, reverse=True) for row in rows]
+
+
+def _is_numeric_axis(grid: Grid, option: str) -> bool:
+    """Returns whether one method has run with at least three numbers for an option. Two are rather two methods."""
+    values = collections.defaultdict(set)
+    for row in grid.rows:
+        if re.fullmatch(r"\d[\d.e-]*(steps)?", row.options[option]):
+            values[methods.label(grid, row, without=[option])].add(row.options[option])
+    return any(len(numbers) >= 3 for numbers in values.values())
+
+
+def _own_block(grid: Grid) -> Block:
+    columns = {}
+    for name in grid.own_score_names:
+        title = "accuracy in %" if name == "accuracy" else name.removeprefix(METRIC_PREFIX)
+        columns[title] = functools.partial(Cell.own_text, name=name)
+    block = _block(grid, f"The mean worker on its own test samples: {', '.join(columns)}", columns)
+    block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
+    runs = [run for run in grid.runs if run.own_score_names and run.evaluations]
+    most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
+    if most_without:
+        block.notes.append(f"workers without own test samples are left out: up to {most_without} in a run")
+    block.notes += _mark_notes(grid)
+    return block
+
+
+def _metric_block(grid: Grid, name: str) -> Block:
+    columns = {
+        METRICS["mean"]: functools.partial(Cell.metric_text, name=name, of_average=False),
+        METRICS["average"]: functools.partial(Cell.metric_text, name=name, of_average=True),
+    }
+    block = _block(grid, f"{name} at the last evaluation", columns)
+    block.notes += sampling_notes(run.worker_counts for run in grid.runs) + _mark_notes(grid)
+    if any(len(cell.finished) > 1 for cell in grid.cells):
+        block.notes.append("± is the sample standard deviation over seeds")
+    return block
+
+
+def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
+    if target is None:
+        targets = {skew: sweep.targets.get(skew, DEFAULT_TARGET) for skew in grid.skews}
+    else:
+        targets = dict.fromkeys(grid.skews, target)
+    if len(set(targets.values())) == 1:
+        goal = f"{targets[grid.skews[0]]:g} %"
+    else:
+        goal = ", ".join(f"{value:g} % ({skew})" for skew, value in targets.items())
+
+    def cost_text(cell: Cell, cost: str) -> str:
+        return cell.cost_text(targets[cell.cases[0].options["skew"]], cost)
+
+    columns = {"bytes per worker": functools.partial(cost_text, cost="payload")}
+    if grid.has_times:
+        columns[CLOCKS[grid.clock]] = functools.partial(cost_text, cost=grid.clock)
+    cost = "Cost" if grid.has_times else "Bytes per worker"
+    block = _block(grid, f"{cost} until the mean worker reaches {goal}", columns)
+    block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
+    block.notes += _sampling_notes(grid) + _old_clock_notes(grid)
+    if any(text.startswith("reached by") for row in block.rows for text in row):
+        block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
+    if "star" in grid.values("topology"):
+        block.notes.append("↑ a worker's bytes to the centre of its star, ↓ bytes back; means exclude the centre")
+    if grid.clock == "measured" and any(run.oversubscribed for run in grid.runs):
+        block.notes.append(speed_up.OVERSUBSCRIBED)
+    return block
+
+
+def _block(grid: Grid, title: str, quantities: Mapping[str, CellText]) -> Block:
+    """Returns a table with the options that vary as its labels, and a column for each quantity and skew."""
+    labels = grid.varied or ["algorithm"]
+    header = ["method" if option == "algorithm" else option for option in labels]
+    rows = [[methods.column_text(grid, row, option) for option in labels] for row in grid.rows]
+    for name, text in quantities.items():
+        for skew in grid.skews:
+            header.append(f"{name}: {skew}" if len(quantities) > 1 else skew)
+            for row, texts in zip(grid.rows, rows):
+                texts.append(_cell_text(row, skew, text))
+    return Block(title, header, rows, len(labels))
+
+
+def _cell_text(row: Row, skew: str, text: CellText) -> str:
+    if skew not in row.cells:
+        return NO_CASE
+    cell = row.cells[skew]
+    shown = text(cell)
+    if any(case.outdated for case in cell.cases):
+        shown += OUTDATED_MARK
+    doubtful = [case for case in cell.cases if case.finished and case.state not in ("PASSED", "OUTDATED", "DIVERGED")]
+    if doubtful:
+        shown += f" {worst_state(doubtful).lower()}"
+    return shown
+
+
+def _sampling_notes(grid: Grid) -> list[str]:
+    return sampling_notes(run.worker_counts for run in grid.runs) if grid.has_accuracy else []
+
+
+def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
+    """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
+    notes = _sampling_notes(grid) + _method_notes(grid) + _mark_notes(grid)
+    notes += _warning_notes(grid)
+    for case in grid.cases:
+        if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
+            reason = f" ({case.reason})" if case.reason else ""
+            notes.append(f"{case.state}: {case.name}{reason}")
+    return notes + stored.notes(grid.cases) + sweep.notes
+
+
+def _warning_notes(grid: Grid) -> list[str]:
+    """Returns each warning once. It names its first runs, unless all runs have it."""
+    notes = []
+    for warning in sorted({run.environment.get("warning", "") for run in grid.runs} - {""}):
+        names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
+        where = ", ".join(names[:MOST_NAMED_RUNS])
+        if len(names) > MOST_NAMED_RUNS:
+            where += f" and {len(names) - MOST_NAMED_RUNS} more"
+        notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
+    return notes
+
+
+def _method_notes(grid: Grid) -> list[str]:
+    runs = [run for cell in grid.cells for run in cell.finished]
+    if not runs:
+        return []
+    part = "the whole" if all(run.rows["full"][-1] for run in runs) else "a subset of the"
+    data = "held-out part of the training set" if set(grid.values("holdout")) - {"0"} else "test set"
+    sizes = sorted({int(run.rows["evaluated_samples"][-1]) for run in runs})
+    notes = [f"the last evaluation, on {part} {data} ({', '.join(map(str, sizes))} samples)"]
+
+    samples = [int(run.rows["samples"][-1]) for run in runs]
+    if max(samples) > 1.1 * min(samples):
+        notes.append(f"cases trained on different numbers of samples, from {min(samples):,} to {max(samples):,}")
+
+    seeds = max(len(cell.cases) for cell in grid.cells)
+    if seeds == 1:
+        notes.append("one seed")
+    elif grid.has_accuracy:
+        notes.append(f"± is the sample standard deviation over {seeds} seeds")
+    else:
+        notes.append(f"mean over {seeds} seeds")
+
+    rates = grid.values("lr")
+    if len(rates) > 1:
+        notes.append(f"cases have their own learning rates, from {rates[0]} to {rates[-1]}")
+    return notes
+
+
+def _mark_notes(grid: Grid) -> list[str]:
+    notes = []
+    if any(cell.is_under_way for cell in grid.cells):
+        notes.append("(in brackets): not finished, the latest evaluation so far")
+    if any(0 < len(cell.finished) < len(cell.cases) for cell in grid.cells):
+        notes.append("(k/n): only k of n seeds have finished")
+    if len(grid.cells) < len(grid.rows) * len(grid.skews):
+        notes.append(f"a dot ({NO_CASE}) means that there is no such case")
+    if any(case.outdated for case in grid.cases):
+        command = "skewbench sweep run FILE --again all"
+        edits = user_code.edits_text(grid.cases)
+        notes.append(f"{OUTDATED_MARK} OUTDATED: made by other sources{edits}; `{command}` repeats them")
+    return notes
+
+
+def _mean_accuracy(grid: Grid, row: Row, skew: str) -> float:
+    values = row.cells.get(skew, Cell([])).accuracies(grid.metric)
+    return float(np.mean(values)) if values else math.nan

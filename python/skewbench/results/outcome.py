@@ -1,0 +1,123 @@
+"""The outcome of a case: its state, and its run if there is one."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from skewbench import Error
+from skewbench.sweeps.file_names import full_name
+from skewbench.sweeps.input_names import stated_skew, stated_topology
+from skewbench.sweeps.option_values import same_value
+
+if TYPE_CHECKING:
+    from skewbench.results.results_file import Run
+    from skewbench.sweeps.sweep_file import SweepFile
+
+# The driver's defaults, which a case string does not tell from stated values. A test compares them with the driver's.
+UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
+OWN_MODELS = ("quadratics", "pca")  # datasets that are their own models
+WITHOUT_NORM = ("logistic", "mlp", *OWN_MODELS)
+# Ordered worst first. The verdict column shows the worst state in its row.
+STATES = (
+    "DIVERGED",
+    "FAILED",
+    "UNREADABLE",
+    "MISSING",
+    "INTERRUPTED",
+    "QUEUED",
+    "RUNNING",
+    "NOT_VERIFIED",
+    "OUTDATED",
+    "PASSED",
+)
+
+
+@dataclass
+class Outcome:
+    """The outcome of one case, with its run if a file is readable."""
+
+    options: dict  # every option as text
+    case: str  # the case string
+    state: str  # one of STATES, or another verdict of the driver
+    run: Run | None = None
+    reason: str = ""
+    outdated: bool = False  # the run was produced by different sources
+    edited: list[str] = field(default_factory=list)  # the user's files among them
+    task_is_present: bool = False  # the user's task was compared with the present one, and is the same
+
+    def __post_init__(self):
+        self.options = dict(self.options)
+        if "skew" in self.options:  # the seeds of a published split share a column
+            self.options["skew"] = stated_skew(self.options)
+        if "topology" in self.options:  # and those of STL-FW a row
+            self.options["topology"] = stated_topology(self.options)
+
+    @property
+    def name(self) -> str:
+        """The case string followed by its variant."""
+        return full_name(self.case, self.options)
+
+    @property
+    def named_options(self) -> list[str]:
+        """The options that differ from the driver's defaults, apart from dataset, algorithm, topology and workers."""
+        model = self.options.get("model", "")
+        defaults = dict(UNSTATED)
+        if model.partition(":")[0] in WITHOUT_NORM:
+            defaults["norm"] = "none"
+        if model in OWN_MODELS:
+            defaults["model"] = model
+        if self.options.get("task"):
+            defaults |= {"model": model, "norm": "own", "task": ""}
+        changed = [name for name, value in defaults.items() if self.options.get(name, value) != value]
+        return changed + re.findall(r"/([a-z-]+)=", self.case)
+
+    @property
+    def required_run(self) -> Run:
+        """The run of a case that is known to have one, such as a complete case. Raises Error otherwise."""
+        if self.run is None:
+            raise Error(f"{self.name} has no result: it is {self.state}")
+        return self.run
+
+    @property
+    def complete(self) -> bool:
+        return self.run is not None and self.run.state == "complete"
+
+    @property
+    def finished(self) -> bool:
+        return self.complete and self.required_run.evaluations > 0
+
+    def accuracy(self, metric: str = "mean") -> float | None:
+        """Returns the accuracy in % at the last evaluation, or None without one. NaN propagates."""
+        if self.run is None or self.run.evaluations == 0:
+            return None
+        return float(self.run.accuracy_percent(metric)[-1])
+
+    def is_stated_by(self, options: dict) -> bool:
+        """Returns whether a sweep's options describe this case, without asking the driver.
+
+        Only the driver knows the defaults, so the sweep must state the main options and all that the case string names.
+        """
+        for name, value in options.items():
+            if not same_value(self.options.get(name), str(value)):
+                return False
+        needed = {"dataset", "algorithm", "topology", "workers", *self.named_options}
+        if "model" in options:  # which may name a task too
+            needed.discard("task")
+        return needed <= options.keys()
+
+
+@dataclass
+class SweepResults:
+    """The outcomes that one report shows."""
+
+    name: str
+    folder: Path
+    cases: list[Outcome]
+    notes: list[str] = field(default_factory=list)
+    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
+    brief: str = ""  # with this caption, the report prints one table only
+    faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
+    file: SweepFile | None = None  # if the report is that of a sweep file

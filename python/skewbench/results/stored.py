@@ -1,0 +1,396 @@
+"""Stored runs: one row of results/stored/SWEEP.csv for each finished run. results/stored/README.md has the columns.
+
+A case may have several rows, from a repeat or another revision. The first one counts. A stored run names its
+revision, so it is never OUTDATED. A void run counts as missing.
+"""
+
+from __future__ import annotations
+
+import csv
+import functools
+import hashlib
+import io
+import json
+import os
+import shlex
+from collections.abc import Iterable
+from pathlib import Path
+
+import numpy as np
+
+from skewbench import Error, paths
+from skewbench.results import liveness, results_file, step_counts
+from skewbench.results.outcome import Outcome
+from skewbench.results.results_file import Run
+from skewbench.sweeps.file_names import LAUNCH
+from skewbench.sweeps.input_names import stated_skew, stated_topology
+from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
+from skewbench.sweeps.sweep_file import EXAMPLES
+
+FOLDER = paths.WORK / "results/stored"  # add() writes here
+SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
+
+TIMETABLES = ".timetables.jsonl"  # beside the CSV of runs that have them
+# {column: its key in Run.environment}
+ENVIRONMENT = {"revision": "git_revision"} | {
+    key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")
+}
+# {column with a number for each evaluation: significant digits}
+CURVES = {
+    "step": 17,
+    "samples": 17,
+    "evaluated_samples": 17,
+    "full": 17,
+    "epoch": 7,
+    "payload_bytes": 15,
+    "accuracy_mean": 8,
+    "accuracy_worst": 8,
+    "accuracy_best": 8,
+    "accuracy_of_average": 8,
+    "loss_of_average": 17,
+    "consensus_distance": 4,
+}
+COLUMNS = [
+    *("case", *ENVIRONMENT, "started", "core_seconds", "verdict", "warning", "digest"),
+    *(*CURVES, "recorded", "lowest_loss", "evaluated_workers", "class_histogram", "options"),
+]
+STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
+WORST_CLASS = "accuracy_worst_class"  # another; older rows lack it
+MAIN_OPTIONS = {"dataset", "model", "norm", "algorithm", "epochs", "workers"}
+
+
+class StoredRun(Run):
+    """A Run with the mean, worst and best worker in place of all workers. Values that are not stored are NaN.
+
+    `row` is {column: text}. Raises ValueError if it is damaged.
+    """
+
+    def __init__(self, row: dict[str, str], path: Path):
+        count = len(row["step"].split())
+        curves = {column: _numbers(row[column], count) for column in CURVES}
+        curves["accuracy"] = curves["accuracy_mean"]
+        rows = {}
+        for name, (_, second_axis) in results_file.COLUMNS.items():
+            values = curves[name] if name in curves else np.full(count, np.nan)
+            rows[name] = values[:, None] if second_axis else values
+        recorded = {}
+        for entry in row["recorded"].split(";"):
+            name, text = entry.split("=")
+            recorded[name] = _numbers(text, count)[:, None]
+        self.worst_class = recorded.pop(WORST_CLASS, np.full((count, 1), np.nan))[:, 0]
+        environment = ENVIRONMENT | {"warning": "warning"}
+        super().__init__(
+            path=path,
+            state="complete",
+            case=row["case"],
+            verdict=row["verdict"],
+            started=row["started"],
+            config=_config(row),
+            environment={key: row[column] for column, key in environment.items() if row[column]},
+            rows=rows,
+            recorded=recorded,
+            descriptions={name: name.replace("_", " ") for name in recorded},
+            evaluated_workers=np.arange(int(row["evaluated_workers"])),
+        )
+        self.row = row
+        self.sweep = path.stem
+        self.revision = row["revision"]
+        self.core_seconds = float(row["core_seconds"])
+        self.worst_and_best = np.stack([curves["accuracy_worst"], curves["accuracy_best"]], axis=1)
+        if row["lowest_loss"]:
+            self.model["lowest_loss"] = str(float(row["lowest_loss"]))
+        if row["class_histogram"]:
+            self.class_histogram = np.array([counts.split() for counts in row["class_histogram"].split(";")], int)
+
+    @functools.cached_property
+    def timetable(self) -> str:
+        for text, ids in _read_timetables(self.path).items():
+            if self.id in ids:
+                return text
+        return super().timetable
+
+    def metric_of_workers(self, name: str) -> np.ndarray:
+        return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
+
+    def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
+        if metric in ("top5", "own"):
+            return super().accuracy_of_workers(metric)
+        return 100 * self.worst_and_best
+
+    def accuracy_percent(self, metric: str = "mean") -> np.ndarray:
+        if metric == "mean":
+            return 100 * self.rows["accuracy"][:, 0]
+        if metric == "worst_class":
+            return 100 * self.worst_class
+        return super().accuracy_percent(metric)
+
+    def payload_up_and_down(self) -> np.ndarray | None:
+        if STAR[0] not in self.recorded:
+            return None
+        return np.hstack([self.recorded[name] for name in STAR])
+
+    def sweep_options(self) -> dict:
+        """Returns the [[grid]] of a sweep file that runs this case again, without its launch settings."""
+        switches = {"true": True, "false": False, "": False}
+        options = {name: switches.get(value, value) for name, value in self.config.items() if name not in LAUNCH}
+        options["skew"] = stated_skew(self.config)
+        options["topology"] = stated_topology(self.config)
+        if ".py@" in self.config["algorithm"]:
+            options["algorithm"] = EXAMPLES + self.config["algorithm"]
+        if "task" in options:  # a result names the file without its folder, and fills in what the task defines
+            is_whole_task = options["dataset"] == "own"
+            task = EXAMPLES + self.config["task"]
+            del options["task"]
+            options = {name: value for name, value in options.items() if name != "model" and value != "own"}
+            options["task" if is_whole_task else "model"] = task
+        return options
+
+
+def runs(sweep: str | None = None) -> list[StoredRun]:
+    """Returns the stored runs of a sweep, or of all sweeps, repeats included. Raises Error for a damaged file."""
+    shipped = _runs_in(SHIPPED, sweep)
+    if FOLDER.resolve() == SHIPPED.resolve():
+        return shipped
+    # A copy of a shipped run is no repeat.
+    known = {(run.name, run.started) for run in shipped}
+    return shipped + [run for run in _runs_in(FOLDER, sweep) if (run.name, run.started) not in known]
+
+
+def _runs_in(folder: Path, sweep: str | None) -> list[StoredRun]:
+    found = []
+    for path in sorted(folder.glob(f"{sweep or '*'}.csv")):
+        found += read(path)
+    return found
+
+
+def outcomes(sweep: str | None = None) -> dict[str, Outcome]:
+    """Returns {case name: Outcome} with the first stored run of each case of a sweep, or of all sweeps.
+
+    A case that two sweeps share is stored with the one that ran it first. So look up a sweep's cases in outcomes().
+    """
+    return outcomes_of(runs(sweep))
+
+
+def outcomes_of(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
+    """Returns {case name: Outcome} with the first run of each case that is not void."""
+    found = {}
+    for run in stored_runs:
+        if run.name not in found and not run.is_void:
+            found[run.name] = Outcome(run.config, run.case, run.verdict, run)
+    return found
+
+
+def find(run_id: str) -> Outcome:
+    """Returns the stored run with this ID of 8 hex digits. Raises Error if there is none, or if cases share it."""
+    matching = [run for run in runs() if run.id == run_id.lower()]
+    found = outcomes_of(matching)
+    if matching and not found:
+        raise Error(f"the stored run {run_id} is {results_file.VOID}; run its sweep again with --store")
+    if not found:
+        raise Error(f"no stored run has the ID {run_id}; `skewbench paper show NAME --cell ROW/COLUMN` lists IDs")
+    if len(found) > 1:
+        raise Error(f"the ID {run_id} is ambiguous: it belongs to {' and '.join(found)}")
+    return next(iter(found.values()))
+
+
+def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
+    """Stores a complete run, unless this very run is stored already. Another run of its case becomes a repeat.
+
+    Writers take turns. A reader, or a crash, sees the file either with the whole row or without it.
+    `core_seconds` defaults to the run's wall time, times its ranks and threads.
+    """
+    row = row_of(run, core_seconds)
+    path = FOLDER / f"{sweep}.csv"
+    FOLDER.mkdir(parents=True, exist_ok=True)
+    with liveness.exclusive_lock(FOLDER / "writers.lock"):
+        before = ",".join(COLUMNS)
+        if path.exists():
+            if any((other.name, other.started) == (run.name, run.started) for other in read(path)):
+                return
+            before = path.read_text(encoding="utf-8").rstrip("\n") or before
+        if "timetable" in run.environment:
+            _add_timetable(path, run)
+        line = io.StringIO()
+        csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(row)
+        _replace(path, f"{before}\n{line.getvalue()}")
+
+
+def _replace(path: Path, text: str) -> None:
+    with open(path.with_suffix(".partial"), "w", newline="", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    os.replace(file.name, path)
+
+
+def _add_timetable(rows: Path, run: Run) -> None:
+    """Many runs share a timetable, so it is kept once, with their IDs."""
+    timetables = _read_timetables(rows)
+    if not any(run.id in ids for ids in timetables.values()):  # the first run of a case counts
+        timetables = timetables | {run.timetable: [*timetables.get(run.timetable, []), run.id]}
+    lines = [json.dumps({"runs": ids, "timetable": text}) + "\n" for text, ids in timetables.items()]
+    _replace(rows.with_suffix(TIMETABLES), "".join(lines))
+
+
+def _read_timetables(rows: Path) -> dict[str, list[str]]:
+    """Returns {timetable: the IDs of its runs} for a CSV of stored runs. Callers must not change it."""
+    path = rows.with_suffix(TIMETABLES)
+    return _parse_timetables(path, path.read_bytes()) if path.exists() else {}
+
+
+@functools.lru_cache(maxsize=8)
+def _parse_timetables(path: Path, content: bytes) -> dict[str, list[str]]:
+    try:
+        return {line["timetable"]: line["runs"] for line in map(json.loads, content.splitlines())}
+    except (ValueError, KeyError, TypeError) as error:
+        raise Error(f"{paths.relative(path)} is damaged: {error}") from None
+
+
+def differences(stored_run: StoredRun, run: Run) -> list[str]:
+    """Returns the columns in which two runs differ. There are none if every worker computed the same bits.
+
+    A digest includes the virtual clock. So for runs of different clocks, only the other stored values count.
+    """
+    rows = [stored_run.row, row_of(run)]
+    if stored_run.has_old_clock != run.has_old_clock:
+        rows = [_without(row, results_file.CLOCK) | {"digest": ""} for row in rows]
+    if not all(f"{WORST_CLASS}=" in row["recorded"] for row in rows):
+        rows = [_without(row, WORST_CLASS) for row in rows]
+    return [column for column in ("verdict", "digest", *CURVES, "recorded") if rows[0][column] != rows[1][column]]
+
+
+def _without(row: dict[str, str], recorded: str) -> dict[str, str]:
+    others = [entry for entry in row["recorded"].split(";") if not entry.startswith(f"{recorded}=")]
+    return row | {"recorded": ";".join(others)}
+
+
+def merge(own: list[Outcome], stored: dict[str, Outcome]) -> list[Outcome]:
+    """Returns the `own` outcomes, and the `stored` ones for all cases that have neither finished nor failed."""
+    names = {outcome.name for outcome in own}
+    merged = [outcome for name, outcome in stored.items() if name not in names]
+    for outcome in own:
+        if outcome.finished or outcome.state in ("FAILED", "UNREADABLE"):
+            merged.append(outcome)
+        else:
+            merged.append(stored.get(outcome.name, outcome))
+    return merged
+
+
+def notes(shown: Iterable[Outcome]) -> list[str]:
+    """Returns a note on the origin of the stored runs among these outcomes, if there are any."""
+    found = {outcome.name: outcome.run for outcome in shown if isinstance(outcome.run, StoredRun)}
+    if not found:
+        return []
+    files = sorted({paths.relative(run.path).removeprefix(f"{paths.ROOT}/") for run in found.values()})
+    revisions = sorted({run.revision[:7] or "unknown" for run in found.values()})
+    return [f"runs from {', '.join(files)}: {len(found)}, of revision {', '.join(revisions)}"]
+
+
+def read(path: Path) -> list[StoredRun]:
+    """Returns the runs of one CSV in their order. Callers share them, and must not change them. Raises Error."""
+    return list(_parse(Path(path), Path(path).read_bytes()))
+
+
+@functools.lru_cache(maxsize=64)
+def _parse(path: Path, content: bytes) -> list[StoredRun]:
+    reader = csv.reader(io.StringIO(content.decode("utf-8-sig", "replace"), newline=""), strict=True)
+    found = []
+    try:
+        if next(reader, COLUMNS) != COLUMNS:
+            raise ValueError("it is not the header of stored runs")
+        for fields in reader:
+            if not fields or fields == COLUMNS:  # joined files repeat the header
+                continue
+            if len(fields) != len(COLUMNS):
+                raise ValueError(f"it has {len(fields)} of {len(COLUMNS)} columns")
+            found.append(StoredRun(dict(zip(COLUMNS, fields)), path))
+    except (ValueError, csv.Error) as error:
+        raise Error(f"line {reader.line_num} of {paths.relative(path)} is damaged: {error}") from None
+    return found
+
+
+def _numbers(text: str, count: int) -> np.ndarray:
+    values = np.array(text.split(), dtype=float)
+    if count == 0 or len(values) != count:
+        raise ValueError(f"a column has {len(values)} numbers for {count} evaluations")
+    return values
+
+
+def _config(row: dict[str, str]) -> dict[str, str]:
+    text = row["options"]
+    words = shlex.split(text) if "'" in text else text.split()  # shlex is slow
+    config = dict(word.split("=", 1) for word in words)
+    # A row ends with the number of workers, so a truncated row could pass for another case.
+    if not MAIN_OPTIONS <= set(config) or f"n{config['workers']}" not in row["case"].split("/"):
+        raise ValueError("its options are incomplete")
+    return config
+
+
+def row_of(run: Run, core_seconds: float | None = None) -> dict[str, str]:
+    """Returns {column: text} for a complete run."""
+    if isinstance(run, StoredRun):
+        return run.row
+    if core_seconds is None:
+        cores = int(run.environment["ranks"]) * int(run.environment.get("threads", 1))
+        core_seconds = run.rows["seconds_total"][-1] * cores
+    kept = _kept_evaluations(run)
+    curves = run.rows | {
+        "payload_bytes": run.payload_per_worker(),
+        "accuracy_mean": run.rows["accuracy"].mean(axis=1),
+        "accuracy_worst": run.rows["accuracy"].min(axis=1),
+        "accuracy_best": run.rows["accuracy"].max(axis=1),
+    }
+    histogram: Iterable[np.ndarray] = [] if run.class_histogram is None else run.class_histogram
+    options = [f"{name}={value}" for name, value in sorted(run.config.items()) if name not in NOT_PART_OF_A_CASE]
+    return {
+        "case": run.case,
+        **{column: run.environment.get(key, "unknown") for column, key in ENVIRONMENT.items()},
+        "started": run.started,
+        "core_seconds": f"{core_seconds:.1f}",
+        "verdict": run.verdict,
+        "warning": run.environment.get("warning", ""),
+        "digest": _digest(run),
+        **{column: _text(curves[column][kept], digits) for column, digits in CURVES.items()},
+        "recorded": ";".join(f"{name}={_text(values[kept])}" for name, values in _recorded(run).items()),
+        "lowest_loss": run.model.get("lowest_loss", ""),
+        "evaluated_workers": str(len(run.evaluated_workers)),
+        "class_histogram": ";".join(_text(counts) for counts in histogram),
+        "options": shlex.join(options),
+    }
+
+
+def _kept_evaluations(run: Run) -> np.ndarray:
+    """[E] bool. Quadratics have thousands of evaluations: we keep the first, the last and those at the target."""
+    steps = run.rows["step"]
+    if "lowest_loss" not in run.model:
+        return np.full(len(steps), True)
+    kept = [0, run.steps_to_optimum(), steps[-1]]
+    if "generator=relaysum" in run.config["dataset"]:
+        kept += step_counts.steps_to_store(run)
+    return np.isin(steps, kept)
+
+
+def _recorded(run: Run) -> dict[str, np.ndarray]:
+    recorded = run.recorded_means()
+    recorded[results_file.CLOCK] = run.seconds("virtual")
+    up_and_down = run.payload_up_and_down()
+    if up_and_down is not None:
+        recorded.update(zip(STAR, up_and_down.T))
+    worst_class = run.accuracy_percent("worst_class") / 100
+    if np.isfinite(worst_class).any():
+        recorded[WORST_CLASS] = worst_class
+    return recorded
+
+
+def _text(values: np.ndarray, digits: int = 8) -> str:
+    return " ".join(f"{value:.{digits}g}" for value in values)
+
+
+def _digest(run: Run) -> str:
+    """Hashes every bit of a run, except for measured times and wire bytes, which depend on machine and ranks."""
+    arrays = {name: values for name, values in run.rows.items() if not name.startswith(("seconds_", "wire_"))}
+    digest = hashlib.sha256()
+    for _, values in sorted((arrays | run.recorded).items()):
+        with_one_nan = np.where(np.isnan(values), np.nan, values)  # NaN has many bit patterns
+        digest.update(with_one_nan.astype("<f8").tobytes())
+    return digest.hexdigest()[:16]

@@ -1,0 +1,130 @@
+"""Keeps runs apart that have read different versions of the user's modules or data files."""
+
+from __future__ import annotations
+
+import collections
+import os
+import zlib
+
+from skewbench import user_sources
+from skewbench.results.outcome import Outcome
+from skewbench.results.results_file import Run
+
+OPTION = "sources"
+LONGEST_LIST = 3  # of the files that a sentence names
+
+
+def edits_text(outcomes: list[Outcome]) -> str:
+    """Returns " (changed: FILE, ...)" for the user's files that make runs outdated, or "" if there is none."""
+    edited = sorted({path for outcome in outcomes for path in outcome.edited})
+    return f" (changed: {_names_text(edited)})" if edited else ""
+
+
+def _names_text(files: list[str]) -> str:
+    text = ", ".join(files[:LONGEST_LIST])
+    if len(files) > LONGEST_LIST:
+        text += f" and {len(files) - LONGEST_LIST} more"
+    return text
+
+
+def tell_apart(outcomes: list[Outcome]) -> list[str]:
+    """Sets the option "sources" if runs of one model differ in a file, so that no row averages them. Returns a note."""
+    by_model = collections.defaultdict(list)
+    for outcome in outcomes:
+        by_model[outcome.options.get("model")].append(outcome)
+    names: set[str] = set()
+    for same_model in by_model.values():
+        disputed = _disputed([source for outcome in same_model for source in _sources(outcome)])
+        names.update(os.path.basename(source.path) for source in disputed)
+        if disputed:
+            _label(same_model, disputed)
+    current = {outcome.options.get(OPTION, "") for outcome in outcomes if not outcome.edited}
+    for outcome in _of_older_tasks(outcomes):
+        if outcome.options.get(OPTION, "") in current or user_sources.TASK in outcome.edited:
+            names.add(user_sources.TASK)
+            outcome.options[OPTION] = f"{user_sources.TASK}@{min(task_checksums(outcome.required_run))}"
+    for outcome in _of_unlike_seeds(outcomes):
+        names.add(user_sources.TASK)
+        version = f"{user_sources.COMMON_TASK}@{_common_checksum(outcome.required_run)}"
+        outcome.options[OPTION] = f"{outcome.options.get(OPTION, '')}+{version}".removeprefix("+")
+    if not names:
+        return []
+    for outcome in outcomes:
+        outcome.options.setdefault(OPTION, "")
+    return [f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' tells them apart"]
+
+
+def task_checksums(run: Run) -> set[str]:
+    """Returns the checksums of the samples and the model that a run's ranks have built. Built-in tasks have none."""
+    return {source.checksum for source in run.user_sources if source.name == user_sources.TASK}
+
+
+def task_key(config: dict) -> tuple:
+    """Returns the options that task() or its first batch can see. Runs that agree in them should have one checksum."""
+    names = ("model", "seed", "dataset", "pixels", "augment", "device", "precision", "init")
+    return tuple(config.get(name) for name in names)
+
+
+def _of_older_tasks(outcomes: list[Outcome]) -> list[Outcome]:
+    """Returns the outcomes whose task differs from the present one, or from that of a later run."""
+    known = [(outcome, outcome.run) for outcome in outcomes if outcome.run and task_checksums(outcome.run)]
+    known.sort(key=lambda pair: (not pair[0].edited, pair[1].started))
+    latest = {task_key(run.config): task_checksums(run) for _, run in known}
+    return [
+        outcome
+        for outcome, run in known
+        if user_sources.TASK in outcome.edited or task_checksums(run).isdisjoint(latest[task_key(run.config)])
+    ]
+
+
+def _common_checksum(run: Run) -> str:
+    """Returns the checksum of a run's task under the common seed. Without one, its own keeps it apart."""
+    common = {source.checksum for source in run.user_sources if source.name == user_sources.COMMON_TASK}
+    return min(common or task_checksums(run))
+
+
+def _of_unlike_seeds(outcomes: list[Outcome]) -> list[Outcome]:
+    """Returns the outcomes that cannot be shown to have the task of the other seeds: the present one, or the latest."""
+    groups = collections.defaultdict(list)
+    for outcome in outcomes:
+        if outcome.run and task_checksums(outcome.run):
+            groups[task_key(outcome.run.config | {"seed": ""}), outcome.options.get(OPTION, "")].append(outcome)
+    unlike = []
+    for group in groups.values():
+        newest = max(group, key=lambda outcome: (outcome.task_is_present, outcome.required_run.started))
+        expected = _common_checksum(newest.required_run)
+        unchecked = [outcome for outcome in group if not outcome.task_is_present]
+        unlike += [outcome for outcome in unchecked if _common_checksum(outcome.required_run) != expected]
+    return unlike
+
+
+def _sources(outcome: Outcome) -> list[user_sources.Source]:
+    """Leaves out the task's checksum, which differs between seeds."""
+    sources = outcome.run.user_sources if outcome.run else []
+    return [source for source in sources if source.path != user_sources.TASK]
+
+
+def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:
+    """Returns the sources whose name or path also occurs with another checksum."""
+    by_name = collections.defaultdict(set)
+    by_path = collections.defaultdict(set)
+    for source in sources:
+        by_name[source.role, source.name].add(source.checksum)
+        by_path[source.path].add(source.checksum)
+    return {one for one in sources if len(by_name[one.role, one.name] | by_path[one.path]) > 1}
+
+
+def _label(outcomes: list[Outcome], disputed: set[user_sources.Source]) -> None:
+    present = {}  # by algorithm, for the cases that have yet to run
+    for outcome in outcomes:
+        own = disputed.intersection(_sources(outcome))
+        versions = sorted({f"{os.path.basename(source.path)}@{source.checksum}" for source in own})
+        label = "+".join(versions)
+        if len(versions) > 1:
+            label = f"{len(versions)} files@{zlib.crc32(os.fsencode(label)):08x}"
+        outcome.options[OPTION] = label
+        if outcome.run and not outcome.outdated:
+            present[outcome.options.get("algorithm")] = label
+    for outcome in outcomes:
+        if not outcome.run:
+            outcome.options[OPTION] = present.get(outcome.options.get("algorithm"), "")

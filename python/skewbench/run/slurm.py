@@ -1,0 +1,562 @@
+"""Submits sweeps to Slurm. docs/slurm.md is the guide, and jobs/clusters/cpu.toml explains a cluster file.
+
+The N-th submission of a sweep is the job array results/runs/NAME/slurm/N.sh. N.txt has one launch line per case.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import math
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import textwrap
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.cases import case_state, sweep_cases
+from skewbench.cases.case import Case
+from skewbench.cases.expansion import Sweep
+from skewbench.names import unknown
+from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
+from skewbench.results import liveness
+from skewbench.run import launch, sweeps
+from skewbench.run.job_files import JobFiles
+from skewbench.run.progress import WIDTH, say
+from skewbench.sweeps.toml_file import read_toml, with_lower_keys
+
+KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
+DEFAULT_ARRAY_SIZE = 1001  # Slurm's MaxArraySize; the highest task index is one less
+# sbatch prints this at the site's MaxJobCount, and would then try for two minutes.
+QUEUE_IS_FULL = re.compile("job queue full|temporarily unable to accept job")
+# Refusals that an array of fewer jobs may avoid. "job submit limit" counts only if no line before it is more exact.
+TOO_MANY_JOBS = re.compile(rf"{QUEUE_IS_FULL.pattern}|(Max|Grp)Submit|^[^;]*job submit limit|Invalid job array spec")
+# Variables of an enclosing allocation or of the shell that would override the job's own, or make sbatch block.
+NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
+# Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
+FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
+LONGEST_WARNING = 65535  # seconds; the most that sbatch's --signal takes
+SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+
+
+class TooManyJobs(Error):
+    """Slurm has refused a job array because of a limit of the site."""
+
+
+@dataclass(frozen=True)
+class Allocation:
+    """What one job requests: room for `cases` runs side by side, each with `ranks_per_node` ranks on `nodes` nodes."""
+
+    nodes: int
+    ranks_per_node: int
+    cases: int = 1
+
+
+@dataclass
+class Cluster:
+    """The options of a cluster file."""
+
+    time: str = ""
+    warning_seconds: int = 120
+    partition: str = ""
+    account: str = ""
+    nodes: int = 1
+    ranks_per_node: int = 1
+    threads_per_rank: int = 1
+    gpus_per_rank: int = 0
+    gpus_per_case: int = 1
+    binding: str = "core"
+    modules: list = field(default_factory=list)
+    launcher: str = "mpirun"
+    at_once: int = 0
+    march: str = ""
+    sbatch: list = field(default_factory=list)
+    cases_per_node: int = 0
+    gb_per_case: int = 0
+    gb_per_node: int = 0
+
+    @property
+    def build(self) -> Path:
+        """The build folder whose programs run on these nodes. An installed suite has only one."""
+        if self.march and IN_CLONE:
+            return BUILD.with_name(f"{BUILD.name}-{self.march}")
+        return BUILD
+
+    @property
+    def clusters(self) -> str:
+        """The clusters to which the `sbatch` list sends the jobs, or "" for the local one."""
+        return case_state.named_clusters("".join(f"#SBATCH {option}\n" for option in self.sbatch))
+
+    @property
+    def reserves_gpus(self) -> bool:
+        """Whether its jobs get GPUs, by `gpus-per-rank` or by the `sbatch` list."""
+        return bool(self.gpus_per_rank or self.sbatch_option(sweep_cases.GPU_REQUEST))
+
+    def default_ranks(self, case: Case) -> int:
+        """Returns the ranks for a case with enough workers, unless its sweep states them."""
+        if case.on_device and not case.nodes:
+            return self.gpus_per_case
+        return (case.nodes or self.nodes) * self.ranks_per_node
+
+    def sbatch_option(self, pattern: str | re.Pattern) -> str:
+        """Returns the first match in the `sbatch` list, or an empty string."""
+        found = re.search(pattern, " ".join(self.sbatch))
+        return found[0] if found else ""
+
+    def fixed_amount(self) -> str:
+        """Returns the sbatch option that limits a job to one case. With `cases-per-node`, it is meant for all cases."""
+        return "" if self.cases_per_node else self.sbatch_option(FIXED_AMOUNT)
+
+    def allocation(self, ranks: int, nodes: int | None = None) -> Allocation:
+        """Spreads ranks evenly over `nodes` nodes, by default the fewest that hold them."""
+        nodes = nodes or math.ceil(ranks / self.ranks_per_node)
+        return Allocation(nodes, math.ceil(ranks / nodes))
+
+    def header(self, allocation: Allocation, options: list[str], without_modules: str = "exit") -> str:
+        """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder.
+
+        The script runs the command `without_modules` if they cannot be loaded.
+        """
+        tasks = allocation.ranks_per_node * allocation.cases
+        options = list(options)
+        if self.partition:
+            options.append(f"--partition={self.partition}")
+        if self.account:
+            options.append(f"--account={self.account}")
+        options.append(f"--nodes={allocation.nodes} --ntasks-per-node={tasks} --time={self.time}")
+        if self.threads_per_rank > 1:
+            options.append(f"--cpus-per-task={self.threads_per_rank}")
+        if self.gpus_per_rank:
+            options.append(f"--gres=gpu:{tasks * self.gpus_per_rank}")
+        if not self.sbatch_option("--hint|-per-core|--extra-node-info"):
+            options.append("--threads-per-core=1")  # Slurm would count hardware threads, and put two ranks on a core
+        if self.gb_per_case:
+            options.append(f"--mem={self.gb_per_case * allocation.cases}G")
+
+        work = shlex.quote(str(WORK))
+        lines = ["#!/bin/bash -l" if self.modules else "#!/bin/bash"]
+        lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
+        if self.modules:
+            lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
+        lines.append(f"cd {work} || exit")
+        return "\n".join(lines) + "\n"
+
+    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
+        """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
+        words = shlex.split(self.launcher)
+        threads = self.threads_per_rank
+        if Path(words[0]).name == "srun":
+            words.append(f"--ntasks={ranks}")
+            if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
+                return [*words, f"--ntasks-per-node={ranks}", "--overlap", "--cpu-bind=none"]
+            words.append(f"--cpu-bind={SRUN_BINDINGS.get(self.binding, self.binding)}")
+            if threads > 1:
+                words.append(f"--cpus-per-task={threads}")
+            return words
+
+        if not program.exists():  # a dry run: the build for these nodes will link the same MPI
+            program = BUILD / "bin" / program.name
+        library = launch.mpi_library(program)
+        if library and words == ["mpirun"] and not self.modules:  # the job's PATH may begin with another MPI
+            with contextlib.suppress(Error):  # it may be installed only on the compute nodes
+                words = launch.find_launcher(program).command
+        binding = "none" if shares_job else self.binding
+        options = ["-np", str(ranks), "--bind-to", binding]
+        if library == launch.OPENMPI:  # allow more ranks than cores; the result records it
+            if binding != "none":
+                options[-1] += ":overload-allowed"
+            if "--oversubscribe" not in words:
+                options.append("--oversubscribe")
+        if threads > 1 and binding == "core":
+            options += ["--map-by", f"slot:PE={threads}"]
+        return words + options
+
+    def require(self, program: Path, dry_run: bool) -> None:
+        """Raises Error if a program is not built. A dry run only says so."""
+        if program.exists():
+            return
+        build = program.parents[1]
+        folder = build.name if build.parent == ROOT else relative(build)
+        make = f"make build BUILD={shlex.quote(folder)}"
+        if build == self.build != BUILD:
+            make += f" MARCH={self.march}"
+        message = f"{relative(program)} is not built; run `{make}`"
+        if not dry_run:
+            raise Error(message)
+        _note(message)
+
+
+def read_cluster(path: str | Path) -> Cluster:
+    """Reads a cluster file, or an example such as jobs/clusters/cpu.toml from any folder. Raises Error."""
+    path = find(path)
+    table = with_lower_keys(read_toml(path))
+    kinds = {name.replace("_", "-"): type(default) for name, default in vars(Cluster()).items()}
+    for name, value in table.items():
+        if name not in kinds:
+            raise unknown(f"option in {path}", name, list(kinds))
+        if not _is_of_kind(value, kinds[name]):
+            raise Error(f"{path}: '{name}' must be {KINDS[kinds[name]]}, not {value!r}")
+        if name in ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-case") and value == 0:
+            raise Error(f"{path}: '{name}' must be at least 1, not 0")
+    cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
+    if not cluster.time:
+        raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
+    needed, present = cluster.gb_per_case, cluster.gb_per_node
+    if (needed or present) and not 0 < needed <= present:
+        raise Error(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({present})")
+    memory_option = cluster.sbatch_option(r"--mem(?!-bind)\S*")
+    if needed and memory_option:
+        raise Error(f"{path}: 'gb-per-case' and {memory_option} both set a job's memory; remove one")
+    return cluster
+
+
+def check_warning(cluster: Cluster, path: str | Path) -> None:
+    """Raises Error unless a case has time to train before its warning. `path` names the cluster file."""
+    signal_option = cluster.sbatch_option(r"--signal\S*")
+    if signal_option:
+        raise Error(f"{path}: {signal_option} would replace the request for a checkpoint; set 'warning-seconds'")
+    warning = cluster.warning_seconds
+    if not 1 <= warning <= LONGEST_WARNING:
+        raise Error(f"{path}: 'warning-seconds' must be from 1 to {LONGEST_WARNING}, not {warning}")
+    limit = _limit_seconds(cluster.time)
+    if limit and warning >= limit:
+        raise Error(f"{path}: 'warning-seconds' ({warning}) must be less than 'time' ({cluster.time}, or {limit} s)")
+
+
+def _limit_seconds(time: str) -> int:
+    """Returns the seconds of a time limit in sbatch's format, or 0 if it is no number, such as UNLIMITED."""
+    found = re.fullmatch(r"(?:(\d+)-)?(\d+(?::\d+){0,2})", time)
+    if not found:
+        return 0
+    days, fields = found[1], found[2].split(":")
+    begins_with_hours = days or len(fields) == 3
+    units = (3600, 60, 1) if begins_with_hours else (60, 1)
+    return 86400 * int(days or 0) + sum(int(number) * unit for number, unit in zip(fields, units))
+
+
+def _is_of_kind(value: object, kind: type) -> bool:
+    if type(value) is not kind:
+        return False
+    if isinstance(value, list):
+        return all(isinstance(item, str) for item in value)
+    if isinstance(value, (int, float)):
+        return value >= 0
+    return True
+
+
+def _note(message: str) -> None:
+    print(f"note: {message}", file=sys.stderr)
+
+
+def require_slurm() -> None:
+    """Raises Error unless this machine can submit jobs. Notes the variables that will affect them."""
+    if not shutil.which("sbatch"):
+        raise Error("this machine has no Slurm (no sbatch); --dry-run prints the job")
+    for name in sorted(os.environ):
+        if name.startswith("SBATCH_") and not NOT_INHERITED.match(name):
+            _note(f"{name} is set, and applies unless the job script sets that option")
+
+
+def output_option(folder: Path, pattern: str) -> str:
+    """Returns the sbatch option that sends a job's output to a file in `folder`, named by Slurm's `pattern`."""
+    return f"--output={shlex.quote(relative(folder).replace('%', '%%'))}/{pattern}"
+
+
+def sbatch(script: Path, after: Sequence[str] = ()) -> str:
+    """Submits a script, to start once the jobs `after` have ended. Returns the job's ID. Raises Error."""
+    # SBATCH_ variables override a script's options, but not the command line.
+    stated = re.findall(r"^#SBATCH (.*)", script.read_text(), re.MULTILINE)
+    command = ["sbatch", "--parsable", *shlex.split("\n".join(stated), comments=True)]
+    if after:
+        command.append(f"--dependency=afterany:{':'.join(after)}")
+    environment = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)}
+    try:
+        process = subprocess.Popen(
+            [*command, str(script)], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
+    except OSError as error:
+        raise Error(f"sbatch cannot be started ({error.strerror}): is this a login node of the cluster?") from None
+    lines = _read_sbatch(process)
+    if process.returncode:
+        reason = "; ".join(lines)
+        if TOO_MANY_JOBS.search(reason):
+            raise TooManyJobs(f"Slurm accepts no more jobs: {reason}")
+        raise Error(f"sbatch refused {relative(script)}: {reason}")
+    jobs = [line.partition(";")[0] for line in lines if re.fullmatch(r"\d+(;\S+)?", line)]  # a site may print more
+    return jobs[-1] if jobs else ""
+
+
+def _read_sbatch(process: subprocess.Popen) -> list[str]:
+    """Returns the messages of sbatch once it has ended. Ends it if it begins to wait for room in the queue."""
+    lines = []
+    with process:
+        assert process.stdout
+        for line in process.stdout:
+            lines.append(line.strip().removeprefix("sbatch: error: ").partition(", sleeping and retrying")[0])
+            if QUEUE_IS_FULL.search(line):
+                process.terminate()
+                break
+    return lines
+
+
+def _longest_array(cluster: Cluster) -> int:
+    """Returns how many jobs an array may have at this site, or 0 if it has no arrays. Falls back to Slurm's default."""
+    config = case_state.ask_slurm("scontrol", cluster.clusters, "show", "config") or ""
+    stated = re.search(r"^MaxArraySize\s*= (\d+)", config, re.MULTILINE)
+    size = int(stated[1]) if stated else DEFAULT_ARRAY_SIZE
+    if size < 2:
+        return 0
+    tasks = re.search(r"max_array_tasks=([1-9]\d*)", config)
+    return min(size - 1, int(tasks[1])) if tasks else size - 1
+
+
+@dataclass
+class JobArray:
+    """Jobs of one size, and the launch lines of their cases."""
+
+    allocation: Allocation
+    lines: list[str]
+    body: Path  # the copy of slurm_job.sh
+    is_plain_job: bool = False  # for a site without job arrays
+
+    @property
+    def jobs(self) -> int:
+        """The number of tasks in the array."""
+        return math.ceil(len(self.lines) / self.allocation.cases)
+
+    def split(self, jobs: int) -> list[JobArray]:
+        """Returns the same cases in arrays of at most so many jobs."""
+        length = jobs * self.allocation.cases
+        starts = range(0, len(self.lines), length)
+        return [dataclasses.replace(self, lines=self.lines[start : start + length]) for start in starts]
+
+    def script(self, name: str, cluster: Cluster, path: Path) -> str:
+        """Returns the text of the job script, which will be written to `path`."""
+        per_job, ranks = self.allocation.cases, self.allocation.ranks_per_node
+        tasks = f"1-{self.jobs}"
+        if cluster.at_once:
+            tasks += f"%{cluster.at_once // per_job}"
+        options = [
+            f"--job-name={name}" if self.is_plain_job else f"--job-name={name} --array={tasks}",
+            f"--requeue --open-mode=append --signal=B:USR1@{cluster.warning_seconds}",
+            output_option(path.parent, "%j.out" if self.is_plain_job else "%A_%a.out"),
+        ]
+        return (
+            cluster.header(self.allocation, options, without_modules="modules_failed=yes")
+            + f"cases={shlex.quote(relative(path.with_suffix('.txt')))}\n"
+            + f"per_job={per_job} ranks={ranks} gpus={ranks * cluster.gpus_per_rank}\n"
+            + f"source {shlex.quote(relative(self.body))}\n"
+        )
+
+    def size_text(self) -> str:
+        """Returns a text such as "24 cases, 8 side by side"."""
+        text = _count(len(self.lines), "case")
+        if self.allocation.cases > 1:
+            text += f", {self.allocation.cases} side by side"
+        return text
+
+
+def _count(number: int, noun: str) -> str:
+    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
+    """Returns how many cases like this one a job can run side by side."""
+    measures_time = case.variant
+    unknown_gpus = case.on_device and not cluster.gpus_per_rank
+    if allocation.nodes > 1 or measures_time or unknown_gpus or cluster.fixed_amount():
+        return 1
+    by_cores = cluster.ranks_per_node // allocation.ranks_per_node
+    by_memory = cluster.gb_per_node // (cluster.gb_per_case or 1)
+    return min(limit for limit in (by_cores, by_memory, cluster.cases_per_node, cluster.at_once) if limit)
+
+
+def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool) -> str:
+    if case.launcher:
+        cluster = dataclasses.replace(cluster, launcher=case.launcher)
+    launcher = shlex.join(cluster.launch_prefix(case.train, ranks, shares_job))
+    if shares_job:
+        launcher += " $confine"
+    *program, out, result = command  # slurm_job.sh expects the result file last
+    if cluster.threads_per_rank > 1:
+        program += ["--threads", str(cluster.threads_per_rank)]
+    return f"{launcher} {shlex.join([*program, '--preflight', out, result])}"
+
+
+def _job_arrays(
+    cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None, files: JobFiles
+) -> list[JobArray]:
+    """Puts the cases that need the same resources into one array, or several if the site limits their size."""
+    groups: dict[Allocation, list[tuple[Case, int]]] = {}
+    for case in cases:
+        available = most_ranks or cluster.default_ranks(case)
+        ranks = case.ranks or min(available, int(case.config["workers"]))
+        alone = cluster.allocation(ranks, case.nodes)
+        full = dataclasses.replace(alone, cases=_capacity(case, cluster, alone))
+        groups.setdefault(full, []).append((case, ranks))
+
+    arrays = []
+    longest = _longest_array(cluster)
+    for full, group in groups.items():
+        jobs = math.ceil(len(group) / full.cases)
+        per_job = math.ceil(len(group) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
+        lines = []
+        for case, ranks in group:
+            lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1))
+        array = JobArray(dataclasses.replace(full, cases=per_job), lines, files.body, is_plain_job=longest == 0)
+        arrays += array.split(max(longest, 1))
+    return arrays
+
+
+def _use_cluster_build(case: Case, cluster: Cluster) -> None:
+    """This node's driver has named the case. The one built for the cluster's nodes runs it."""
+    if case.build != BUILD or cluster.build == BUILD:
+        return
+    case.build = cluster.build
+    python = BUILD / "bin/python"
+    if ".py@" in case.name and python.exists() and "SKEWBENCH_PYTHON" not in os.environ:
+        case.environment = {"SKEWBENCH_PYTHON": str(python), **case.environment}
+
+
+def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, folder: Path | None = None) -> None:
+    """Submits the cases that are not complete, running or queued. Builds nothing. Raises Error.
+
+    Results go to `folder`, by default results/runs/NAME. A dry run prints a summary and one job, and writes nothing.
+    """
+    cluster = read_cluster(cluster_path)
+    check_warning(cluster, cluster_path)
+    of_shell = os.environ.get("SLURM_CLUSTERS") or os.environ.get("SBATCH_CLUSTERS")
+    if of_shell and not cluster.clusters:  # the job script tells later commands where its jobs are
+        cluster.sbatch.append(f"--clusters={of_shell}")
+    folder = Path(folder or sweep_cases.RUNS / sweep.name).resolve()
+    if dry_run:
+        _submit_due(sweep, cluster, folder, dry_run)
+        return
+    require_slurm()
+    if cluster.clusters and case_state.squeue(cluster.clusters) is None:
+        raise Error(f"`squeue --clusters={cluster.clusters}` fails, so jobs there could not be found again")
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        with liveness.exclusive_lock(folder / ".submit.lock"):  # a concurrent submission must see this one's jobs
+            _submit_due(sweep, cluster, folder, dry_run)
+    except OSError as error:
+        raise Error(f"the jobs cannot be written to {relative(folder)}: {error.strerror}") from None
+
+
+def _due_cases(sweep: Sweep, now: case_state.Folder) -> list[Case]:
+    """Returns the cases to submit, and reports on the others."""
+    outcomes = sweeps.read_outcomes(sweep, now)
+    due = [case for case, outcome in zip(sweep.cases, outcomes) if outcome.state in case_state.DUE]
+    skipped = [outcome for outcome in outcomes if outcome.state not in case_state.DUE]
+    sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
+    if skipped:
+        action = "skipping" if due else "nothing to submit;"
+        say(f"{sweep.name}: {action} {sweeps.count_states(skipped)}")
+    sweeps.explain_kept_results(outcomes)
+    for sentence in sweep_cases.missing_models(now.folder, sweep.cases):
+        _note(sentence)
+    return due
+
+
+def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> None:
+    now = case_state.Folder(folder)
+    due = _due_cases(sweep, now)
+    if not due:
+        return
+    for case in due:
+        _use_cluster_build(case, cluster)
+    for program in sorted({case.train for case in due}):
+        cluster.require(program, dry_run)
+    if not now.knows_jobs and not dry_run:
+        raise Error(
+            "squeue does not answer, so cases might be submitted twice. Is this a login node? If a script in "
+            f"{relative(folder)}/slurm names a cluster that no longer exists, delete that script."
+        )
+    if cluster.fixed_amount():
+        _note(f"{cluster.fixed_amount()} limits each job to one case; see docs/slurm.md")
+    on_cpus = sum(not case.on_device for case in due)
+    if on_cpus and cluster.reserves_gpus:
+        _note(f"{_count(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
+
+    files = JobFiles(due, folder / "slurm")
+    arrays = _job_arrays(due, cluster, folder, sweep.ranks, files)
+    if dry_run:
+        _print_job(sweep.name, cluster, arrays[0], _next_script(folder))
+        _print_summary(sweep.name, arrays)
+    else:
+        files.write()
+        _submit_arrays(sweep.name, cluster, arrays, now)
+
+
+def _next_script(folder: Path) -> Path:
+    earlier = [int(path.stem) for path in folder.glob("slurm/*.sh") if path.stem.isdigit()]
+    return folder / f"slurm/{max(earlier, default=0) + 1}.sh"
+
+
+def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], now: case_state.Folder) -> None:
+    """Submits as many jobs as the site accepts. An array that exceeds a limit is tried again in halves."""
+    # A wave of jobs runs at most at-once cases at a time, and waits for the wave before or for earlier submissions.
+    wave = sorted({queued.id.partition("_")[0] for queued in now.queue.values()}, key=int)
+    previous_wave: list[str] = []
+    room = 0
+    waiting = list(arrays)
+    while waiting:
+        array = waiting.pop(0)
+        concurrent_cases = min(len(array.lines), cluster.at_once)  # 0 without a limit
+        if concurrent_cases > room:
+            previous_wave = wave[-cluster.at_once :]
+            wave = []
+            room = cluster.at_once
+        try:
+            wave.append(_submit_array(name, cluster, array, _next_script(now.folder), after=previous_wave))
+            room -= concurrent_cases
+        except TooManyJobs as refusal:
+            if array.jobs > 1:
+                waiting[:0] = array.split(math.ceil(array.jobs / 2))
+                continue
+            left = _count(sum(len(each.lines) for each in [array, *waiting]), "case")
+            message = f"{refusal}. Not submitted: {left}. Repeat this command when some jobs have ended."
+            if not wave and not previous_wave:  # none of this sweep is in the queue
+                raise Error(message) from None
+            say(f"{name}: {message}")
+            return
+
+
+def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: Sequence[str]) -> str:
+    cases = script.with_suffix(".txt")
+    cases.write_text("".join(f"{line}\n" for line in array.lines))
+    script.write_text(array.script(name, cluster, script))
+    try:
+        job = sbatch(script, after)
+    except TooManyJobs:  # after other errors, such as a timeout, the job may exist and need its files
+        script.unlink()
+        cases.unlink()
+        raise
+    print(f"{name}: job {job}, {relative(script)}\n  {array.size_text()}")
+    return job
+
+
+def _print_job(name: str, cluster: Cluster, array: JobArray, script: Path) -> None:
+    print(array.script(name, cluster, script))
+    print(f"# The first case in {relative(script.with_suffix('.txt'))}:")
+    indent = "#   "
+    for line in textwrap.wrap(array.lines[0], WIDTH - len(indent), break_on_hyphens=False, break_long_words=False):
+        print(indent + line)
+
+
+def _print_summary(name: str, arrays: list[JobArray]) -> None:
+    kind = "job" if arrays[0].is_plain_job else "job array"
+    print(f"\n# {name}: {_count(len(arrays), kind)}. The first script is shown above.")
+    for size in dict.fromkeys(array.allocation for array in arrays):
+        alike = [array for array in arrays if array.allocation == size]
+        cases = _count(sum(len(array.lines) for array in alike), "case")
+        jobs = _count(sum(array.jobs for array in alike), "job")
+        ranks = _count(size.ranks_per_node * size.cases, "rank")
+        print(f"#   {cases} in {jobs} of {_count(size.nodes, 'node')} x {ranks}")
+    print("# Nothing was written or submitted.")

@@ -1,0 +1,283 @@
+"""Worker is the `w` of `def algorithm(w)`. docs/own_algorithm.md is the guide."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import dataclass, field
+
+import torch
+from torch import Tensor
+
+from skewbench import Error
+from skewbench.pytorch.contents import Contents
+from skewbench.pytorch.rank import Connection
+
+MEAN_CODECS = ("none", "bf16", "int8")  # in the order of Yield::Kind in python_algorithm.cc
+
+
+@dataclass
+class Run:
+    """What the workers of a rank share."""
+
+    rank: Connection
+    seed: int
+    workers: int
+    size: int  # of the whole flat vector, running statistics included
+    argument: Tensor  # a point or gradient for the rank
+    result: Tensor  # the rank's answer
+    logs: tuple[str, ...] = ()
+    tensors: dict[str, tuple[int, int, int]] = field(default_factory=dict)  # offset, rows and columns
+    twins: dict[int, Twin] = field(default_factory=dict)  # of the workers whose present step may be repeated
+    step: int = 0
+    lr: float = 0.0
+
+
+@dataclass
+class Mean:
+    """The request of `yield w.mean(...)`."""
+
+    value: object
+    codec: str = "none"
+
+
+def describe_value(value: object) -> str:
+    """Returns "float32[3, 4]" for a tensor, and the type of anything else."""
+    if isinstance(value, Tensor):
+        return f"{str(value.dtype).removeprefix('torch.')}{list(value.shape)}"
+    return f"a value of type {type(value).__name__}"
+
+
+class Worker:
+    """One worker, as its algorithm sees it. Vectors are flat tensors [d] on the host, like `x`.
+
+    Each of the model's tensors starts at a multiple of 16 in a vector, so up to 15 zeros may follow it. They count as
+    bytes when a vector is sent. They stay zero in `x`, and tensors() leaves them out.
+
+    Attributes:
+        x: its parameters. Change them in place, or assign to them. An assignment leaves the earlier tensor as it was.
+        id: from 0 to workers - 1.
+        samples: the number of its training samples.
+        statistics: batch norm's running statistics, as a flat tensor that may be empty. Change it in place.
+        senders: the ids of the in-neighbours, in the order of the last inbox.
+    """
+
+    x: Tensor
+    id: int
+    samples: int
+    statistics: Tensor
+    senders: tuple[int, ...]
+    _run: Run
+    _logged: Tensor
+    _state: dict[str, Tensor]
+    _calls: set[str]
+    _model: Tensor  # the rank's memory, of which `x` is a copy during a step
+    _unchanged: dict[str, float]  # the states that still hold the one number they began with
+
+    def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
+        parameters = len(run.argument)
+        vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=())
+        vars(self).update(_run=run, _logged=logged, _state={}, _calls=set(), _model=vector[:parameters], _unchanged={})
+
+    def __setattr__(self, name: str, value: Tensor) -> None:
+        if name not in ("x", "statistics"):
+            raise Error(f"w.{name} cannot be set; keep a value between steps in w.state({name!r})")
+        target = getattr(self, name)
+        _require_like(target, value, f"w.{name}")
+        if name == "statistics":
+            target.copy_(value.detach())
+        elif value is not target:  # `w.x += step` assigns too
+            vars(self)["x"] = value.detach().to(self._model.dtype, copy=True)
+
+    @property
+    def workers(self) -> int:
+        """The number of workers in the run."""
+        return self._run.workers
+
+    @property
+    def seed(self) -> int:
+        """--seed, for random numbers that all workers must share."""
+        return self._run.seed
+
+    @property
+    def step(self) -> int:
+        """The number of steps before this one."""
+        return self._run.step
+
+    @property
+    def lr(self) -> float:
+        """The learning rate of this step, after the schedule."""
+        return self._run.lr
+
+    @property
+    def generator(self) -> torch.Generator:
+        """Random numbers that depend only on the seed, the worker and the step. It is PyTorch's default generator."""
+        return torch.default_generator
+
+    def gradient(self, at: Tensor | None = None) -> Tensor:
+        """Returns the gradient on this step's batch, with weight decay, at `x` or at any other point.
+
+        A step has one batch. The first gradient on it gives the training loss and updates the running statistics.
+        Each one takes time on the virtual clock.
+
+        Raises:
+            Error: if `at` is not like `x`, or if it is omitted twice in a step, as if there were a second batch.
+        """
+        if at is None:
+            self._once("w.gradient()", "pass the point to use it again")
+            at = self.x
+        _require_like(self._model, at, "the point of w.gradient()")
+        self._run.argument.copy_(at.detach())
+        return self._ask("gradient")
+
+    def local_step(self, gradient: Tensor | None = None) -> Tensor:
+        """Returns where one step of the run's optimiser leads from `x`. It updates the momentum, but not `x`.
+
+        The step follows the worker's gradient at `x`, or the given one, which must include the weight decay.
+
+        Raises:
+            Error: if `gradient` is not like `x`, or at the second call in a step.
+        """
+        self._once("w.local_step()", "take one optimiser step")
+        self._store_model()
+        if gradient is None:
+            return self._ask("local_step")
+        _require_like(self._model, gradient, "the gradient of w.local_step()")
+        self._run.argument.copy_(gradient.detach())
+        return self._ask("step_along")
+
+    def state(self, name: str, initial: Tensor | float | None = None) -> Tensor:
+        """Returns a tensor that this worker keeps between steps and in checkpoints. Change it in place.
+
+        The first call with a name declares it, as a copy of `initial`, or as zeros like `x`. A plain number gets the
+        type of `x`.
+        """
+        if not isinstance(name, str):
+            raise Error(f"w.state() needs a name, not {describe_value(name)}")
+        if name not in self._state:
+            if initial is None:
+                initial = torch.zeros_like(self._model)
+            elif type(initial) in (int, float):  # an integer tensor would truncate what is copied into it
+                initial = torch.tensor(initial, dtype=self._model.dtype)
+            state = self._state[name] = torch.as_tensor(initial).detach().clone()
+            if state.layout == torch.strided and state.numel() > 0:
+                self._unchanged[name] = state.flatten()[0].item()
+        return self._state[name]
+
+    def mean(self, *tensors: Tensor, codec: str = "none") -> Mean:
+        """`yield w.mean(h)` returns the mean of h over all workers, by an all-reduce on any topology.
+
+        Several tensors travel together, and come back as a tuple. They may have any shape, but the type of `x`.
+
+        Args:
+            codec: "bf16" or "int8" rounds the messages and the mean. int8 joins the tensors and shares a scale among
+                256 consecutive values, so a tensor of a very different magnitude needs its own call.
+
+        Raises:
+            Error: for any other codec.
+        """
+        if codec not in MEAN_CODECS:
+            raise Error(f"w.mean() takes the codecs {', '.join(map(repr, MEAN_CODECS))}, not {codec!r}")
+        return Mean(tensors[0] if len(tensors) == 1 else tensors, codec)
+
+    def log(self, name: str, value: Tensor | float) -> None:
+        """Notes a number. Each evaluation stores the worker's latest as logged_NAME.
+
+        Raises:
+            Error: if the name is not declared, as in `algorithm.logs = ["norm"]` below the function.
+        """
+        if name not in self._run.logs:
+            names = [*self._run.logs, name]
+            raise Error(f"w.log({name!r}, ...) needs the line `algorithm.logs = {names}` below the function")
+        self._logged[self._run.logs.index(name)] = float(value)
+
+    def tensors(self, vector: Tensor) -> dict[str, Tensor]:
+        """Returns the model's tensors in a vector by name, as views [rows, columns]. A filter is a row."""
+        _require_like(self._model, vector, "the vector of w.tensors()")
+        views = {}
+        for name, (offset, rows, columns) in self._run.tensors.items():
+            views[name] = vector[offset : offset + rows * columns].view(rows, columns)
+        return views
+
+    def _begin_step(self) -> None:
+        self._calls.clear()
+        vars(self)["x"] = self._model.clone()
+
+    def _end_step(self) -> None:
+        self._store_model()
+        del vars(self)["x"]
+        for name, number in list(self._unchanged.items()):
+            state = self._state[name]
+            if state._version > 0 or (state != number).any():
+                del self._unchanged[name]
+
+    def _store_model(self) -> None:
+        _require_like(self._model, self.x, "w.x")
+        self._model.copy_(self.x.detach())
+
+    def _once(self, call: str, advice: str) -> None:
+        if call in self._calls:
+            raise Error(
+                f"{call} is called twice in a step, but a step has one batch: {advice}, "
+                "and for local steps yield only if w.step % period == 0"
+            )
+        self._calls.add(call)
+
+    def _ask(self, question: str) -> Tensor:
+        twin = self._run.twins.get(self.id)
+        if twin:
+            twin.note_question(self, question)
+        self._run.rank.ask(question, self.id)
+        if twin:
+            twin.note_answer(self)
+        return self._run.result.clone()
+
+
+class Twin(Worker):
+    """A copy of a worker at the start of a step. It notes that step, and can then take it without the rank.
+
+    Attributes:
+        inboxes: (senders, what was received) for each turn of the worker.
+        noted: checksums of what the worker has asked, yielded and kept.
+        repeated: the same for the twin.
+    """
+
+    inboxes: list[tuple[tuple[int, ...], object]]
+    noted: list[int]
+    repeated: list[int]
+    _answers: list[tuple[Tensor, Tensor]]
+
+    def __init__(self, worker: Worker) -> None:
+        vector = torch.cat([worker._model, worker.statistics])
+        super().__init__(worker._run, worker.id, worker.samples, vector, worker._logged.clone())
+        state = {name: copy.deepcopy(kept if kept.is_leaf else kept.detach()) for name, kept in worker._state.items()}
+        vars(self).update(_state=state, inboxes=[], noted=[], repeated=[], _answers=[])
+
+    def note_question(self, worker: Worker, question: str) -> None:
+        """Call it before the rank answers, which clears the gaps of the vectors."""
+        self.noted.append(_of_question(worker, question))
+
+    def note_answer(self, worker: Worker) -> None:
+        """Keeps the rank's result, and the running statistics that it may have changed."""
+        self._answers.append((self._run.result.clone(), worker.statistics.clone()))
+
+    def _ask(self, question: str) -> Tensor:
+        self.repeated.append(_of_question(self, question))
+        result, self.statistics = self._answers.pop(0)
+        return result
+
+
+def _of_question(worker: Worker, question: str) -> int:
+    point = None if question == "gradient" else worker._model
+    argument = None if question == "local_step" else worker._run.argument
+    return Contents((point, argument)).checksum
+
+
+def checksum_of_turn(worker: Worker, yielded: list[Tensor] | None) -> int:
+    """Covers a message, or at the end of a step all that the worker keeps. Its logs may hold measured times."""
+    tensors = yielded or [worker._model, worker.statistics, *worker._state.values()]
+    return Contents([tensor.detach() for tensor in tensors]).checksum
+
+
+def _require_like(model: Tensor, value: object, what: str) -> None:
+    if not isinstance(value, Tensor) or value.shape != model.shape or not value.is_floating_point():
+        raise Error(f"{what} must be {describe_value(model)}, not {describe_value(value)}")

@@ -1,0 +1,102 @@
+"""Tests the kernel benchmark's command line: selecting rows by name, output files, errors and instruction counts."""
+
+import json
+import subprocess
+from pathlib import Path
+
+import h5py
+import pytest
+
+from tests.fixture import BUILD, ROOT, FolderTest
+
+ROW = "relu/forward/lenet.relu1/n:8/host/own/hot"
+
+
+def run(program, *arguments):
+    return subprocess.run([str(BUILD / program), *arguments], cwd=ROOT, text=True, capture_output=True, timeout=120)
+
+
+class BenchKernelsTest(FolderTest):
+    def refused(self, *arguments, program="bin/bench_kernels"):
+        done = run(program, *arguments)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertEqual(done.stdout, "")
+        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
+        return done.stderr
+
+    def test_a_row_can_be_selected_by_name(self):
+        self.assertIn(ROW, run("bin/bench_kernels", "--list").stdout.splitlines())
+        out = self.folder / "deeper" / "rows"
+        done = run("bin/bench_kernels", "--only", f"^{ROW}$", "--min-time", "0.001", "--out", str(out))
+        self.assertEqual(done.returncode, 0, done.stderr)
+        heading, _, row = done.stdout.splitlines()[-3:]
+        verdict = row.split()[0]
+        self.assertIn(verdict, ("PASSED", "NOISY"), done.stdout)
+        self.assertEqual(heading.split()[1] + "/" + row.split()[1], ROW)
+        self.assertLessEqual(max(map(len, done.stdout.splitlines())), 80, done.stdout)
+        header, row = map(json.loads, Path(f"{out}.jsonl").read_text().splitlines())
+        self.assertEqual((header["schema"], row["case"], row["verdict"]), (1, ROW, verdict))
+        self.assertLessEqual(row["t_min_s"], row["t_p50_s"])
+        self.assertEqual(row["least_bytes_read"], 4 * 8 * 6272)
+        with h5py.File(f"{out}.h5") as file:
+            self.assertEqual(file["rows/case"][0].decode(), ROW)
+            self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
+
+    def test_the_options_of_google_benchmark(self):
+        def listed(pattern):
+            options = ("--networks=lenet", "--batches=8", "--benchmark_min_time=0.1s", "--benchmark_list_tests=true")
+            return set(run("bin/bench_kernels", *options, f"--benchmark_filter={pattern}").stdout.splitlines())
+
+        self.assertEqual(listed(f"^{ROW}$"), {ROW})
+        self.assertEqual(listed("-relu|cold"), listed("all") - listed("relu|cold"))
+        self.assertTrue(listed("-relu|cold"))
+        self.assertIn("--benchmark_repetitions does not apply", self.refused("--benchmark_repetitions=3"))
+
+    def test_refusals(self):
+        self.assertIn("no row matches", self.refused("--only", "no such row"))
+        self.assertIn("there is no folder", self.refused("--shapes", str(self.folder / "none")))
+        (self.folder / "a.txt").write_text("fold x count3\n")
+        self.assertIn("a.x: unknown operation fold", self.refused("--shapes", str(self.folder)))
+        self.assertIn("cannot be written", self.refused("--only", ROW, "--out", "/proc/none/rows"))
+
+    @pytest.mark.cuda
+    def test_translated_kernels_give_counts_but_no_timings(self):
+        counts = self.folder / "counts.json"
+        done = run(
+            "cuda_on_cpu/bin/bench_kernels",
+            "--place",
+            "device",
+            "--batches",
+            "1",
+            "--only",
+            "relu/backward/lenet",
+            "--counts",
+            str(counts),
+        )
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        rows = [line for line in done.stdout.splitlines() if line.startswith("PASSED")]
+        self.assertTrue(rows and all(row.endswith("not a GPU timing") for row in rows), done.stdout)
+        cases = json.loads(counts.read_text())
+        self.assertGreaterEqual(len(cases), 2)
+        for case in cases:
+            self.assertNotIn("t_p50_s", case)
+            self.assertGreater(case["launches"][0]["instructions"], 0)
+            self.assertEqual(case["launches"][0]["bytes_written"], case["least_bytes_written"])
+        self.assertIn("there is no GPU here", self.refused("--needs-gpu", program="cuda_on_cpu/bin/bench_kernels"))
+
+    @pytest.mark.cuda
+    def test_large_rows_are_skipped_for_translated_kernels(self):
+        done = run(
+            "cuda_on_cpu/bin/bench_kernels",
+            "--place",
+            "device",
+            "--batches",
+            "8",
+            "--only",
+            "relu/forward/lenet",
+            "--limit",
+            "10",
+        )
+        self.assertEqual(done.returncode, 0)
+        self.assertIn("too many for a translated kernel", done.stdout)
+        self.assertNotIn("PASSED", done.stdout)

@@ -1,0 +1,292 @@
+"""Tests of skewbench.train and skewbench.read, and of the README's examples."""
+
+import contextlib
+import functools
+import linecache
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import threading
+import types
+from pathlib import Path
+
+import pytest
+import torch
+
+import skewbench
+from skewbench.cases.expansion import expand
+from skewbench.paths import ROOT
+from skewbench.pytorch import pickled_task
+from skewbench.run import launch
+from skewbench.sweeps import sweep_file
+from tests.fixture import capture, wait_for, write_file
+
+QUADRATICS = dict(dataset="quadratics", workers=2, ranks=1, progress=False)
+CELL = """
+import dataclasses, skewbench, torch
+@dataclasses.dataclass
+class Sizes:
+    width: int = 3
+class Net(torch.nn.Linear):
+    def forward(self, x):
+        return 2 * super().forward(x)
+torch.manual_seed(1)
+sizes, names = Sizes(), {"a", "b", "c", "d"}
+net = Net(sizes.width, 1)
+def task(data):
+    samples = [(x, x[:1]) for x in torch.randn(16 * len(names), sizes.width)]
+    return skewbench.TorchTask(net, torch.nn.functional.mse_loss, samples, samples)
+"""
+
+
+def task_of(source, file="cell"):
+    names = {"__name__": "__main__", "__file__": file}
+    linecache.cache[file] = (0, None, source.splitlines(True), file)  # as IPython does
+    exec(compile(source, file, "exec"), names)
+    return names["task"]
+
+
+@pytest.fixture
+def folder(tmp_path):
+    path = tmp_path / "with a blank"
+    path.mkdir()
+    return path
+
+
+def test_the_place_of_the_code_does_not_change_the_digest():
+    assert pickled_task.digest(task_of(CELL)) == pickled_task.digest(task_of(f"# moved\n{CELL}", "another cell"))
+
+
+@pytest.mark.parametrize(
+    "old, edited",
+    [("2 *", "3 *"), ("2 *", "2 +"), ("seed(1)", "seed(2)"), ('"d"', '"e"'), ("mse_", "l1_"), ("x[:1]", "x[2:]")],
+)
+def test_code_values_and_weights_change_the_digest(old, edited):
+    assert pickled_task.digest(task_of(CELL)) != pickled_task.digest(task_of(CELL.replace(old, edited)))
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import enum\nclass Size(enum.Enum):\n    WIDE = 1\ndef task(data): return Size.WIDE.value",
+        "class Meta(type):\n    size = 1\nclass Net(metaclass=Meta): pass\ndef task(data): return Net.size",
+        "class Net:\n    @property\n    def size(self): return 1\ndef task(data): return Net().size",
+        "class Base:\n    size = staticmethod(lambda: 1)\nclass Net(Base): pass\ndef task(data): return Net.size()",
+        "import typing\nclass Sizes(typing.NamedTuple):\n    wide: int = 1\ndef task(data): return Sizes().wide",
+        "import numpy\nx = numpy.arange(9)[1]\ndef inner(): return x\ndef task(data): return [inner() for _ in data]",
+        "import pandas\ntable = pandas.DataFrame({'a': [1], 'b': 'x'})\ndef task(data): return table",
+        "def task(data, *, size=1): return size",
+        "def make(size): return lambda data: size\ntask = make(1)",
+    ],
+)
+def test_the_digest_follows_every_kind_of_reference(source):
+    digest = pickled_task.digest(task_of(source))
+    assert digest == pickled_task.digest(task_of(source, "another cell"))
+    assert digest != pickled_task.digest(task_of(source.replace("1", "2")))
+
+
+def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch):
+    module = types.ModuleType("imported")
+    monkeypatch.setitem(sys.modules, "imported", module)
+    exec("def task(data): pass", vars(module))
+    module.__file__ = str(write_file(folder / "imported.py", "before"))
+    before = pickled_task.digest(module.task)
+    write_file(folder / "imported.py", "after")
+    assert pickled_task.digest(module.task) != before
+
+
+def test_the_readme(cli, tmp_path):
+    page = (ROOT / "docs/own_model.md").read_text(encoding="utf-8").replace("\\\n", "")
+    source = re.search(r"(?s)```python\n(# mine\.py\n.*?)```", page)[1]
+    write_file(tmp_path / "mine.py", source)
+    arguments = shlex.split(re.search(r"\nskewbench (train --task mine\.py.*)", page)[1], comments=True)
+    cli(*arguments, "--ranks", 1, "--epochs", 0.5, "--eval-full", 0)
+    last = skewbench.read(tmp_path / "mine.h5").iloc[-1]
+    assert re.search(r"/mine\.py@\w+/", last.case)
+    assert last.accuracy > 0.4
+
+
+def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
+    options = dict(workers=2, ranks=1, batch=4, lr=0.01)
+    write_file(folder / "analysis.py", "MINE = 1")
+    script = f"{CELL}\nskewbench.train(task, out='a.h5', **{options})\nfrom analysis import MINE"
+    code, output = capture([sys.executable, write_file(folder / "script.py", script)], cwd=folder)
+    assert code == 0, output
+    assert "100%       3.00" in output
+    rows = skewbench.train(task_of(CELL), progress=False, **options)
+    assert rows[["case", "loss"]].to_dict() == skewbench.read(folder)[["case", "loss"]].to_dict()
+    assert rows.loss.iloc[-1] < 0.1 * rows.loss[0]
+
+
+def test_a_failing_torch_task_shows_its_traceback(capsys):
+    samples = [(torch.ones(1), 0)] * 64
+    task = skewbench.TorchTask(torch.nn.Linear(1, 2), task_of("task = lambda *_: 1 / 0"), samples, samples)
+    with pytest.raises(skewbench.Error, match=r"\A.*division by zero.*\Z"):
+        skewbench.train(task, workers=2, ranks=1, progress=False)
+    assert "lambda *_: 1 / 0" in capsys.readouterr().err
+
+
+def test_a_sweep_notices_an_edited_file(folder):
+    file = write_file(folder / "mine.py", "before")
+    sweep = write_file(folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n')
+    (waiting,) = expand(sweep_file.load(sweep)).cases
+    assert capture([*waiting.program(folder), "--show-case"], cwd=ROOT) == (0, f"{waiting.text}\n")
+
+    write_file(file, "after")
+    assert expand(sweep_file.load(sweep)).cases[0].stem != waiting.stem
+    _, output = capture(waiting.program(folder), cwd=ROOT)
+    old_hash = re.search(r"@(\w+)", waiting.text)[1]
+    assert old_hash in output.partition("train: ")[2]
+
+
+@pytest.mark.parametrize(
+    "options, message",
+    [
+        (dict(algoritm="d2"), "algoritm"),
+        (dict(task=torch.nn.ReLU()), "type ReLU"),
+        (dict(task=functools.partial(print, threading.Lock())), "cannot be sent.*lock"),
+        (dict(task="absent.py"), "absent.py"),
+    ],
+)
+def test_a_mistake_gives_one_line(options, message):
+    with pytest.raises(skewbench.Error, match=rf"\A.*{message}.*\Z"):
+        skewbench.train(**options)
+
+
+def test_runs_share_a_folder_and_are_read_back(folder):
+    for rate, state in ((0.1, "PASSED"), (1e30, "DIVERGED")):
+        rows = skewbench.train(lr=rate, epochs=20, eval_every=10, out=folder, **QUADRATICS)
+        assert set(zip(rows.lr, rows.eval_every, rows.state)) == {(rate, 10, state)}
+    with pytest.raises(skewbench.Error, match="not be overwritten"):
+        skewbench.train(out=rows.file[0], **QUADRATICS)
+    assert skewbench.read(rows.file[0]).equals(rows)
+    by_worker = skewbench.read(rows.file[0], by="worker")
+    assert by_worker.groupby("step").virtual_seconds.max().tolist() == rows.virtual_seconds.tolist()
+    assert by_worker.worker.tolist() == [*range(rows.workers[0])] * len(rows)
+    with pytest.raises(skewbench.Error, match="has values by class"):
+        skewbench.read(rows.file[0], by="class")
+
+    write_file(folder / "torn.h5", "torn")
+    with pytest.warns(UserWarning, match="torn.h5"):
+        assert skewbench.read(f"{folder}/*.h5").query("lr == 0.1").step.tolist() == [0, 10, 20]
+    for name, message in (("torn.h5", "not an HDF5 file"), ("*.absent", "no file")):
+        with pytest.raises(skewbench.Error, match=message):
+            skewbench.read(folder / name)
+
+
+def test_a_grid_is_trained_once_and_checked_before(folder):
+    pairs = [dict(algorithm="d_psgd", topology="ring"), dict(algorithm="relaysgd", topology="chain")]
+    options = QUADRATICS | dict(workers=4, epochs=2, out=folder)
+    with pytest.raises(skewbench.Error, match="1 of 2 combinations.*algorithm=absent"):
+        skewbench.train(algorithm=["d_psgd", "absent"], **options)
+    with pytest.raises(skewbench.Error, match="ranks=1 and ranks=2 have the same case"):
+        skewbench.train(**options | dict(ranks=[1, 2]))
+    with pytest.raises(skewbench.Error, match="momentum= needs a value, not False"):
+        skewbench.train(momentum=False, **options)
+    with pytest.raises(skewbench.Error, match="out= holds for all cases"):
+        skewbench.train(cases=[dict(out="elsewhere")], **options)
+    assert list(folder.iterdir()) == []
+
+    first = skewbench.train(**options)
+    seen = []
+    rows = skewbench.train(cases=pairs, lr=[0.05, 0.01, 0.010], callback=seen.append, **options)
+    last = rows.query("step == 2")
+    assert list(zip(last.algorithm, last.topology, last.lr)) == [
+        (pair["algorithm"], pair["topology"], rate) for pair in pairs for rate in (0.05, 0.01)
+    ]
+    assert rows.seconds_total[:3].equals(first.seconds_total)
+    assert [(row["case"], row["loss"]) for row in seen] == list(zip(rows.case, rows.loss))
+    assert seen[0].keys() == set(first.columns)
+
+
+def test_without_out_results_last_as_long_as_the_interpreter():
+    rows = skewbench.train(epochs=7, **QUADRATICS)
+    assert skewbench.train(epochs=7, **QUADRATICS).equals(rows)
+    assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
+
+
+def test_a_refused_run_leaves_the_earlier_result_in_place(folder):
+    options = QUADRATICS | dict(epochs=2, out=folder / "run.h5", trace=folder / "trace.json")
+    skewbench.train(**options)
+    with pytest.raises(skewbench.Error, match="trace.json exists"):
+        skewbench.train(again=True, **options)
+    assert (folder / "run.h5").exists()
+
+
+def test_a_callback_hears_a_run_under_way_and_may_end_it(folder, monkeypatch):
+    def callback(row):
+        assert (row["step"], row["state"]) == (0, "RUNNING")
+        raise KeyError("enough")
+
+    monkeypatch.chdir(folder)
+    with pytest.raises(KeyError, match="enough"):
+        skewbench.train(epochs=10**6, eval_every=10**6, callback=callback, **QUADRATICS)
+    assert processes_in(folder) == [os.getpid()]
+
+
+def processes_in(folder):
+    found = []
+    for pid in launch.processes():
+        with contextlib.suppress(OSError):
+            if Path(os.readlink(f"/proc/{pid}/cwd")) == folder:
+                found.append(pid)
+    return found
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_no_process_outlives_the_caller(folder, number):
+    options = dict(dataset="synthetic:8x8x1,4,4000,50", model="mlp", norm="none", workers=2, ranks=1, progress=False)
+    script = (
+        "import signal, skewbench; signal.signal(signal.SIGINT, signal.default_int_handler);"
+        f"skewbench.train(epochs=10**6, eval_every=10**6, out='a.h5', **{options})"
+    )
+    with subprocess.Popen([sys.executable, "-c", script], cwd=folder, stderr=subprocess.DEVNULL) as caller:
+        try:
+            wait_for(lambda: (folder / "a.running.txt").exists() or caller.poll())
+            assert len(processes_in(folder)) > 2
+        finally:
+            caller.send_signal(number)
+    if number == signal.SIGKILL:
+        wait_for(lambda: not processes_in(folder))
+    assert processes_in(folder) == []
+
+
+@pytest.mark.full
+def test_labels_that_are_not_the_targets_give_no_accuracy_by_class(tmp_path):
+    samples = [(torch.zeros(1), int(i % 8 == 0)) for i in range(16)]
+    sites = {"labels": [0, 1] * 8, "test_labels": [0, 1] * 8}
+    task = skewbench.TorchTask(torch.nn.Linear(1, 2), torch.nn.functional.cross_entropy, samples, samples, **sites)
+    with pytest.warns(UserWarning, match="chance level"):
+        rows = skewbench.train(task, workers=1, batch=8, epochs=1, out=tmp_path, progress=False)
+    assert rows["accuracy"].notna().all() and skewbench.read(tmp_path, by="class")["accuracy"].isna().all()
+
+
+def test_a_collapse_on_unequal_classes_is_a_warning_also_for_stored_rows(tmp_path):
+    source = """
+import skewbench, torch
+def task(data):
+    samples = [(torch.zeros(1), int(i % 8 == 0)) for i in range(64)]
+    return skewbench.TorchTask(torch.nn.Linear(1, 2), torch.nn.functional.cross_entropy, samples, samples)
+"""
+    file = tmp_path / "blind.py"
+    file.write_text(source)
+    for _ in range(2):
+        with pytest.warns(UserWarning, match="every evaluated worker ended at chance level"):
+            rows = skewbench.train(file, workers=1, batch=8, lr=0.5, out=tmp_path / "runs", progress=False)
+        assert rows["accuracy"].iloc[-1] == 0.875
+    assert rows["accuracy_worst_class"].iloc[-1] == 0
+    by_class = skewbench.read(rows.file[0], by="class")
+    assert by_class[["class", "accuracy"]].tail(2).values.tolist() == [[0, 1], [1, 0]]
+
+
+def test_read_opens_a_communication_result(tmp_path):
+    options = "--ranks 1 --topologies ring --operations gossip --sizes 4B,4KB --iterations 5 --out comm"
+    code, output = capture([sys.executable, "-m", "skewbench", "bench", "comm", *options.split()], cwd=tmp_path)
+    assert code == 0, output
+    frame = skewbench.read(tmp_path)
+    assert frame["bytes"].tolist() == [4, 4000]
+    assert (frame["t_p50_s"] > 0).all()
+    assert frame["t_p99_s"].isna().all()  # it needs 100 rounds

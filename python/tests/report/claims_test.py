@@ -1,0 +1,218 @@
+"""Tests verdicts on findings: margins, sums and ratios, and missing or diverged runs."""
+
+import math
+import re
+from unittest.mock import Mock
+
+import pytest
+from pytest import approx
+
+from skewbench import Error
+from skewbench.cases import driver, paper_runs
+from skewbench.papers import claims, claims_report, metrics
+from skewbench.report import layout
+from skewbench.results import stored
+from skewbench.results.outcome import Outcome
+from skewbench.results.results_file import read_run
+from skewbench.sweeps import sweep_file
+from tests.report.example_results import write_example
+
+A, B, C = ({"algorithm": name} for name in "abc")
+KEYS = {"statement": "a is better", "metric": "accuracy", "of": A, "minus": B, "above": 2}
+RATIO = {"metric": "payload", "minus": None, "over": B, "above": None}
+WHOLE_RUN = 9e6  # the payload of a run that misses its target
+
+
+@pytest.fixture
+def judge(monkeypatch):
+    """Returns the Finding on algorithms a, b and c, from a number for each seed. None is a run that is missing."""
+
+    def value_of(run, name):
+        return WHOLE_RUN if math.isinf(run["value"]) and "@" not in name else run["value"]
+
+    def finding(a, b, c=(0,) * 5, **changes):
+        cases = []
+        for algorithm, values in zip("abc", (a, b, c)):
+            for seed, value in enumerate(values, 1):
+                run = None if value is None else {"value": value}
+                cases.append(claims.StatedCase({"algorithm": algorithm, "seed": str(seed)}, run))
+        keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
+        return claims.Finding(keys, cases, "f")
+
+    monkeypatch.setattr(metrics, "value_of", value_of)
+    return finding
+
+
+@pytest.mark.parametrize(
+    "gains, above, below",
+    [
+        ((3, 3.5, 4, 3.5, 3), "supported", "not supported"),
+        ((1, 0.5, 0, 0.5, 1), "not supported", "supported"),
+        ((-3, -3.5, -4, -3.5, -3), "not supported", "supported"),
+        ((1, 2, 3, 4, 5), "inconclusive", "inconclusive"),
+    ],
+)
+def test_the_three_verdicts(judge, gains, above, below):
+    b = (70, 60, 50, 40, 30)  # pairing cancels the effect of the seed
+    a = [value + gain for value, gain in zip(b, gains)]
+    assert judge(a, b).effect.verdict == above
+    assert judge(a, b, above=None, below=2).effect.verdict == below
+
+
+def test_an_effect_shows_its_terms(judge):
+    text = claims_report.effect_text(judge([53] * 5, [50] * 5))
+    assert text == "accuracy in %: 53.00 - 50.00 = 3.00 (3.00 to 3.00), claimed above 2"
+
+
+def test_a_difference_of_differences(judge):
+    effect = judge([80] * 5, [70] * 5, (60, 61, 62, 61, 60), of=[A, C], minus=[B, B]).effect
+    assert (effect.verdict, effect.interval.middle) == ("not supported", approx(0.8))
+
+
+def test_ratios_use_geometric_means(judge):
+    effect = judge((1e6, 4e6, 2e6, 2e6, 2e6), (4e6, 4e6, 4e6, 4e6, 16e6), **RATIO, below=1).effect
+    mean = (-2 + 0 - 1 - 1 - 3) / 5  # of the binary logarithms
+    half = 2.7764451052 * math.sqrt((0.36 + 1.96 + 0.16 + 0.16 + 2.56) / 4 / 5)
+    assert effect.interval == approx((2**mean, 2 ** (mean - half), 2 ** (mean + half)))
+    assert effect.verdict == "inconclusive"
+
+
+def test_a_list_of_values_takes_the_minimum(judge):
+    finding = judge([80] * 5, (70, 60, 70, 60, 70), (60, 70, 60, 70, 60), minus={"algorithm": ["b", "c"]})
+    assert finding.effect.interval.middle == 20
+
+
+@pytest.mark.parametrize(
+    "c, wanted",
+    [
+        ([75] * 5, ("supported", 5, C)),
+        ([60] * 5, ("supported", 10, B)),
+        ([79] * 5, ("not supported", 1, C)),
+        ((80, 80, 80, 80, 10), ("inconclusive", 14, C)),
+    ],
+)
+def test_the_least_favourable_rival_counts(judge, c, wanted):
+    effect = judge([80] * 5, [70] * 5, c, minus={}, each={"algorithm": ["b", "c"]}).effect
+    assert (effect.verdict, effect.interval.middle, effect.variant) == wanted
+
+
+def test_missing_or_nan_values_are_undecided(judge):
+    effect = judge((80, 80, math.nan, 80, 80), [10] * 5).effect
+    assert (effect.verdict, effect.reason) == ("inconclusive", "a number is NaN")
+    effect = judge((80, 80, 80, 80, None), [10] * 5).effect
+    assert (effect.verdict, effect.seeds, effect.interval.low) == ("inconclusive", 4, 70)
+
+
+def test_a_target_that_is_never_reached(judge):
+    cheap, misses = (1e6, 1.1e6, 1e6, 1.1e6, 1e6), (8e6, math.inf, 8e6, 8e6, 8e6)
+    keys = RATIO | {"target": 80, "below": 0.5}
+    effect = judge(cheap, misses, **keys).effect
+    assert (effect.verdict, effect.means[1]) == ("supported", approx((8e6**4 * WHOLE_RUN) ** 0.2))
+    effect = judge(misses, cheap, **keys).effect
+    assert (effect.verdict, effect.reason) == ("not supported", "the target is not reached on 1 of 5 seeds")
+    assert judge(misses, misses, **keys).effect.verdict == "inconclusive"
+    assert judge([8e6] * 5, [math.inf] * 5, **keys).effect.verdict == "inconclusive"  # the rival's cost is only a bound
+
+
+@pytest.mark.parametrize(
+    "seeds, changes, message",
+    [
+        (5, {"abvoe": 1}, "'abvoe'; did you mean 'above'"),
+        (5, {"below": 1}, "either 'above' or 'below'"),
+        (5, {"over": B}, "both 'minus' and 'over'"),
+        (5, {"of": None}, "needs"),
+        (5, {"of": {"algorithm": "d"}}, "0 cases"),
+        (5, {"of": {"seed": 1}}, "3 cases per seed, not 1"),
+        (2, {}, "has 2 seeds; a finding needs 3"),
+        (3, {"minus": C}, "cannot be paired"),
+    ],
+)
+def test_invalid_findings_are_rejected(judge, seeds, changes, message):
+    with pytest.raises(Error, match=message):
+        judge([1] * seeds, [1] * seeds, **changes)
+
+
+def example_run(folder, **more):
+    return read_run(write_example(folder, {"workers": "2"}, accuracy=[[0.1, 0.1], [0.7, 0.9], [0.9, 0.9]], **more))
+
+
+def test_metrics_at_the_end_and_at_a_target(tmp_path):
+    run = example_run(tmp_path)
+    assert metrics.value_of(run, "accuracy") == approx(90)
+    assert metrics.value_of(run, "accuracy", last=3) == approx(85)  # without the evaluation before the first step
+    values = [metrics.value_of(run, name) for name in ("payload", "payload@80", "payload@95", "steps@80")]
+    assert values == [20000, 10000, math.inf, 10]
+    quadratics = example_run(tmp_path, lowest_loss=1, loss_of_average=[2, 1.01, 1.0005])
+    assert metrics.value_of(quadratics, "steps@1e-3") == 20
+
+
+def test_metrics_at_an_epoch(tmp_path):
+    run = example_run(tmp_path)
+    assert metrics.value_of(run, "accuracy", epoch=1) == approx(80)
+    assert math.isnan(metrics.value_of(run, "accuracy", epoch=3))
+
+
+def test_a_diverged_run_has_chance_accuracy_and_misses_targets(tmp_path):
+    run = example_run(tmp_path, verdict="DIVERGED")
+    assert [metrics.value_of(run, "accuracy"), metrics.value_of(run, "payload@80")] == [10, math.inf]
+    assert math.isnan(metrics.value_of(run, "payload"))
+
+
+def test_a_diverged_run_without_classes_has_no_chance_accuracy(tmp_path):
+    run = example_run(tmp_path, verdict="DIVERGED")
+    run.class_histogram = None
+    assert math.isnan(metrics.value_of(run, "accuracy"))
+
+
+def test_only_a_star_has_an_upload(tmp_path):
+    with pytest.raises(Error, match="payload_up needs the topology star, not ring"):
+        metrics.value_of(example_run(tmp_path), "payload_up")
+
+
+def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
+    path = tmp_path / "claim.toml"
+    path.write_text("""
+        name = "claim"
+        reason = "It learns."
+        source = "a paper"
+        defaults = { dataset = "fashion_mnist", workers = 2, algorithm = "d_psgd", topology = "ring" }
+        grid = [{ seed = [1, 2, 3, 4, 5] }]
+        finding = [{ statement = "good", metric = "accuracy", of = {}, above = 80 }]""")
+
+    def write(folder, seed, accuracy, **options):
+        options |= {"workers": "2", "seed": str(seed)}
+        return write_example(folder, options, accuracy=[[0.1, 0.1], [accuracy] * 2])
+
+    def page():
+        (block,) = claims_report.report([paper_runs.judged_claim(path)], "markdown")
+        return layout.as_markdown(block)
+
+    for seed in (1, 2, 3, 4):
+        stored.add("another-sweep", read_run(write(tmp_path, seed, 0.9)))
+    write(no_runs / "claim", 5, 0.2, lr="0.4")  # another case
+    write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
+    assert re.search(r"(?s)good \| inconclusive .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
+    write(no_runs / "claim", 5, 0.9)
+    assert "| 90.00 points | 90.00 to 90.00 | good | supported |" in page()
+    assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
+    assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()
+
+
+STATED = {"dataset": "synthetic", "algorithm": "d_psgd", "topology": "ring", "workers": 4, "seed": 1}
+
+
+def test_options_state_a_run_only_if_the_driver_gives_them_its_case():
+    models = [{}, *({"model": name} for name in ("lenet", "logistic", "mlp", "resnet20"))]
+    tables = [STATED | model | norm for model in models for norm in ({}, {"norm": "none"}, {"norm": "batch"})]
+    tables += [STATED | {"dataset": name} for name in ("quadratics", "pca")]
+    cases = driver.resolve(tables)
+    for run in cases:
+        outcome = Outcome(run.config, run.case, "PASSED")
+        assert [outcome.is_stated_by(options) for options in tables] == [one.case == run.case for one in cases]
+
+
+def test_a_run_at_the_default_rate_does_not_stand_in_for_a_tuned_one():
+    (case,) = driver.resolve([STATED])
+    file = sweep_file.SweepFile({"name": "c", "reason": "r", "tune": {"lr": [1, 2]}, "grid": [STATED]})
+    own = Outcome(case.config, case.case, "FAILED", run=Mock(state="failed"))
+    assert claims.stated_cases(file, [own])[0].run is None

@@ -1,0 +1,48 @@
+"""Tests estimated costs by hand, and that they name the processors behind them."""
+
+import pytest
+
+from skewbench.papers import costs, tables
+from skewbench.report import layout
+
+KNOWN = costs.Costs(
+    {
+        "datasets": {"d": [1000, 300, 8]},
+        "flops": {"small 8": 10, "large 8": 1000, "larger 8": 2000},
+        "per_core": {"A": {"small 8": 100}, "B": {"large 8": 10}},
+    }
+)
+
+
+def case(model, dataset="d"):
+    """It trains on 4000 samples. Two workers and their average evaluate 300 samples once and 30 twice: 360 more."""
+    lengths = {"epochs": "4", "eval-every": "2", "eval-full": 1, "eval-samples": 30}
+    return {"dataset": dataset, "model": model, "workers": "2"} | lengths
+
+
+def test_work_by_hand():
+    assert KNOWN.estimate([case("small")]) == costs.Estimate(43.6, {"A"})
+
+
+def test_a_sum_names_all_its_processors():
+    estimate = KNOWN.estimate([case("small"), case("large")])
+    assert estimate.text() == "an estimated 0.13 core-hours, from speeds measured on A and B"
+
+
+def test_an_unmeasured_network_is_scaled_from_the_closest_and_names_its_processor():
+    assert KNOWN.estimate([case("larger")]) == costs.Estimate(872, {"B"})
+
+
+@pytest.mark.parametrize("unknown", [case("other"), case("small", dataset="quadratics")])
+def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
+    assert KNOWN.estimate([case("small"), unknown]).hours == "-"
+
+
+def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
+    block = tables.list_block()
+    assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10"] in block.rows
+    assert ["relaysum-table3", "ImageNet-1k (224px)", "none of 21", "38,000"] in block.rows
+    has_no_run = [row[2].startswith("none") for row in block.rows]
+    assert has_no_run == sorted(has_no_run)
+    assert "2.6 GHz Xeon" in block.notes[0]
+    assert max(map(len, layout.as_text(block).splitlines())) <= 80

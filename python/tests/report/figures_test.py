@@ -1,0 +1,171 @@
+"""Tests what the figures draw, by looking at Matplotlib's objects."""
+
+import numpy as np
+import pytest
+
+from skewbench import paths
+from skewbench.figures import curves, figure_style, figures
+from skewbench.figures.figure_style import plt
+from skewbench.sweeps import sweep_file
+from tests.report.example_sweep import NAN, ExampleSweep
+
+
+@pytest.fixture
+def runs(tmp_path):
+    yield ExampleSweep(tmp_path / "s")
+    plt.close("all")
+
+
+def write_two_seeds(runs, skew="iid"):
+    """The means of the seeds are 50 and 60 %. The worst workers have 20 and 40 %, and both best workers 80 %."""
+    for seed, last in (("1", [0.2, 0.8]), ("2", [0.4, 0.8])):
+        runs.write([[0.1, 0.1], last], {"seed": seed, "skew": skew})
+
+
+def test_a_band_spans_the_seeds_and_not_the_workers(runs):
+    write_two_seeds(runs)
+    drawing = figures.by_epochs(runs.grid())
+    (panel,) = drawing.figure.axes
+    x, y = panel.collections[0].get_paths()[0].vertices.T
+    assert (y[x == 1].min(), y[x == 1].max()) == pytest.approx((50, 60))
+    assert panel.lines[0].get_ydata() == pytest.approx([10, 55])
+    assert "means over 2 seeds; bands span the lowest to the highest seed" in drawing.caption
+
+
+def test_a_run_that_sends_nothing_is_a_level_against_bytes(runs):
+    runs.write([[0.1, 0.1], [0.7, 0.9]])
+    runs.write([[0.1, 0.1], [0.2, 0.4]], {"algorithm": "no_communication"}, payload_per_step=0)
+    drawing = figures.by_bytes(runs.grid())
+    assert drawing.figure.axes[0].lines[-1].get_ydata() == pytest.approx([30, 30])
+    assert "horizontal line" in drawing.caption
+
+
+def test_seeds_and_workers_have_their_own_bars(runs):
+    write_two_seeds(runs)
+    write_two_seeds(runs, "label:100")
+    drawing = figures.by_skew(runs.grid())
+    (panel,) = drawing.figure.axes
+    whiskers = [line.get_ydata() for line in panel.lines if line.get_marker() == "_"]
+    np.testing.assert_allclose(whiskers, [[50, 60]] * 2)
+    np.testing.assert_allclose([bar.get_segments()[0][:, 1] for bar in panel.collections], [[30, 80]] * 2)
+    assert "Whiskers span the lowest to the highest seed" in drawing.caption
+
+
+def test_participation_shows_shares_staleness_and_classes(runs):
+    recorded = {"share_of_updates": ("", [[NAN] * 3, [0.2, 0.2, 0.6]]), "staleness": ("", [[NAN] * 3, [NAN, 10, 2]])}
+    by_class = [[0.1] * 10, [NAN, 0.2] + [0.9] * 8]
+    runs.write([[0.1], [0.6]], {"workers": "3"}, recorded=recorded, by_class=by_class)
+    drawings = dict(figures._drawings(runs.grid()))
+    assert "recorded_1" not in drawings
+    panels = drawings["participation_1"].figure.axes
+    assert [[bar.get_height() for bar in panel.patches] for panel in panels] == [[20, 20, 60], [10, 2], [20] + [90] * 8]
+    assert [panel.lines[-1].get_ydata()[0] for panel in panels] == pytest.approx([100 / 3, 4, 60])
+    assert [list(panel.lines[0].get_xdata()) for panel in panels[1:]] == [[0], [0]], "crosses"
+
+
+def test_a_legend_names_the_methods_and_every_line_is_data(runs):
+    for algorithm in ("d_psgd", "qg_dsgdm_n"):
+        runs.write(options={"algorithm": algorithm})
+    figure = figures.by_epochs(runs.grid()).figure
+    assert [text.get_text() for text in figure.legends[0].texts] == ["D-PSGD", "QG-DSGDm-N"]
+    (panel,) = figure.axes
+    assert (len(panel.lines), len(panel.texts)) == (2, 0)
+
+
+def test_names_beside_a_panel_follow_the_lines_and_draw_no_leaders(runs):
+    _, (panel,), _ = figure_style.panels(1)
+    low, high = figure_style.distinct_looks(2)
+    figure_style.name_lines(panel, [figure_style.LineEnd(0.2, "low", low), figure_style.LineEnd(0.9, "high", high)])
+    assert [text.get_text() for text in panel.get_legend().texts] == ["high", "low"]
+    assert (len(panel.lines), len(panel.texts)) == (0, 0)
+
+
+def test_rounding_does_not_stretch_the_consensus_axis(runs):
+    accuracy = [[0.5, 0.5]] * 3
+    runs.write(accuracy, {"algorithm": "all_reduce_sgd"}, consensus=[4e-7, 4e-7, 3e-6])
+    runs.write(accuracy, consensus=[4e-7, 0.5, 0.1])
+    drawing = figures.consensus(runs.grid())
+    low, high = drawing.figure.axes[0].get_ylim()
+    assert high / low < 10
+    assert drawing.caption.endswith("agree up to rounding: All-reduce.")
+
+
+def test_small_distances_in_double_are_no_rounding(runs):
+    runs.write([[NAN, NAN]] * 3, {"model": "quadratics"}, consensus=[1e-15, 1e-3, 1e-9])
+    assert figures.consensus(runs.grid()).figure.axes[0].lines[0].get_ydata() == pytest.approx([1e-3, 1e-9])
+
+
+def test_a_diverged_curve_ends_in_a_cross(runs):
+    runs.write(verdict="DIVERGED")
+    drawing = figures.by_epochs(runs.grid())
+    assert drawing.figure.axes[0].lines[-1].get_marker() == "x"
+    assert "diverged" in drawing.caption
+
+
+def test_scaling_needs_several_worker_counts(runs):
+    runs.write()
+    assert figures.by_workers(runs.grid()) is None
+    runs.write([[0.1] * 4, [0.7] * 4], {"workers": "4"})
+    line = figures.by_workers(runs.grid()).figure.axes[0].lines[0]
+    np.testing.assert_allclose(line.get_xydata(), [[2, 90], [4, 70]])
+
+
+def test_scaling_has_no_panel_without_data(runs):
+    for workers in ("2", "4"):
+        runs.write(options={"workers": workers}, old_clock=True)
+        runs.write(options={"workers": workers, "skew": "label:100"}, old_clock=True, verdict="DIVERGED")
+    (panel,) = figures.by_workers(runs.grid(clock="virtual")).figure.axes
+    assert (panel.get_title(), panel.get_ylabel()) == ("iid", "test accuracy (%)")
+
+
+def test_speed_up_is_drawn_where_ranks_are_stated(runs):
+    for ranks in (1, 2):
+        runs.write(options={"seed": str(ranks)}, ranks=ranks).rename(runs.folder / f"{ranks}.h5")
+    assert figures.by_ranks(runs.grid()) is None
+    for ranks in (1, 2):
+        (runs.folder / f"{ranks}.h5").unlink()
+        runs.write(options={"ranks": str(ranks)}, ranks=ranks)
+    efficiency = figures.by_ranks(runs.grid()).figure.axes[1].lines[-1]
+    np.testing.assert_allclose(efficiency.get_xydata(), [[1, 100], [2, 50]])
+
+
+def test_recorded_values_have_a_panel_each(runs):
+    values = [[0, 0], [1, 2]]
+    runs.write(recorded={"held": ("samples held", values), "theta": ("θ in force", values), "x": ("", [[NAN] * 2] * 2)})
+    grid = runs.grid()
+    drawing = figures.recorded_values(grid, curves.all_curves(grid)[0])
+    titles = [panel.get_title() for panel in drawing.figure.axes]
+    assert titles == ["samples held", "θ in force", "payload sent by a worker (MB)"]
+
+
+def test_no_two_lines_look_the_same():
+    looks = figure_style.looks_of(["x", "relaysgd", *["d_psgd"] * 30])
+    assert len({(look["color"], look["linestyle"], look["marker"]) for look in looks}) == 32
+
+
+def test_an_algorithm_has_its_own_colour_in_any_company():
+    names = [*figure_style.COLOURS, "mine", "yours"]
+    colours = [look["color"] for look in figure_style.looks_of(names)]
+    assert len(set(colours)) == len(names)
+    for name, colour in zip(names, colours):
+        assert [look["color"] for look in figure_style.looks_of([f"{name}:mu=0", name])] == [colour] * 2
+
+
+def test_the_first_sweep_has_curves_of_eight_points_and_bands():
+    cases = sweep_file.load(paths.ROOT / "jobs/sweeps/first.toml").stated_cases()
+    for case in cases:
+        steps, between = (int(case[option].removesuffix("steps")) for option in ("epochs", "eval-every"))
+        assert steps // between >= 8  # without the start, which a logarithmic axis of bytes cannot show
+    assert len({case["seed"] for case in cases}) >= 2
+
+
+def test_earlier_figures_go_and_the_users_files_stay(runs, tmp_path, monkeypatch):
+    write_two_seeds(runs)
+    folder = tmp_path / "figures"
+    monkeypatch.setattr(figures, "FIGURES", [figures.by_epochs])
+    figures.draw_figures(runs.grid(), folder)
+    (folder / "mine.png").write_text("added")
+    (folder / "by_epochs.svg").write_text("edited")
+    monkeypatch.setattr(figures, "FIGURES", [])
+    figures.draw_figures(runs.grid(), folder)
+    assert {path.name for path in folder.glob("[a-z]*")} == {"mine.png", "by_epochs.svg"}

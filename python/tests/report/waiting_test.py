@@ -1,0 +1,55 @@
+"""Tests the progress that a slow command shows."""
+
+import subprocess
+import sys
+import time
+
+import pytest
+
+from skewbench import waiting
+from skewbench.waiting import Waiting
+
+
+def shown_after_one_of_two(capsys) -> str:
+    """Stays at the second of two items until that is shown. Returns all of stderr."""
+    shown = ""
+    with Waiting("Sorting") as wait:
+        for item in wait.over("ab"):
+            deadline = time.monotonic() + 60
+            while item == "b" and "1 of 2" not in shown and time.monotonic() < deadline:
+                time.sleep(0.01)
+                shown = sys.stderr.getvalue()
+    printed = capsys.readouterr()
+    assert printed.out == ""
+    return printed.err
+
+
+def test_a_pipe_gets_plain_lines(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "LINE_SECONDS", 0.01)
+    shown = shown_after_one_of_two(capsys)
+    assert "Sorting: 1 of 2, " in shown
+    assert shown.endswith(" s\n") and "\r" not in shown
+
+
+def test_a_pause_between_a_programs_lines_is_shown(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "LINE_SECONDS", 0.01)
+    with subprocess.Popen("echo one; sleep 0.5; echo two", shell=True, stdout=subprocess.PIPE, text=True) as program:
+        waiting.print_lines(program.stdout)
+    printed = capsys.readouterr()
+    assert printed.out == "one\ntwo\n"
+    assert "Working: " in printed.err
+
+
+def test_a_terminal_gets_a_bar_that_leaves_no_trace(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "REDRAW_SECONDS", 0.01)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    shown = shown_after_one_of_two(capsys)
+    assert "[######      ] Sorting: 1 of 2, " in shown
+    assert shown.endswith(waiting.CLEAR_LINE) and "\n" not in shown
+
+
+def test_short_work_shows_nothing_and_keeps_its_error(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "LINE_SECONDS", 3600)
+    with pytest.raises(KeyError), Waiting("Sorting"):
+        raise KeyError
+    assert capsys.readouterr().err == ""

@@ -1,0 +1,49 @@
+"""Commands, options and keys in any letter case, hints for wrong ones, and advice that can be pasted."""
+
+import shlex
+
+import pytest
+from click.testing import CliRunner
+
+from skewbench import Error, cli
+from skewbench.run import progress
+from skewbench.sweeps.sweep_file import SweepFile
+
+
+def skewbench(line):
+    return CliRunner().invoke(cli.skewbench, line.split(), prog_name="skewbench", catch_exceptions=False).output
+
+
+def test_commands_options_and_choices_work_in_any_letter_case():
+    assert skewbench("Paper SHOW QGM-Introduction --Format CSV").startswith(",skew,published")
+
+
+@pytest.mark.parametrize(
+    ("line", "ending"),
+    [
+        ("paper lst", "Did you mean `skewbench paper list`?"),
+        ("paper score", "Did you mean `skewbench paper scoreboard`?"),
+        ("sweep start", "run, status, submit, tune"),
+        ("sweep run a.toml --dry", "Did you mean --dry-run?"),
+        ("sweep run a.toml --restore-all", "No such option: --restore-all"),
+        ("--verison", "Did you mean --version?"),
+        ("--verbose", "No such option: --verbose"),
+    ],
+)
+def test_only_a_near_name_is_a_hint(line, ending):
+    assert skewbench(line).endswith(f"{ending}\n")
+
+
+def test_the_keys_of_a_sweep_work_in_any_letter_case():
+    content = {"Name": "a", "reason": "b", "Defaults": {"LR": 0.1}, "grid": [{"Seed": [1]}]}
+    assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]
+    with pytest.raises(Error, match="'name' is given twice"):
+        SweepFile(content | {"name": "c"})
+
+
+def test_long_advice_is_broken_as_a_shell_allows(capsys):
+    arguments = ["train", "--topology", "file:my graph.txt", *["--skew", "dirichlet:0.01"] * 6]
+    progress.advise("To train", arguments)
+    purpose, *lines = capsys.readouterr().out.splitlines()
+    assert purpose == "To train:" and max(map(len, lines)) <= 80
+    assert shlex.split("\n".join(lines).replace("\\\n", "")) == ["skewbench", *arguments]

@@ -1,0 +1,226 @@
+"""Tests `skewbench race`: replayed times against real ones, the stored board, and races that train."""
+
+import csv
+import gzip
+import itertools
+import re
+import statistics
+
+import pytest
+
+from skewbench import Error
+from skewbench.cases import driver
+from skewbench.commands.race import command
+from skewbench.graphs import programs
+from skewbench.paths import program
+from skewbench.report import race as report
+from skewbench.results import stored
+from skewbench.results.results_file import read_run
+from skewbench.run import launch, race, replay
+from skewbench.sweeps import race_rules
+from tests.train.helpers import idx, write_images
+
+RULES = race_rules.read_rules()
+ENTRIES = race_rules.read_entries(race_rules.ENTRIES, RULES)
+DATASET = "synthetic:8x8x1,4,1200,100"
+TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
+OFF_THE_BOARD = ["race", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+
+
+def links(latencies, bandwidth="1Gbit/s"):
+    rows = [f"{pair[0]},{pair[1]},{latency}ms,{bandwidth}\n" for pair, latency in latencies.items()]
+    return "from,to,latency,bandwidth\n" + "".join(rows)
+
+
+def trained(options, path):
+    launch.output(program("train"), *driver.arguments(TINY | options | {"out": path}), env=launch.environment())
+    return read_run(path)
+
+
+def replayed(run, network, step=6, placements=1):
+    (seconds,) = replay.seconds_to_averaged_model([(run, step)], str(network), 4, "direct", placements)
+    return seconds
+
+
+def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, monkeypatch):
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
+    fedavg = {"algorithm": "fedavg:every=4", "topology": "complete"}
+    for seed in (1, 2):
+        stored.add("tiny", trained(fedavg | {"seed": seed}, tmp_path / f"{seed}.h5"))
+    assert len((tmp_path / "stored/tiny.timetables.jsonl").read_text().splitlines()) == 1
+
+    on_edge = {"network": "edge", "mean-route": "direct", "algorithm": "fedavg:every=4", "epochs": "8steps"}
+    seconds = trained(fedavg | on_edge | {"eval-every": "1steps"}, tmp_path / "real.h5").seconds("virtual")
+    of_mean = seconds[4] - seconds[3] - seconds[1]
+    assert of_mean > 0.05
+    assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + of_mean, rel=1e-12)
+
+    (tmp_path / "stored/tiny.timetables.jsonl").write_text("")
+    with pytest.raises(Error, match="lacks the timetable"):
+        stored.StoredRun(stored.runs("tiny")[0].row, tmp_path / "stored/tiny.csv").timetable  # noqa: B018
+
+
+def test_a_ring_follows_the_short_tour(tmp_path):
+    path = tmp_path / "links.csv"
+    path.write_text(links({"ab": 900, "ac": 10, "ad": 10, "bc": 10, "bd": 10, "cd": 900}))
+    run = trained({"algorithm": "d_psgd", "topology": "ring"}, tmp_path / "ring.h5")
+    assert replayed(run, path) - replayed(run, path, step=0) == pytest.approx(6 * (0.032 + 0.010), rel=0.05)
+
+
+def test_a_time_is_the_geometric_mean_over_the_sites_of_a_stars_centre(tmp_path):
+    run = trained({"algorithm": "relaysgd", "topology": "star"}, tmp_path / "star.h5")
+    path = tmp_path / "links.csv"
+    seconds = []
+    for central in "abcd":
+        path.write_text(links({pair: 10 if central in pair else 500 for pair in itertools.combinations("abcd", 2)}))
+        seconds.append(replayed(run, path))
+    assert seconds[1] > 2 * seconds[0]
+    for placements in (4, 6):
+        assert replayed(run, path, placements=placements) == pytest.approx(statistics.geometric_mean(seconds))
+
+
+def test_larger_messages_take_the_time_of_slower_links(tmp_path):
+    pairs = dict.fromkeys(map("".join, itertools.combinations("abcd", 2)), 1)
+    for name in ("100", "2"):
+        (tmp_path / f"{name}.csv").write_text(links(pairs, f"{name}MB/s"))
+    run = trained({"algorithm": "relaysgd", "topology": "binary_tree"}, tmp_path / "tree.h5")
+    quick = tmp_path / "100.csv"
+    assert replayed(run, f"{quick}:50x") == replayed(run, tmp_path / "2.csv") > 1.5 * replayed(run, quick)
+
+
+@pytest.mark.parametrize("name", RULES.workloads)
+def test_the_reference_reaches_the_target_after_a_quarter_to_a_half_of_the_budget(name):
+    workload = RULES.workloads[name]
+    field = race.Field.for_target(workload, ENTRIES[0], RULES)
+    assert ENTRIES[0].name == RULES.reference and not field.unstored()
+    scores = [report.reached(field.runs(), workload.target.is_loss, workload.samples / part) for part in (4, 2)]
+    assert [workload.target.is_met_by(score) for score in scores] == [False, True]
+
+
+@pytest.mark.parametrize("name", RULES.workloads)
+def test_each_stored_timetable_gives_the_clock_of_its_run(name):
+    """The runs have the driver's default links, which are those of `ethernet`."""
+    workload = RULES.workloads[name]
+    field = race.Field.of_entries(workload, ENTRIES, RULES)
+    assert not field.unstored()
+    runs = field.runs()
+    assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
+    request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
+    printed = programs.output(
+        "topology", "--replay", "--network=ethernet", "--workers", workload.workers, given=request
+    )
+    seconds = [float(line.split()[1]) for line in printed.splitlines()]
+    assert seconds == pytest.approx([run.seconds("virtual")[-1] for run in runs], rel=1e-7)
+
+
+def test_the_board_on_a_users_links_trains_nothing(cli, tmp_path):
+    (tmp_path / "links.csv").write_text(links({"aa": 1, "ab": 50, "bb": 1}))
+    printed = cli("race", "--network", "links.csv", "--only", "power").stdout
+    assert printed.startswith("The leaderboard") and re.search(r"(?m)^All-reduce +1\.00 ", printed)
+    assert re.findall(r"(?m)^(\w+): simulated seconds", printed)[:2] == ["mlp16", "mlp64"]
+    assert not (tmp_path / "results").exists()
+
+
+def test_a_race_off_the_board_says_its_cost_sets_its_target_and_trains_once(cli, tmp_path):
+    (tmp_path / "mine.toml").write_text('[mine]\nmlp16 = ["--algorithm d2 --lr 0.01"]\n')
+    arguments = [*OFF_THE_BOARD, "--entry", "mine.toml"]
+    assert cli(*arguments, "--dry-run").stdout.startswith("Runs to train: 23, ")
+    assert not (tmp_path / "results").exists()
+    printed = cli(*arguments).stdout
+    assert re.search(r"(?s)^Runs to train: 23, .*has set the target of mlp16: .*A race off the board", printed)
+    assert len(re.findall(r"(?m)^mine ", printed)) == 2
+    assert cli(*arguments, "--network", "gaia", "--dry-run").stdout.endswith("Nothing needs training.\n")
+
+
+@pytest.mark.parametrize("arguments", [["--target", "80%"], ["--skew", "dirichlet:0.01", "--samples", "524288"]])
+def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsys, arguments):
+    command.main([*arguments, "--dry-run"], standalone_mode=False)
+    assert capsys.readouterr().out == "Nothing needs training.\n"
+
+
+def test_progress_stays_out_of_a_csv(cli):
+    done = cli(*OFF_THE_BOARD, "--dry-run", "--format", "csv")
+    assert done.stdout == "" and "Runs to train: " in done.stderr
+
+
+def test_a_target_is_for_the_first_workload_unless_others_are_named(capsys):
+    command.main(["--target=80%", "--only=all-reduce", "--format=csv"], standalone_mode=False)
+    assert {row["workload"] for row in csv.DictReader(capsys.readouterr().out.splitlines())} == {"mlp16"}
+
+
+@pytest.mark.parametrize(("division", "entry"), [("open", "Averaged Muon"), ("communication", "PowerSGD")])
+def test_a_division_shows_its_entries_and_the_baseline(capsys, division, entry):
+    command.main(
+        [f"--division={division}", "--only=muon|power", "--workload=gpt", "--format=csv"], standalone_mode=False
+    )
+    shown = {(row["entry"], row["division"]) for row in csv.DictReader(capsys.readouterr().out.splitlines())}
+    assert shown == {("All-reduce", "communication"), (entry, division)}
+
+
+def test_printing_the_leaderboard_does_not_train_its_missing_runs(monkeypatch):
+    monkeypatch.setattr(stored, "outcomes", lambda sweep: {})
+    with pytest.raises(Error, match="mlp16 lacks stored runs of All-reduce"):
+        command.main(["--only=all-reduce", "--dry-run"])
+
+
+def test_stored_runs_do_not_stand_for_other_data(capsys, tmp_path):
+    stripes = idx([60000, 28, 28], bytes([0, 255]) * (60000 * 392))
+    write_images(tmp_path, train_images=gzip.compress(stripes, 1))
+    command.main([f"--set=data={tmp_path}", "--only=all-reduce", "--dry-run"], standalone_mode=False)
+    assert "Runs to train: 20," in capsys.readouterr().out  # five settings, with three seeds and the tuning seed
+
+
+def test_a_rivals_setting_that_does_not_fit_is_left_out():
+    (entry,) = [entry for entry in ENTRIES if entry.name == "Quasi-global"]
+    kept, (reason,) = race.without_refused(entry, RULES.workloads["mlp16"].with_options({"workers": 8}), RULES)
+    assert len(kept.settings["mlp16"]) == 4 and "a torus of 8 workers does not exist" in reason
+
+
+def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(capsys, tmp_path):
+    sites = [f"Z\xfcrich{number}" for number in range(16)]  # in Latin-1, as a spreadsheet may write it
+    (tmp_path / "links.csv").write_text(links(dict.fromkeys(itertools.combinations(sites, 2), 1)), encoding="latin-1")
+    arguments = ["--network", str(tmp_path / "links.csv"), "--only=tracking", "--format=csv"]
+    command.main([*arguments, "--workload=mlp16,mlp64"], standalone_mode=False)
+    printed = capsys.readouterr()
+    assert "note: mlp64 is left out: " in printed.err
+    rows = list(csv.DictReader(printed.out.splitlines()))
+    assert [(row["workload"], row["entry"]) for row in rows] == [
+        ("mlp16", "All-reduce"),
+        ("mlp16", "Gradient tracking"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "sentence"),
+    [
+        (["--set", "workers=8,16"], "a positive whole number, not '8,16'"),
+        (["--set", "lr=1"], "cannot change 'lr'"),
+        (["--only", "nobody"], "matches none of All-reduce, PowerSGD"),
+        (["--workload", "mlp61"], "mlp61"),
+        (["--topology", "ring"], "the graph of --algorithm, which is missing"),
+        (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
+        ([*OFF_THE_BOARD[1:], "--network", "regins"], "did you mean 'regions'"),
+        ([*OFF_THE_BOARD[1:], "--algorithm", "data_quantization"], "it can send samples"),
+        ([*OFF_THE_BOARD[1:], "--skew", "dirichlet"], "^All-reduce cannot run mlp16 with --algorithm all_reduce_sgd"),
+        ([*OFF_THE_BOARD[1:], "--target", "85"], "the initial model meets the target, which is a loss of 85"),
+        ([*OFF_THE_BOARD[1:], "--target", "99%", "--algorithm", "ad_psgd"], "ad_psgd, whose result depends on the net"),
+    ],
+)
+def test_refusals_come_before_any_training(arguments, sentence):
+    with pytest.raises(Error, match=sentence):
+        command.main([*arguments, "--dry-run"])
+
+
+@pytest.mark.parametrize("pattern", ["{}", "node{}.rack1", "site{0}x{0}/{0}"])
+def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
+    names = [pattern.format(number) for number in range(12)]
+    rows = [f"{a},{b},1ms,1GB/s" for a, b in itertools.combinations(names, 2)]
+    path = tmp_path / "links.csv"
+    path.write_text("\n".join(["from,to,latency,bandwidth", *sorted(rows)]))
+    printed = programs.output("topology", "--network", path, "--workers", 12, "--links")
+    assert all(f"\n{name}/{worker},*," in printed for worker, name in enumerate(names))
+
+
+def test_advice_on_missing_data_names_an_option_that_the_race_has(cli, tmp_path):
+    refused = cli("race", "--skew=iid", "--only=all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
+    assert "with --set data=FOLDER" in " ".join(refused.stderr.split())

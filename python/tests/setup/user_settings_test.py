@@ -1,0 +1,70 @@
+"""The command starts, and writes the same files, whatever the user has set for Python, Matplotlib and the locale."""
+
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from skewbench.cli import COMMANDS
+from tests.report.example_results import write_example
+
+ASCII_LOCALE = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
+
+
+@pytest.fixture
+def skewbench(tmp_path):
+    """Runs the command in tmp_path, expects success without a warning, and returns the output as bytes."""
+
+    def run(*arguments, **variables):
+        environment = {**os.environ, "SKEWBENCH_WORK": str(tmp_path), **variables}
+        command = [sys.executable, "-m", "skewbench", *arguments]
+        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, timeout=200)
+        complaints = re.sub(r"(?m)^[A-Z][\w ]+: \d+ s\n", "", done.stderr.decode(errors="replace"))  # not progress
+        assert (done.returncode, complaints) == (0, "")
+        return done.stdout
+
+    return run
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_starts_among_foreign_modules(skewbench, tmp_path, name):
+    (tmp_path / "cluster").mkdir()
+    for module in ("jobs", "analysis", "click", "rich", "numpy", "h5py", "matplotlib", "argparse"):
+        for folder in (tmp_path, tmp_path / "cluster"):
+            (folder / f"{module}.py").write_text("raise ImportError('a foreign module')")
+    path = f"{tmp_path}/cluster:{os.environ['PYTHONPATH']}"
+    assert skewbench(name, "--help", PYTHONPATH=path, MPLBACKEND="unknown", **ASCII_LOCALE)
+
+
+def test_a_report_does_not_depend_on_user_settings(skewbench, tmp_path):
+    for skew in ("iid", "label:100"):
+        options = {"workers": "2", "skew": skew, "topology": "star"}
+        write_example(tmp_path / "my runs", options, accuracy=[[0.1, 0.1], [0.9, 0.9]])
+
+    def report(folder, **variables):
+        printed = skewbench("report", "my runs", "--out", folder, SKEWBENCH_BUILD="none", **variables)
+        return printed, {path.name: hash(path.read_bytes()) for path in (tmp_path / folder).rglob("*.*")}
+
+    _, expected = report("plain")
+    (tmp_path / "matplotlibrc").write_text(
+        "text.usetex: True\nfont.family: serif\nsvg.image_inline: False\nbackend: qtagg\nold: 1\n"
+    )
+    notebook = "module://matplotlib_inline.backend_inline"
+    printed, files = report(
+        "für mich", MPLBACKEND=notebook, PYTHONIOENCODING="latin-1", HOME=os.devnull, **ASCII_LOCALE
+    )
+    assert "report.html" in files
+    assert files == expected
+    assert b"^ a worker's bytes" in printed
+
+
+def test_a_sweep_file_from_windows_gives_the_same_command_in_an_ascii_locale(skewbench, tmp_path):
+    sweep = 'name = "trial"\r\nreason = "θ"\r\n[[grid]]\r\ndataset = "synthetic:8x8x1,4,400,50"\r\nmodel = "mlp"\r\n'
+    (tmp_path / "trial.toml").write_bytes(f'{sweep}norm = "none"\r\ndata = "grün"\r\n'.encode("utf-8-sig"))
+    (tmp_path / "trial.rates.toml").write_bytes("# none\r\n".encode("utf-8-sig"))
+    arguments = ("sweep", "run", "trial.toml", "--dry-run")
+    printed = skewbench(*arguments, **ASCII_LOCALE)
+    assert "grün".encode() in printed
+    assert printed == skewbench(*arguments, PYTHONUTF8="1")

@@ -1,0 +1,185 @@
+"""Checks the repository as `make lint` does, and tests each rule with a file that breaks it and one that does not."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from skewbench.paths import BUILD, ROOT
+from tests.fixture import write_file
+from tools import layers, lint
+
+needs_mypy = pytest.mark.skipif(not lint.find_tool("mypy"), reason="mypy is not installed; `make lint` installs it")
+
+
+@pytest.fixture
+def clone(tmp_path):
+    subprocess.run(["git", "init", "-q", tmp_path], check=True)
+    return tmp_path
+
+
+@pytest.fixture(params=["ruff", "clang-format"])
+def tool(request):
+    if not lint.find_tool(request.param):
+        pytest.skip(f"{request.param} is not installed; `make lint` installs it")
+    return request.param
+
+
+@pytest.mark.git
+def test_the_repository_follows_its_rules():
+    violations = lint.check_rules(ROOT)
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.git
+def test_the_repository_is_formatted(tool):
+    violations = lint.check_with_tool(ROOT, tool)
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.git
+def test_the_tools_notice_bad_code(clone, tool):
+    for name in ("pyproject.toml", ".clang-format"):
+        shutil.copy(ROOT / name, clone)
+    write_file(clone / "jobs/spaces.py", "a = ( 1 )\n")
+    write_file(clone / "jobs/hints.py", "def public(a):\n    return a\n")
+    write_file(clone / "comm/spaces.cc", "int   a;\n")
+    printed = "\n".join(lint.check_with_tool(clone, tool))
+    for name in {"ruff": ["spaces.py", "hints.py"], "clang-format": ["spaces.cc"]}[tool]:
+        assert name in printed
+
+
+@needs_mypy
+def test_the_package_has_no_type_errors():
+    violations = lint.check_types(ROOT, BUILD / "mypy")
+    assert not violations, "\n".join(violations)
+
+
+@needs_mypy
+def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    for package in ("python/skewbench", *lint.SUBPACKAGES):
+        write_file(tmp_path / package / "__init__.py", "")
+    write_file(tmp_path / "partitions/sizes.py", "def double(size: int) -> int: return 2 * size\n")
+    wrong_call = "from skewbench.partitions.sizes import double\ndef without_hints(): double('one')\n"
+    for path in ("python/skewbench/call.py", "jobs/gpu/call.py", "python/tests/call_test.py"):
+        write_file(tmp_path / path, wrong_call)
+    write_file(tmp_path / "analysis/lost.py", "import skewbench.partitions.absent\n")
+    (printed,) = lint.check_types(tmp_path, tmp_path / "build/mypy")
+    places = {line.partition(": error: ")[0] for line in printed.splitlines() if ": error: " in line}
+    assert places == {"python/skewbench/call.py:2", "jobs/gpu/call.py:2", "analysis/lost.py:1"}
+
+
+@pytest.mark.parametrize(
+    "path, header",
+    [
+        ("kernels/conv2d/conv2d_host.cc", "kernels/base/error.h"),
+        ("kernels/conv2d/conv2d_host.cc", "kernels/conv2d/conv2d.h"),
+        ("comm/gossip/gossip.cc", "comm/exchange/exchange.h"),
+        ("comm/gossip/gossip.cc", "comm/topology/topology.h"),  # through the exchange
+        ("comm/gossip/gossip.cc", "kernels/mix/mix.h"),
+        ("comm/exchange/exchange.cc", "mpi.h"),
+        ("bench/train/algorithms/d_psgd.cc", "comm/gossip/gossip.h"),
+        ("bench/train/train_main.cc", "bench/train/settings/options.h"),
+        ("bench/train/train_main.cc", "partitions/split.h"),
+    ],
+)
+def test_allowed_includes(path, header):
+    assert list(layers.check_includes(path, f'#include "{header}"\n')) == []
+
+
+@pytest.mark.parametrize(
+    "path, header",
+    [
+        ("kernels/base/error.cc", "kernels/mix/mix.h"),
+        ("kernels/conv2d/conv2d_host.cc", "kernels/mix/mix.h"),
+        ("kernels/conv2d/conv2d_host.cc", "mpi.h"),
+        ("comm/topology/topology.cc", "comm/exchange/exchange.h"),
+        ("comm/topology/topology.cc", "mpi.h"),
+        ("comm/codec/codec.cc", "mpi.h"),
+        ("comm/codec/codec.cc", "comm/exchange/exchange.h"),
+        ("comm/gossip/gossip.cc", "comm/relaysum/relaysum.h"),
+        ("comm/gossip/gossip.cc", "partitions/split.h"),
+        ("comm/gossip/gossip_test.cc", "bench/train/step/context.h"),
+        ("partitions/split.cc", "comm/topology/topology.h"),
+        ("partitions/split.cc", "mpi.h"),
+    ],
+)
+def test_forbidden_includes(path, header):
+    (violation,) = layers.check_includes(path, f"#include <vector>\n#include <{header}>\n")
+    assert violation.startswith(f"{path}:2: ")
+    assert f"must not include {header}" in violation
+
+
+def test_an_include_starts_at_the_top():
+    (violation,) = layers.check_includes("comm/gossip/gossip.cc", '#include "gossip.h"\n')
+    assert "relative to the top" in violation
+
+
+@pytest.mark.parametrize(
+    "path, line, message",
+    [
+        ("python/skewbench/run/a.py", "from skewbench.analysis.papers import b", None),
+        ("python/skewbench/papers/a.py", "from skewbench.analysis.runs import b", None),
+        ("python/tests/report/a_test.py", "from tools import testing", None),
+        ("python/skewbench/papers/a.py", "import skewbench.jobs.run", "analysis must not import jobs"),
+        ("python/skewbench/papers/a.py", "def f(): from skewbench import jobs", "analysis must not import jobs"),
+        ("python/skewbench/results/a.py", "import subprocess", "analysis must not start programs"),
+        ("python/skewbench/cases/a.py", "from skewbench.jobs.run import b", "jobs.cases must not import jobs.run"),
+        ("python/skewbench/data/a.py", "from skewbench.analysis import b", "partitions must not import analysis"),
+        ("python/skewbench/sweeps/a.py", "from skewbench.analysis import runs", "sweeps must not import analysis.runs"),
+        (
+            "python/skewbench/report/a.py",
+            "from skewbench.analysis.papers.b import c",
+            "must not import analysis.papers",
+        ),
+        ("python/tests/a_test.py", "from skewbench.jobs.tests.b_test import c", "b_test is a test"),
+        ("python/tests/a_test.py", "from skewbench.analysis.tests import b_test", "b_test is a test"),
+    ],
+)
+def test_imports(path, line, message):
+    violations = layers.check_imports({path: line})
+    assert [message in violation for violation in violations] == ([True] if message else [])
+
+
+def test_an_import_cycle_is_found_even_inside_a_function():
+    sources = {"jobs/a.py": "from skewbench.jobs import b", "jobs/b.py": "def f(): from skewbench.jobs.a import g"}
+    (violation,) = layers.check_imports(sources)
+    assert violation.startswith("import cycle: jobs.")
+
+
+@pytest.mark.git
+@pytest.mark.parametrize("path", ["comm/gossip/gossip.h", "kernels/mix/mix.cu"])
+def test_long_lines_are_refused(clone, path):
+    longest = "// " + "x" * 117
+    write_file(clone / path, f"{longest}\n{longest}x\n")
+    assert lint.check_rules(clone) == [f"{path}:2: has 121 columns, but the limit is 120"]
+
+
+def test_the_index_has_every_page(tmp_path):
+    texts = {lint.INDEX: "[a](a.md#part), [b](../comm/b.md)", "jobs/a.md": "", "comm/b.md": "", "comm/a.md": ""}
+    assert list(lint.check_index(tmp_path, texts)) == [f"comm/a.md: is missing from {lint.INDEX}"]
+
+
+@pytest.mark.parametrize(
+    "text, message",
+    [
+        ("[a](b.md#the-first-run) [b](../jobs/) [c](https://example.org/c.md) `x[i](y)`", None),
+        ("`jobs/b.md`, `jobs/NAME.toml` and `results/runs/first`", None),
+        ("[a](c.md)", "the link to c.md is broken"),
+        ("[`a`](b.md#the-last-run)", "b.md has no heading #the-last-run"),
+        ("`jobs/c.py`", "there is no jobs/c.py"),
+    ],
+)
+def test_links_and_named_files_exist(tmp_path, text, message):
+    write_file(tmp_path / "jobs/b.md", "## The first `run`\n")
+    assert list(lint.check_links(tmp_path, "jobs/a.md", text)) == ([f"jobs/a.md:1: {message}"] if message else [])
+
+
+@pytest.mark.git
+def test_untracked_files_are_checked_unless_ignored(clone):
+    write_file(clone / ".gitignore", "build/\n")
+    write_file(clone / "build/notes.md", "")
+    assert lint.check_rules(clone) == []
+    write_file(clone / "notes.md", "")
+    assert lint.check_rules(clone) == ["notes.md: does not belong at the top of the repository"]

@@ -1,0 +1,56 @@
+"""Bytes, simulated time and reproducibility of --codec bf16 and int8, and the warning of large messages."""
+
+from skewbench.results.results_file import read_run
+from tests.train.helpers import ALL_REDUCE, SMALL, RunTest, contents
+
+MLP = {"dataset": "synthetic:28x28x1,10,256,20", "skew": "iid", "epochs": "1steps", "eval-workers": "1"}
+LINKS = {"sample-time": "0", "latency": "1", "bandwidth": "1000"}
+LENGTH = 101_776  # of the MLP's flat vector
+
+
+class Costs(RunTest):
+    def one_step(self, algorithm, topology, codec):
+        options = {"algorithm": algorithm, "topology": topology, "codec": codec, "workers": "64"}
+        return read_run(self.result(1, *(MLP | LINKS | options).items()))
+
+    def test_each_of_64_workers_sends_a_half_or_a_quarter(self):
+        for method in (("all_reduce_sgd", "complete"), ("d_psgd", "ring"), ("relaysgd", "double_binary_trees")):
+            float32 = self.one_step(*method, "none").rows["payload_bytes"][-1]
+            for codec, least, most in (("bf16", 0.49, 0.51), ("int8", 0.25, 0.27)):
+                ratios = self.one_step(*method, codec).rows["payload_bytes"][-1] / float32
+                self.assertTrue(least < ratios.min() and ratios.max() < most, (method, codec, ratios))
+
+    def test_an_all_reduce_takes_two_rounds_of_slices(self):
+        run = self.one_step("all_reduce_sgd", "complete", "int8")
+        slice_bytes = 1600 + 7 * 4
+        self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 * (1 + 63 * slice_bytes / 1000))
+        self.assertEqual(run.mean_route, "direct")
+
+    def test_a_sampled_worker_downloads_float32(self):
+        run = self.one_step("fedavg:every=1,fraction=0.01", "complete", "bf16")
+        self.assertEqual(run.rows["payload_bytes"][-1].sum(), (2 + 4) * LENGTH)
+        self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 + (2 + 4) * LENGTH / 1000)
+
+    def test_a_run_warns_if_its_codec_sends_more_than_float32(self):
+        for method, codec in ((ALL_REDUCE, "top_k:share=0.2"), ([("algorithm", "choco")], "top_k:share=0.6")):
+            float32, large = read_run(self.result(1, *method)), read_run(self.result(1, *method, ("codec", codec)))
+            ratio = large.rows["payload_bytes"][-1].sum() / float32.rows["payload_bytes"][-1].sum()
+            self.assertIn(f"sends {ratio:.2f} times the bytes of float32", large.environment["warning"])
+        log = self.run_train(SMALL | dict(ALL_REDUCE) | {"codec": "top_k:share=0.1"}, 1, self.folder / "small.h5")
+        self.assertNotIn("bytes of float32", log)
+
+
+class BatchNorm(RunTest):
+    def test_int8_is_bit_identical_on_other_rank_counts(self):
+        shared = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "codec": "int8"}
+        for algorithm, topology, statistics in (
+            ("all_reduce_sgd", "complete", "local"),
+            ("all_reduce_sgd", "complete", "mixed"),
+            ("diloco:every=2,fraction=0.5", "complete", "mixed"),
+            ("relaysgd", "double_binary_trees", "mixed"),
+            ("sgp", "exponential_one_peer", "mixed"),
+        ):
+            options = shared | {"algorithm": algorithm, "topology": topology, "running-stats": statistics}
+            with self.subTest(algorithm=algorithm, statistics=statistics):
+                on_one, on_three = (contents(self.result(ranks, *options.items()))[0] for ranks in (1, 3))
+                self.assert_same_bits(on_three, on_one)

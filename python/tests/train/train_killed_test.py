@@ -1,0 +1,114 @@
+"""Runs in which one rank is killed, hangs or is terminated.
+
+Every other rank must report what it is waiting for, the exit code must be non-zero, and no process may remain.
+"""
+
+import os
+import random
+import re
+import signal
+import subprocess
+import time
+
+from skewbench.results.results_file import read_run
+from skewbench.run import launch
+from tests.train.helpers import ENDLESS, RunTest, is_evaluation, rank_of
+
+RANKS = 3
+WORKERS_OF = ({0, 1, 2}, {3, 4}, {5, 6})  # by rank; on a ring, every rank is a neighbour of both others
+EDGE = re.compile(
+    r"worker (\d) (?:waits|may wait) for worker (\d) (?:\(edge \2 -> \1|to take its message \(edge \1 -> \2), "
+    r"\d+ bytes missing\)"
+)
+
+
+class Termination(RunTest):
+    def end(self, how, *more, delay=None):
+        """Starts a run, calls how(launcher pid, {rank: pid}) to end it, and returns its output.
+
+        The call comes `delay` seconds after the ranks start or, by default, during training.
+        """
+        out = self.folder / f"{time.monotonic_ns()}.h5"
+        process = self.start({**ENDLESS, **dict(more)}, RANKS, out)
+        while delay is None and not is_evaluation(process.stdout.readline()):
+            self.assertIsNone(process.poll())
+        ranks = {}
+        while not set(range(RANKS)) <= set(ranks):
+            self.assertIsNone(process.poll())
+            ranks = {rank_of(member): member for member in launch.session_members(process.pid)}
+        time.sleep(random.random() / 5 if delay is None else delay)
+        how(process.pid, ranks)
+        try:
+            output, _ = process.communicate(timeout=60)
+        except subprocess.TimeoutExpired:
+            self.assertEqual(launch.session_members(process.pid), [process.pid], "ranks are still running")
+            process.kill()  # Open MPI 4.1's mpirun deadlocks after 1 in 60 kills during start-up, with all ranks gone
+            output, _ = process.communicate()
+        finally:
+            deadline = time.monotonic() + 10
+            while (left := launch.session_members(process.pid)) and time.monotonic() < deadline:
+                time.sleep(0.05)
+            launch.end(process)
+        self.assertEqual(left, [], output)
+        if self.launcher.kind != launch.MPICH:  # its mpirun exits with 0 in about 1 of 15 runs with a killed rank
+            self.assertNotEqual(process.returncode, 0, output)
+        if delay is None:
+            self.assertEqual(read_run(out.with_suffix(".running.txt")).evaluations, 1, "its rows stay readable")
+        return output
+
+    def reports(self, output):
+        return {
+            int(rank): text for rank, text in re.findall(r"^train: rank (\d), step \d+: (.*)$", output, re.MULTILINE)
+        }
+
+    def assert_named(self, output, culprit):
+        """Checks that all others wait for the culprit, directly or not. Returns how many wait for messages."""
+        if self.launcher.kind == launch.MPICH:  # MPICH kills the other ranks before they can report
+            return RANKS - 1
+        reports, waits = self.reports(output), {}
+        self.assertEqual(set(reports) | {culprit}, set(range(RANKS)), output)
+        for rank in set(range(RANKS)) - {culprit}:
+            edges = EDGE.findall(reports[rank])
+            self.assertLessEqual({int(own) for own, _ in edges}, WORKERS_OF[rank], output)
+            waits[rank] = {other for other in range(RANKS) for _, worker in edges if int(worker) in WORKERS_OF[other]}
+            if not edges:  # it waits for a poll for signals or divergence
+                self.assertRegex(reports[rank], "^waits in MPI_(All|Wait)", output)
+        blocked = {culprit}
+        for _ in waits:
+            blocked |= {rank for rank, others in waits.items() if not others or others & blocked}
+        self.assertEqual(blocked, set(range(RANKS)), output)
+        return sum(map(bool, waits.values()))
+
+    def test_a_killed_rank_is_named_by_all_others_and_no_process_remains(self):
+        named = kills = 0
+        while kills < 3 or named == 0:  # they may all wait for a poll
+            self.assertLess(kills, 20, "no rank ever waited for a message")
+            culprit, kills = random.randrange(RANKS), kills + 1
+            output = self.end(lambda _, ranks, victim=culprit: os.kill(ranks[victim], signal.SIGKILL))
+            named += self.assert_named(output, culprit)
+
+    def test_a_rank_that_is_killed_while_it_starts(self):
+        def kill(_, ranks):
+            os.kill(ranks[1], signal.SIGKILL)
+
+        self.end(kill, delay=random.random() / 2)
+
+    def test_a_rank_that_hangs_is_named_after_the_timeout(self):
+        for _ in range(20):
+            output = self.end(lambda _, ranks: os.kill(ranks[2], signal.SIGSTOP), ("patience", "1"))
+            self.assertIn("timed out", output)
+            if self.assert_named(output, 2) == 2:
+                return
+        self.fail(output)
+
+    def test_sigterm_or_sigint_to_one_rank_saves_a_checkpoint(self):
+        for number in (signal.SIGTERM, signal.SIGINT):
+            output = self.end(lambda _, ranks, number=number: os.kill(ranks[1], number))
+            self.assertIn("stopped on request", output)
+
+    def test_sigterm_ends_a_hung_run_that_has_no_timeout(self):
+        def hang_and_terminate(launcher, ranks):
+            launch.send_signal(signal.SIGSTOP, [ranks[1], ranks[2]])
+            launch.send_signal(signal.SIGTERM, launch.local_ranks(launcher))
+
+        self.assertRegex(self.reports(self.end(hang_and_terminate, ("patience", "0")))[0], "wait.*: timed out")

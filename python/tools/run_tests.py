@@ -1,0 +1,306 @@
+"""Runs the GoogleTest programs and one pytest per Python file on all cores: `make test`. See docs/contributing.md.
+
+The last line is "N passed, N failed, N skipped". The exit code is 0 only if some tests passed and none failed.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import click
+
+from skewbench import Error
+from skewbench.paths import BUILD, ROOT
+from skewbench.run import launch
+from tools import gtest_programs, slower_tests
+from tools.tally import Tally, count_gtest, count_pytest
+
+PYTHON_FOLDERS = ("python/tests",)
+SILENT_SECONDS = 5
+# A rank that spins while it waits may keep the core from the rank that it waits for, if another program is running.
+# NumPy's threads spin at each start of Python.
+SHARED_CORES = {"OMPI_MCA_mpi_yield_when_idle": "1", "OPENBLAS_NUM_THREADS": "1"}
+
+
+@dataclass
+class Invocation:
+    """One start of a test program or of pytest. With `skip` or `problem` it is only counted."""
+
+    name: str
+    command: list[str] = field(default_factory=list)
+    cores: int = 1  # that it needs for itself
+    environment: dict[str, str] = field(default_factory=dict)
+    program: Path | None = None  # of GoogleTest
+    skip: str = ""
+    problem: str = ""
+
+    @property
+    def is_pytest(self) -> bool:
+        return self.name.endswith(".py")
+
+
+def parse_only(only: str) -> re.Pattern:
+    """Compiles --only, which is a regular expression or a name pasted from the log."""
+    only = re.sub(r"^\[ [A-Z ]+ \] |^failed: |^FAILED |, where .*| \(\d+ ms\)$|:$", "", only.strip())
+    only = re.sub(r"\S*\.py::(?:\w+::)?(\w+).*", r"\1", only)  # pytest's FILE::CLASS::TEST[PARAMETER]
+    try:
+        return re.compile(only)
+    except re.error:
+        return re.compile(re.escape(only))
+
+
+def on_each_rank_count(single: Invocation, program: Path, rank_counts: list[int], full: bool) -> Iterator[Invocation]:
+    """Yields the invocations of an MPI test."""
+    if not rank_counts:
+        yield replace(single, problem='has no line "// ranks: 1 2 3"')
+        return
+    try:
+        launcher = launch.find_launcher(program)
+    except Error as error:
+        yield replace(single, problem=str(error))
+        return
+    for ranks in rank_counts:
+        name = f"{single.name} on {ranks} rank{'s' if ranks > 1 else ''}"
+        invocation = replace(single, name=name, command=launcher.start(single.command, ranks, bind=False))
+        if launcher.kind != launch.OPENMPI:  # with Open MPI, the ranks of a test sleep while they wait
+            invocation.cores = ranks
+        if launcher.kind == launch.MPICH and ranks > launch.cores() and not full:
+            invocation.skip = "MPICH busy-waits, so more ranks than cores take minutes; `make test-full` runs them"
+        yield invocation
+
+
+def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> list[Invocation]:
+    """Returns one invocation for each number of ranks and each thread order."""
+    if cuda == "none" and (program.runs_cuda or program.tests_emulator):
+        return [Invocation(program.name, skip="no nvcc: CUDA kernels are not built")]
+    path = program.path(BUILD)
+    invocations = [Invocation(program.name, [str(path)], environment=program.environment(full), program=path)]
+    if program.uses_mpi:
+        invocations = list(on_each_rank_count(invocations[0], path, program.ranks(full), full))
+    if not program.runs_cuda:
+        return invocations
+    ordered = []
+    for order in program.thread_orders(full):
+        environment = {**program.environment(full), "SKEWBENCH_CUDA_ORDER": order}
+        ordered += [replace(each, name=f"{each.name}, {order}", environment=environment) for each in invocations]
+    return ordered
+
+
+def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str) -> Iterator[Invocation]:
+    """Yields the programs whose name matches `only`, and the others narrowed to their matching tests."""
+    for program in gtest_programs.find(root):
+        filters = ":".join(program.filters(only))
+        for invocation in invocations_of(program, full, cuda):
+            if only.search(invocation.name):
+                yield invocation
+            elif filters:
+                yield replace(invocation, command=[*invocation.command, f"--gtest_filter={filters}"])
+
+
+def pytorch_invocation(name: str, arguments: list[str]) -> Invocation:
+    """Runs a file of python/tests/pytorch in the interpreter that the driver starts for a task."""
+    python = os.environ.get("SKEWBENCH_PYTHON") or str(BUILD / "bin/python")
+    if not shutil.which(python):
+        return Invocation(name, skip="PyTorch is not set up; `make python` installs it or says why it cannot")
+    return Invocation(name, [python, *arguments], environment={"SKEWBENCH_PYTHON": python, "OMP_NUM_THREADS": "1"})
+
+
+def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
+    """Yields the Python files whose name matches `only`, and the others narrowed to their matching tests."""
+    for folder in PYTHON_FOLDERS:
+        for path in sorted((root / folder).rglob("*_test.py")):
+            name = str(path.relative_to(root))
+            arguments = ["-m", "pytest", "-q", "--tb=short", name]
+            if not only.search(name):
+                declared = re.findall(r"^ *(?:def|class) (test_\w+|\w*Test\w*)", path.read_text("utf-8"), re.MULTILINE)
+                matching = [test for test in declared if only.search(test)]
+                if not matching:
+                    continue
+                arguments += ["-k", " or ".join(matching)]
+            if path.parent.name == "pytorch":
+                yield pytorch_invocation(name, arguments)
+            else:
+                yield Invocation(name, [sys.executable, *arguments])
+
+
+def targets_of(invocations: list[Invocation]) -> list[str]:
+    """Returns what make must build: test programs relative to BUILD, and the Makefile's target "programs".
+
+    The list is empty if one of the slower Python tests is among them, since these may need everything.
+    """
+    python_files = [each.name for each in invocations if each.is_pytest]
+    if any(map(slower_tests.includes, python_files)):
+        return []
+    test_programs = sorted({str(each.program.relative_to(BUILD)) for each in invocations if each.program})
+    return ["programs", *test_programs] if python_files else test_programs
+
+
+class RunningTest:
+    """A started invocation. Its output and its temporary files go to `folder`."""
+
+    def __init__(self, invocation: Invocation, root: Path, folder: str) -> None:
+        self.invocation = invocation
+        self.started = time.monotonic()
+        descriptor, log = tempfile.mkstemp(dir=folder)
+        self.log = Path(log)
+        self.junit_file = self.log.with_suffix(".xml")
+        command = list(invocation.command)
+        if invocation.is_pytest:
+            command.append(f"--junit-xml={self.junit_file}")
+        # Open MPI gives its ranks a terminal, and colours would hide the lines that are counted.
+        variables = {"TMPDIR": folder, "SKEWBENCH_BUILD": str(BUILD), "GTEST_COLOR": "no", **invocation.environment}
+        with open(descriptor, "wb") as output:
+            self.process = subprocess.Popen(
+                command,
+                cwd=root,
+                env={**SHARED_CORES, **launch.environment(), **variables},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self.started
+
+    def finish(self) -> Tally:
+        """Ends the process and whatever it left running, and counts its tests. Prints the output of a failure."""
+        timed_out = self.process.poll() is None
+        seconds = self.seconds
+        launch.end(self.process)
+        output = self.log.read_text(encoding="utf-8", errors="replace")
+        if self.invocation.is_pytest:
+            tally = count_pytest(self.junit_file, self.process.wait())
+        else:
+            tally = count_gtest(output, self.process.wait())
+        if timed_out:
+            tally.problem = f"still running after {seconds:.0f} s, killed"
+        if tally.failures and output:
+            click.echo(f"\n----- output of {self.invocation.name}\n{output.rstrip()}\n-----")
+        return tally
+
+
+class Progress:
+    """Collects the counts of `total` invocations by name, and prints a line for each."""
+
+    def __init__(self, total: int) -> None:
+        self.total = total
+        self.tallies: dict[str, Tally] = {}
+        self.last_line = time.monotonic()
+
+    def add(self, name: str, tally: Tally, seconds: float = 0.0) -> None:
+        """Notes the end of an invocation."""
+        self.tallies[name] = tally
+        verdict = "FAIL" if tally.failures else "ok"
+        self._print(f"{len(self.tallies):3}/{self.total} {verdict:<4} {seconds:3.0f} s  {name}  {tally.problem}")
+        for skip in tally.skips:
+            self._print(f"      SKIPPED {skip}")
+
+    def break_silence(self, test: RunningTest) -> None:
+        """Names a test that is still running, if nothing was printed for a while."""
+        if time.monotonic() - self.last_line > SILENT_SECONDS:
+            self._print(f"{'running':>12} {test.seconds:3.0f} s  {test.invocation.name}")
+
+    def _print(self, line: str) -> None:
+        click.echo(line.rstrip())
+        self.last_line = time.monotonic()
+
+
+def tally_without_start(invocation: Invocation) -> Tally | None:
+    """Returns the counts of an invocation that cannot start, or None if it can."""
+    if invocation.skip:
+        return Tally(skips=[f"{invocation.name}: {invocation.skip}"])
+    if invocation.problem:
+        return Tally(problem=invocation.problem)
+    if invocation.program and not invocation.program.is_file():
+        return Tally(problem="is not built")
+    return None
+
+
+def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Tally]:
+    """Runs invocations side by side while they fit the cores. One that needs more cores than there are runs alone."""
+    folder = launch.process_folder()  # goes when this process ends, with the files of killed tests
+    os.chmod(folder, 0o711)  # under root, tests of permissions switch to another user
+    progress = Progress(len(invocations))
+    waiting: deque[Invocation] = deque()
+    for invocation in sorted(invocations, key=lambda each: -each.cores):
+        tally = tally_without_start(invocation)
+        if tally is None:
+            waiting.append(invocation)
+        else:
+            progress.add(invocation.name, tally)
+
+    running: list[RunningTest] = []
+    try:
+        while waiting or running:
+            busy_cores = sum(test.invocation.cores for test in running)
+            if waiting and (not running or busy_cores + waiting[0].cores <= cores):
+                running.append(RunningTest(waiting.popleft(), root, folder))
+                continue
+            time.sleep(0.02)
+            progress.break_silence(running[0])
+            for test in list(running):
+                if test.process.poll() is not None or test.seconds > timeout:
+                    progress.add(test.invocation.name, test.finish(), test.seconds)
+                    running.remove(test)
+    finally:
+        for test in running:
+            launch.end(test.process)
+    return progress.tallies
+
+
+@click.command()
+@click.option("--cuda", type=click.Choice(["on_cpu", "none"]), default="none", help="Where CUDA kernels run.")
+@click.option("--full", is_flag=True, help="Include the long tests.")
+@click.option("--part", type=click.Choice(["basic", "more"]), help="Those of `make test`, or the others [both].")
+@click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
+@click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
+@click.option("--timeout", type=float, help="Seconds per program or file [300; 3600 with --full].")
+@click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
+def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, timeout: float | None, root: Path) -> None:
+    """Run the C++ and Python tests, and count them."""
+    pattern = parse_only(only)
+    invocations = list(pytest_invocations(root, pattern))  # the longest start first
+    invocations += gtest_invocations(root, pattern, full, cuda)
+    if part == "basic":
+        invocations = [each for each in invocations if not slower_tests.includes(each.name)]
+    elif part == "more":
+        invocations = [each for each in invocations if slower_tests.includes(each.name)]
+    if targets:
+        for target in targets_of(invocations):
+            click.echo(target)
+        return
+
+    os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
+    launch.catch_signals()
+    started = time.monotonic()
+    tallies = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 300))
+    if tallies:
+        click.echo(f"\n{len(tallies)} runs in {time.monotonic() - started:.0f} s")
+    else:
+        click.echo(f"no program and no test has a name that matches '{only}'")
+    for name, tally in tallies.items():
+        if tally.failures:
+            click.echo(f"failed: {name}")
+    if part == "basic":
+        click.echo("`make test-more` runs the slower tests, also those that need PyTorch.")
+    passed = sum(tally.passed for tally in tallies.values())
+    failed = sum(tally.failures for tally in tallies.values())
+    skipped = sum(len(tally.skips) for tally in tallies.values())
+    click.echo(f"{passed} passed, {failed} failed, {skipped} skipped")
+    sys.exit(1 if failed or not passed else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,65 @@
+"""What an installed package holds, for pip and for `make install`. It needs only the standard library."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+from skewbench import repository
+from skewbench.paths import ROOT
+
+PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
+# These keep the paths that they have in a clone.
+SOURCES = (
+    "LICENSE",
+    "bench/kernels/shapes",
+    "python/examples",
+    "jobs",
+    "kernels/base/version.h",
+    "results/published",
+    "results/stored",
+    "results/summaries",
+)
+_LEFT_OUT = shutil.ignore_patterns(
+    ".*", "__pycache__", "tests", "conftest.py", "*_test.py", "*_fixture.py", "*.cc", "*.h", "*.partial", "*.lock"
+)
+
+# The driver starts the `python` beside it, unless SKEWBENCH_PYTHON is set.
+_TASK_PYTHON = """#!/bin/sh
+# Starts the interpreter of this package, which is in PREFIX/lib/python3.N/site-packages.
+self=$(readlink -f -- "$0")
+library=${self%/*/skewbench/share/build/bin/python}
+name=${library##*/}
+[ ! -x "${library%/*/*}/bin/$name" ] || exec "${library%/*/*}/bin/$name" "$@"
+case $name in python3*) exec "$name" "$@" ;; esac
+exec python3 "$@"
+"""
+
+
+def write_revision(folder: Path) -> None:
+    """Writes the file from which the programs in `folder` take the revision that their results name."""
+    (folder / "revision").write_text(" ".join(repository.state()) + "\n")
+
+
+def copy_sources(names: tuple[str, ...], target: Path) -> None:
+    """Copies files and folders of this clone to the same paths below `target`, without tests and C++."""
+    for name in names:
+        if (ROOT / name).is_dir():
+            shutil.copytree(ROOT / name, target / name, ignore=_LEFT_OUT)
+        else:
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, target / name)
+
+
+def copy_package(package: Path, build: Path) -> None:
+    """Makes the new folder `package` from this clone, and from the programs of the folder `build`."""
+    shutil.copytree(ROOT / "python/skewbench", package, ignore=_LEFT_OUT)
+    copy_sources(SOURCES, package / "share")
+    programs = package / "share/build/bin"
+    programs.mkdir(parents=True)
+    for name in PROGRAMS:
+        if (build / "bin" / name).exists():
+            shutil.copy(build / "bin" / name, programs)
+    write_revision(programs)
+    (programs / "python").write_text(_TASK_PYTHON)
+    (programs / "python").chmod(0o755)

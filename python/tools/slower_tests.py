@@ -1,0 +1,48 @@
+"""The tests that `make test` leaves to `make test-more`. CI runs both, and a new test starts in `make test`."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+
+# They match the names in the log, such as "comm/gossip/gossip_cuda_mpi_test on 2 ranks, forward".
+PATTERNS = (
+    # These need PyTorch, further tools, or the driver on the emulator. `make test` sets up none of that.
+    "python/tests/pytorch/*",
+    "python/tests/measure/bench_kernels_test.py",
+    "python/tests/measure/bench_train_test.py",
+    "python/tests/measure/commands_test.py",
+    "python/tests/measure/cuda_report_test.py",
+    "python/tests/measure/first_gpu_test.py",
+    "python/tests/measure/gpu_day_test.py",
+    "python/tests/measure/hosts_test.py",
+    "python/tests/measure/reframe_test.py",
+    "python/tests/run/slurm_cluster_test.py",
+    "python/tests/train/train_cuda_test.py",
+    "python/tests/train/train_trees_test.py",
+    # These check the repository and its tools, not the user's build.
+    "python/tests/tools/*",
+    "python/tests/setup/*",
+    "python/tests/run/papers_test.py",
+    "python/tests/run/store_test.py",
+    "kernels/cuda_on_cpu/*",
+    # These take long, and shorter tests try the parts that they combine.
+    "bench/*_cuda_*test*",
+    "bench/comm/* on 16 ranks",
+    "bench/train/algorithms/algorithms_mpi_test on 3 ranks",
+    "bench/train/models/published_networks_test",
+    "bench/train/run/case_runner_mpi_test on 1 rank",
+    "bench/train/run/train_bits_mpi_test *",
+    "bench/step/*",
+    "python/tests/run/launch_signals_test.py",
+    "python/tests/run/rerun_test.py",
+    "python/tests/run/sweep_test.py",
+    "python/tests/run/tune_test.py",
+    "python/tests/train/train_options_test.py",
+    "python/tests/train/train_restart_test.py",
+    "python/tests/train/train_streams_test.py",
+)
+
+
+def includes(name: str) -> bool:
+    """Checks whether the run of this name is one of the slower tests."""
+    return any(fnmatchcase(name, pattern) for pattern in PATTERNS)
