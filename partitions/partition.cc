@@ -114,7 +114,7 @@ struct Partitioner {
   const char* name;
   const char* argument;  // as shown by --list; empty if there is none
   double smallest, largest;
-  const char* sentence;
+  const char* description;
   std::function<Partition(const Request&)> make;
 };
 
@@ -179,7 +179,7 @@ double parse_argument(const Partitioner& partitioner, const NameWithArgument& pa
     return 0;
   }
   REQUIRE(parts.has_argument, "skew '{}' requires {}, as in {}:{} ({})", parts.name, argument, parts.name, argument,
-          partitioner.sentence);
+          partitioner.description);
   if (argument == kPath) return 0;
   const double value = parse_number(parts.argument, fmt::format("{} of skew '{}'", argument, parts.name));
   REQUIRE(value >= partitioner.smallest && value <= partitioner.largest,
@@ -253,7 +253,7 @@ std::vector<Named> list_partitioners() {
   std::vector<Named> list;
   for (const Partitioner& partitioner : partitioners()) {
     const std::string argument = partitioner.argument;
-    list.push_back({partitioner.name + (argument.empty() ? "" : ":" + argument), partitioner.sentence});
+    list.push_back({partitioner.name + (argument.empty() ? "" : ":" + argument), partitioner.description});
   }
   return list;
 }

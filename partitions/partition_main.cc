@@ -56,9 +56,9 @@ void describe(CLI::App& app, Options& options) {
 
 void print_list() {
   for (const Named& entry : list_datasets())
-    fmt::print("{}", two_columns("dataset  " + entry.name, entry.sentence, 32));
+    fmt::print("{}", two_columns("dataset  " + entry.name, entry.description, 32));
   for (const Named& entry : list_partitioners())
-    fmt::print("{}", two_columns("skew     " + entry.name, entry.sentence, 32));
+    fmt::print("{}", two_columns("skew     " + entry.name, entry.description, 32));
 }
 
 void write_text(const std::string& path, const std::string& text) {
@@ -86,10 +86,10 @@ void run(const Options& options) {
     REQUIRE(path.empty() || !std::filesystem::exists(path), "{} already exists and will not be overwritten", path);
   }
   const auto [full_name, located] =
-      name_dataset(one_spelling(as_listed(options.dataset, list_datasets())), options.data);
+      name_dataset(canonicalize(as_listed(options.dataset, list_datasets())), options.data);
   const std::string data_name = without_dataset_checksum(full_name);  // a partition also fits a corrected copy
   const auto [skew_name, skew] =
-      name_by_content(one_spelling(as_listed(options.skew, list_partitioners())), options.data);
+      name_by_content(canonicalize(as_listed(options.skew, list_partitioners())), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, 1, options.seed).any(),
           "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
   REQUIRE(options.holdout >= 0, "--holdout must be at least 0, not {}", options.holdout);

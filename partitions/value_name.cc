@@ -37,7 +37,7 @@ std::size_t name_length(const std::string& typed) {
 
 }  // namespace
 
-std::string one_spelling(std::string_view text) {
+std::string canonicalize(std::string_view text) {
   // 0..1 is a range, not "0." and ".1".
   if (text.find("file:") != text.npos || text.find("..") != text.npos) return std::string(text);
   const char *at = text.data(), *const end = at + text.size();

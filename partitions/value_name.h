@@ -8,7 +8,7 @@ namespace skewbench::partitions {
 
 /// Normalises every number in a value: "label:80.0" -> "label:80", "decay:2:1e-1" -> "decay:2:0.1".
 /// A number must start the text or follow one of ":,=x", so resnet20 is a name. `file:PATH` is unchanged.
-std::string one_spelling(std::string_view text);
+std::string canonicalize(std::string_view text);
 
 /// HDF5 attribute in which a file stores the CRC-32 of its labels and images, as eight hexadecimal digits.
 inline constexpr const char* kContentDigits = "content_crc32";

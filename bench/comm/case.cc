@@ -58,7 +58,7 @@ double available_memory() {
 }
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
-int64_t least_host_vectors(const Case& each, const exchange::Placement& placement, const topology::Graph& graph) {
+int64_t min_host_vectors(const Case& each, const exchange::Placement& placement, const topology::Graph& graph) {
   const bool has_codec = split_argument(each.operation).has_argument;
   int64_t vectors = 1 + (has_codec ? 2 * each.workers : 0);  // the input sequence; a codec's reference
   if (each.memory == "device") return vectors;
@@ -245,7 +245,7 @@ std::string exceeded_limit(const Case& each, const exchange::Communicator& commu
   const exchange::Placement placement(each.workers, communicator.size(), communicator.rank());
   const topology::Graph graph = each.make_topology().graph(0);
   const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
-  double needed = static_cast<double>(least_host_vectors(each, placement, graph)) * static_cast<double>(each.bytes);
+  double needed = static_cast<double>(min_host_vectors(each, placement, graph)) * static_cast<double>(each.bytes);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
   try {
     exchange::agree(communicator, [&] {

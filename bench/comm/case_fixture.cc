@@ -14,9 +14,9 @@ constexpr int64_t kFloatsPerCacheLine = kAlignment / 4;
 /// Chooses enough slots that a sample of short rounds takes about 0.1 ms,
 /// while the vectors still fit in a core's cache.
 int slots_of(const Case& each) {
-  constexpr int64_t kBytes = 1 << 18, kMost = 64;
+  constexpr int64_t kBytes = 1 << 18, kMax = 64;
   return static_cast<int>(
-      std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMost));
+      std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMax));
 }
 
 }  // namespace

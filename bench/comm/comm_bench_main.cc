@@ -36,13 +36,13 @@ struct CommandLine {
   std::vector<std::string> cases;
   std::string out;
   Budget budget;
-  double patience = exchange::kPatience;
+  double timeout = exchange::kTimeout;
   bool has_axes = false;     ///< other than --memory, which also applies to the survey
   bool has_started = false;  ///< until this is set, all ranks throw the same errors
 };
 
-void add_patience(CLI::App& app, double& patience) {
-  app.add_option("--patience", patience,
+void add_timeout(CLI::App& app, double& timeout) {
+  app.add_option("--patience", timeout,
                  "Abort after this many seconds without progress\non any rank; 0 disables the limit")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
@@ -50,8 +50,8 @@ void add_patience(CLI::App& app, double& patience) {
 
 void add_options(CLI::App& app, CommandLine& line) {
   app.option_defaults()->ignore_case();
-  const auto axis = [&](const char* name, auto& values, const std::string& sentence) {
-    return app.add_option(name, values, sentence)
+  const auto axis = [&](const char* name, auto& values, const std::string& description) {
+    return app.add_option(name, values, description)
         ->delimiter(',')
         ->default_str(fmt::format("{}", fmt::join(values, ",")));
   };
@@ -75,10 +75,10 @@ void add_options(CLI::App& app, CommandLine& line) {
       ->check(CLI::Range(1, 100'000'000).description("POSITIVE"));
   app.add_option("--out", line.out,
                  "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
-  add_patience(app, line.patience);
+  add_timeout(app, line.timeout);
 
   std::string footer = "Transports:\n";
-  const auto list = [&](const Named& each) { footer += two_columns("  " + each.name, each.sentence, 14); };
+  const auto list = [&](const Named& each) { footer += two_columns("  " + each.name, each.description, 14); };
   std::ranges::for_each(exchange::list_transports(), list);
   list({kBaseline, "Plain MPI_Neighbor_alltoallv, for comparison (host only)"});
   footer += "\nOperations:\n";
@@ -89,16 +89,16 @@ void add_options(CLI::App& app, CommandLine& line) {
 /// Parses --patience early, because the watchdog starts before MPI.
 /// Errors are left to the full parse, which reports them once.
 double patience_of(int argc, char** argv) {
-  double patience = exchange::kPatience;
+  double timeout = exchange::kTimeout;
   CLI::App app;
   app.set_help_flag();
   app.allow_extras();
-  add_patience(app, patience);
+  add_timeout(app, timeout);
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError&) {
   }
-  return patience;
+  return timeout;
 }
 
 /// Whether --memory or a case may name the device. This must be known before MPI starts, and so before parsing.

@@ -315,12 +315,12 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
       {"element 2499 is", [](float* x) { x[2499] = std::nextafter(x[2499], 1e9f); }},
       {"element 7 is nan", [](float* x) { x[7] = NAN; }},
       {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // shifted by one element
-  for (const auto& [sentence, corrupt] : corruptions) {
+  for (const auto& [description, corrupt] : corruptions) {
     const Row row = row_of("ring", "auto", "gossip", kBytes, [&how = corrupt](CaseFixture& fixture) {
       return std::make_unique<Corrupted>(fixture, how);
     });
     EXPECT_EQ(row.verdict, "INCORRECT");
-    EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(sentence)), std::string::npos) << row.reason;
+    EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(description)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {
       const double* const number = std::get_if<double>(&value);
       EXPECT_TRUE(!number || std::isnan(*number)) << name;

@@ -47,7 +47,7 @@ void run_in_groups(const exchange::Communicator& all, int group,
 
 void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, const topology::Graph& graph,
                                        int64_t count, Edges edges) {
-  constexpr int64_t kMost = std::numeric_limits<int>::max();
+  constexpr int64_t kMax = std::numeric_limits<int>::max();
   for (const bool sent : {true, false}) {
     std::map<int, int64_t> with_rank;
     int64_t messages = 0;
@@ -57,10 +57,10 @@ void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, con
       ++with_rank[placement.rank_of(other)];
       ++messages;
     }
-    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank overflow MPI_Neighbor_alltoallv",
+    REQUIRE(messages <= kMax / count, "{} messages of {} floats from one rank overflow MPI_Neighbor_alltoallv",
             messages, count);
     for (const auto& [rank, part] : with_rank)
-      REQUIRE(part * count <= kMost / 4, "{} floats from one rank to another in one message: it must be below 2 GiB",
+      REQUIRE(part * count <= kMax / 4, "{} floats from one rank to another in one message: it must be below 2 GiB",
               part * count);
   }
 }

@@ -19,7 +19,7 @@ constexpr int kFewTries = 3, kManyTries = 11;
 
 /// Collective. Returns the least one-way time of a short message between the first and the last rank.
 /// A sample has `rounds` round trips.
-double least_latency(const exchange::Communicator& communicator, int rounds, int samples) {
+double min_latency(const exchange::Communicator& communicator, int rounds, int samples) {
   PingPong link(communicator, 0, communicator.size() - 1, /*bytes=*/4);
   double least = std::numeric_limits<double>::infinity();
   for (int sample = 0; sample < samples; ++sample) {
@@ -97,14 +97,14 @@ std::vector<std::string> site_names(std::vector<std::string> hosts) {
 
 double estimate_bandwidth(double latency, const std::function<double(int64_t bytes)>& time_message) {
   constexpr double kLongSeconds = 0.05, kRoundTripsInLongMessage = 10;
-  constexpr int64_t kFirstBytes = 64 << 10, kLongBytes = 4 << 20, kMostBytes = 256 << 20;
+  constexpr int64_t kFirstBytes = 64 << 10, kLongBytes = 4 << 20, kMaxBytes = 256 << 20;
   double round_trip = 2 * latency;
   for (int64_t bytes = kFirstBytes;; bytes *= 4) {
     double seconds = time_message(bytes);
     const int tries = seconds >= kLongSeconds ? kFewTries : kManyTries;
     for (int k = 1; k < tries; ++k) seconds = std::min(seconds, time_message(bytes));
     const bool is_long = bytes >= kLongBytes || seconds >= kLongSeconds;
-    if (bytes == kMostBytes || (is_long && seconds >= kRoundTripsInLongMessage * round_trip))
+    if (bytes == kMaxBytes || (is_long && seconds >= kRoundTripsInLongMessage * round_trip))
       return static_cast<double>(bytes) / (seconds - round_trip);
     round_trip = std::min(round_trip, seconds);  // a busy host may have overstated the latency
   }
@@ -113,10 +113,10 @@ double estimate_bandwidth(double latency, const std::function<double(int64_t byt
 /// Long messages go one way only. In a ping-pong each direction rests half of the time, and TCP starts slowly after
 /// every rest.
 topology::Link measure_link(const exchange::Communicator& communicator) {
-  constexpr double kBatchSeconds = 1e-3, kMostPingPongs = 30;
-  const double roughly = least_latency(communicator, /*rounds=*/1, kFewTries);
-  const auto rounds = static_cast<int>(std::clamp(kBatchSeconds / roughly, 1.0, kMostPingPongs));
-  const double latency = least_latency(communicator, rounds, kManyTries);
+  constexpr double kBatchSeconds = 1e-3, kMaxPingPongs = 30;
+  const double roughly = min_latency(communicator, /*rounds=*/1, kFewTries);
+  const auto rounds = static_cast<int>(std::clamp(kBatchSeconds / roughly, 1.0, kMaxPingPongs));
+  const double latency = min_latency(communicator, rounds, kManyTries);
   std::vector<char> message;
   const auto time_message = [&](int64_t bytes) { return seconds_until_answer(communicator, bytes, message); };
   return {latency, estimate_bandwidth(latency, time_message)};

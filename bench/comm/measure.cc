@@ -15,7 +15,7 @@ namespace {
 constexpr int kMinSamples = 7, kMaxSamples = 500, kExtraLimitSamples = 50;
 /// Reading can be faster than copying, so a round may beat its limit.
 /// By more than this factor, one of the two times is wrong.
-constexpr double kMostLimitShare = 2;
+constexpr double kMaxLimitShare = 2;
 /// Waiting ranks spin, so a rank with a core of its own has a CPU share of 1, and one that shares it about 0.5.
 constexpr double kMinCpuShare = 0.75;
 constexpr double kMaxMedianOverMinimum = 3;
@@ -62,12 +62,12 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &value, 1, MPI_INT64_T, how, communicator.handle()));
     return value;
   };
-  const int64_t most_sent = over_ranks(wire, MPI_MAX);
+  const int64_t max_sent = over_ranks(wire, MPI_MAX);
   return {.payload = over_ranks(payload, MPI_SUM) / rounds,
           .wire = over_ranks(wire, MPI_SUM) / rounds,
           .busiest_worker = over_ranks(busiest_worker, MPI_MAX) / rounds,
-          .busiest_rank = most_sent / rounds,
-          .busiest_link = std::max(most_sent, std::ranges::max(received_by_rank)) / rounds,
+          .busiest_rank = max_sent / rounds,
+          .busiest_link = std::max(max_sent, std::ranges::max(received_by_rank)) / rounds,
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
@@ -334,7 +334,7 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
     return row;
   }
   if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
-  if (row.limit_share > kMostLimitShare)
+  if (row.limit_share > kMaxLimitShare)
     row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
   if (!row.reason.empty()) {
     row.verdict = "MISTRUSTED";

@@ -59,9 +59,9 @@ std::optional<Fit> fit_of_series(std::span<const Row> series) {
   if (smallest.bytes == largest.bytes) return {};
   const Fit line = fit_line(timings);
   Fit fit = line;
-  constexpr double kLeastShare = 0.25;  // a term that explains less of every time cannot be told from noise
-  if (line.latency < kLeastShare * line.seconds(smallest.bytes)) fit.latency = Row::kNone;
-  if (largest.bytes / line.bandwidth < kLeastShare * line.seconds(largest.bytes)) fit.bandwidth = Row::kNone;
+  constexpr double kMinShare = 0.25;  // a term that explains less of every time cannot be told from noise
+  if (line.latency < kMinShare * line.seconds(smallest.bytes)) fit.latency = Row::kNone;
+  if (largest.bytes / line.bandwidth < kMinShare * line.seconds(largest.bytes)) fit.bandwidth = Row::kNone;
   return fit;
 }
 

@@ -117,7 +117,7 @@ std::string Arena::check() const {
         return fmt::format("{} is an input and was overwritten", array.name);
       continue;
     }
-    const double tolerance = std::max(array.tolerance * contestant_.tolerance_factor, contestant_.least_tolerance);
+    const double tolerance = std::max(array.tolerance * contestant_.tolerance_factor, contestant_.min_tolerance);
     if (const std::string difference = compare_array(array, got, tolerance); !difference.empty()) return difference;
   }
   return "";

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 #include "kernels/base/aligned.h"
 
 namespace skewbench::bench_kernels {

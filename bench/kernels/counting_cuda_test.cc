@@ -47,7 +47,7 @@ TEST(CountingCuda, InstructionsFollowTheWork) {
 /// Bounds the multiply-adds and the requested bytes of a product, both relative to the minimum.
 /// It must be a single launch.
 template <class Arguments>
-void expect_work(const Arguments& a, double most_products, double most_bytes) {
+void expect_work(const Arguments& a, double max_products, double max_bytes) {
   const gemm::Plan cut = conv2d::plan_of<4>(a);
   for (const char* idea : {"async_copies", "tf32", "3xtf32"}) {
     SCOPED_TRACE(fmt::format("{} {}, {} channels", versions_of(a).name(), idea, a.problem.c));
@@ -57,9 +57,8 @@ void expect_work(const Arguments& a, double most_products, double most_bytes) {
     const LaunchCount& launch = launches[0];
     EXPECT_EQ(launch.threads, cut.tile.threads);
     EXPECT_LE(double(launch.blocks * cut.tile.rows * cut.tile.columns * cut.split_depth) / (a.flops() / 2),
-              most_products);
-    EXPECT_LE(double(launch.bytes_read + launch.bytes_written) / double(a.bytes_read() + a.bytes_written()),
-              most_bytes);
+              max_products);
+    EXPECT_LE(double(launch.bytes_read + launch.bytes_written) / double(a.bytes_read() + a.bytes_written()), max_bytes);
   }
 }
 

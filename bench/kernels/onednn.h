@@ -5,7 +5,7 @@
 #include <functional>
 #include <vector>
 
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 #include "kernels/conv2d/conv2d.h"
 
 namespace skewbench::bench_kernels::onednn {

@@ -3,7 +3,7 @@
 
 #include <map>
 
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 #include "bench/kernels/shapes.h"
 
 namespace skewbench::bench_kernels {

@@ -35,7 +35,7 @@ std::string text_of_times(const Row& row) {
 constexpr const char* kColumnsOfCounts = "    instr.      bytes  of least";
 std::string text_of_counts(const Row& row) {
   const int64_t asked = sum(row.launches, &LaunchCount::bytes_read) + sum(row.launches, &LaunchCount::bytes_written);
-  const int64_t least = row.least_bytes_read + row.least_bytes_written;
+  const int64_t least = row.min_bytes_read + row.min_bytes_written;
   return fmt::format("{:>10} {:>10} {:>8.2f}  not a GPU timing", sum(row.launches, &LaunchCount::instructions), asked,
                      static_cast<double>(asked) / static_cast<double>(least));
 }
@@ -58,8 +58,8 @@ harness::Columns columns_of(const Row& row) {
           {"idea", row.idea},
           {"cache", row.is_cold ? "cold" : "hot"},
           {"flops", row.flops},
-          {"least_bytes_read", row.least_bytes_read},
-          {"least_bytes_written", row.least_bytes_written},
+          {"least_bytes_read", row.min_bytes_read},
+          {"least_bytes_written", row.min_bytes_written},
           {"samples", t.samples},
           {"t_min_s", timed(t.minimum)},
           {"t_p50_s", timed(t.p50)},
@@ -101,7 +101,7 @@ void write_counts(const std::string& path, const std::vector<Row>& rows) {
 }
 
 std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
-  const double bytes = static_cast<double>(row.least_bytes_read + row.least_bytes_written);
+  const double bytes = static_cast<double>(row.min_bytes_read + row.min_bytes_written);
   const double flops_peak = uses_tensor_cores ? peaks.tensor_flops_per_second : peaks.flops_per_second;
   const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays come from the cache
   const double by_compute = row.flops / flops_peak;

@@ -7,7 +7,7 @@
 
 #include "bench/harness/results.h"
 #include "bench/harness/spread.h"
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 #include "bench/step/device_peaks.h"
 
 namespace skewbench::bench_kernels {
@@ -28,7 +28,7 @@ struct Row {
   std::string name;             ///< pass it to --only to rerun the row
 
   double flops = 0, skippable_flops = 0;
-  int64_t least_bytes_read = 0, least_bytes_written = 0;
+  int64_t min_bytes_read = 0, min_bytes_written = 0;
 
   bool is_timed = false;  ///< the rest of this block is set
   harness::Spread seconds;

@@ -15,8 +15,8 @@ TEST(Row, TheRooflineIsTheLargerBound) {
   row.is_cold = true;
   row.seconds.p50 = 2;
   row.flops = 4e9;
-  row.least_bytes_read = 500'000'000;
-  row.least_bytes_written = 500'000'000;
+  row.min_bytes_read = 500'000'000;
+  row.min_bytes_written = 500'000'000;
   derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 8e9, .tensor_flops_per_second = 16e9}, false);
   EXPECT_EQ(row.bound, "memory");
   EXPECT_NEAR(row.roofline, 0.5, 1e-12);
@@ -33,7 +33,7 @@ TEST(Row, TheRooflineIsTheLargerBound) {
 TEST(Row, OnlyColdArraysComeFromMemory) {
   Row row;
   row.seconds.p50 = 1;
-  row.least_bytes_read = 5'000'000'000;
+  row.min_bytes_read = 5'000'000'000;
   const Peaks peaks{.bytes_per_second = 1e9, .flops_per_second = 8e9};
   EXPECT_EQ(derive_rates(row, peaks, false), "");
   EXPECT_EQ(row.bound, "");
@@ -69,7 +69,7 @@ TEST(Row, OnlyCudnnMayExceedTheTensorCoreProbe) {
   EXPECT_NEAR(row.roofline, 1.5, 1e-12);
   EXPECT_NE(derive_rates(row, peaks, false), "") << "the FP32 peak still applies";
   row.is_cold = true;
-  row.least_bytes_read = 4'000'000'000'000;
+  row.min_bytes_read = 4'000'000'000'000;
   EXPECT_NE(derive_rates(row, peaks, true), "") << "so does the bandwidth";
 }
 
@@ -112,9 +112,9 @@ TEST(Check, DetectsWrongOutputsAndCorruptedInputs) {
   factor = 2;
   contestant.run(arena.addresses(0), nullptr);
   EXPECT_NE(arena.check(), "");
-  contest.contestants[0].least_tolerance = 1;
+  contest.contestants[0].min_tolerance = 1;
   EXPECT_EQ(arena.check(), "") << "its own tolerance is wider";
-  contest.contestants[0].least_tolerance = 1e-9;
+  contest.contestants[0].min_tolerance = 1e-9;
   EXPECT_NE(arena.check(), "");
   factor = 1;
   contestant.run(arena.addresses(0), nullptr);

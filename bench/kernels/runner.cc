@@ -12,7 +12,7 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr double kMostVariation = 0.5;  // standard deviation / mean of a row that is not NOISY
+constexpr double kMaxVariation = 0.5;  // standard deviation / mean of a row that is not NOISY
 
 Row describe(const Contest& contest, const Contestant& contestant, bool is_cold) {
   Row row;
@@ -28,8 +28,8 @@ Row describe(const Contest& contest, const Contestant& contestant, bool is_cold)
   row.flops = contest.flops;
   row.skippable_flops = contestant.on_device ? contest.skippable_flops : contest.skippable_host_flops;
   if (contestant.may_transform) row.skippable_flops = contest.flops;
-  row.least_bytes_read = contest.bytes_read;
-  row.least_bytes_written = contest.bytes_written;
+  row.min_bytes_read = contest.bytes_read;
+  row.min_bytes_written = contest.bytes_written;
   row.name = contest.name() + "/" + contestant.name() + (is_cold ? "/cold" : "/hot");
   return row;
 }
@@ -99,7 +99,7 @@ struct Runner::Entry {
       timer = std::make_unique<Timer>(*contest, contestant, row.is_cold);
       if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", wrong);
     }
-    constexpr std::size_t kLeastSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
+    constexpr std::size_t kMinSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
     std::vector<double> samples;
     for (auto _ : state) {
       const double start = train::now();
@@ -109,7 +109,7 @@ struct Runner::Entry {
         samples.push_back(timer->sample());
       state.SetIterationTime(train::now() - start);  // --min-time counts all calls of a sample, and their launches
     }
-    while (!is_counted && samples.size() < kLeastSamples) samples.push_back(timer->sample());
+    while (!is_counted && samples.size() < kMinSamples) samples.push_back(timer->sample());
     if (const std::string wrong = timer->check(); !wrong.empty())
       return stop(state, "INCORRECT", "after timing: " + wrong);
     row.verdict = "PASSED";
@@ -170,7 +170,7 @@ void Runner::finish(Entry& entry) {
     }
   }
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") is_right_ = false;
-  if (row.verdict == "PASSED" && row.seconds.cv > kMostVariation) {
+  if (row.verdict == "PASSED" && row.seconds.cv > kMaxVariation) {
     row.verdict = "NOISY";
     row.reason = fmt::format("the result is right, but the times vary by {:.0f} %", 100 * row.seconds.cv);
   }

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 #include "bench/kernels/row.h"
 
 namespace skewbench::bench_kernels {

@@ -156,7 +156,7 @@ int main(int argc, char** argv) {
       return train::measure(line, communicator) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
       return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();
-    } catch (const train::AgreedError& error) {
+    } catch (const train::CollectiveError& error) {
       if (communicator.rank() == 0) fmt::print(stderr, "bench_train: {}\n", error.what());
       return 1;
     } catch (const std::exception& error) {

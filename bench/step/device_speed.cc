@@ -182,7 +182,7 @@ bool print_device_row(const std::string& name, const Architecture& architecture,
       4 * (2 * batch * architecture.activation_size() + passes * architecture.layout().parameters()));
   const double by_compute = rate / flops_peak, by_memory = bytes / seconds / bytes_peak;
   const std::string why =
-      harness::why_mistrusted(by_compute, samples * architecture.least_flops_per_sample() / flops_peak);
+      harness::why_mistrusted(by_compute, samples * architecture.min_flops_per_sample() / flops_peak);
   if (!why.empty())
     fmt::print("MISTRUSTED {}, {} workers: {}\n", name, workers, why);
   else

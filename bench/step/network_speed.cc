@@ -156,7 +156,7 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   }
   const double seconds = median(steps), samples = static_cast<double>(options.batch);
   const double rate = architecture.flops_per_sample() * samples / seconds,
-               least = architecture.least_host_flops_per_sample() * samples / seconds;
+               least = architecture.min_host_flops_per_sample() * samples / seconds;
   if (const std::string why = harness::why_mistrusted(rate / peak, least / peak); !why.empty()) {
     fmt::print("MISTRUSTED {}: {}\n", c.name(), why);
     return false;

@@ -18,7 +18,7 @@ namespace skewbench::train {
 namespace {
 
 constexpr double kLongestRatio = 1.05;  // time per sample with several workers per rank, relative to one
-constexpr double kMostOwnWork = 0.10;   // an algorithm's overhead, as a fraction of a step
+constexpr double kMaxOwnWork = 0.10;    // an algorithm's overhead, as a fraction of a step
 constexpr double kRepetitionSeconds = 0.2;
 
 // Minimum fractions of the peak.
@@ -96,7 +96,7 @@ struct Row {
     const double samples = 1e3 * static_cast<double>(options.batch) / step;  // per second
     const double rate = samples * architecture.flops_per_sample(), share = rate / peak;
     if (const std::string why =
-            harness::why_mistrusted(share, samples * architecture.least_host_flops_per_sample() / peak);
+            harness::why_mistrusted(share, samples * architecture.min_host_flops_per_sample() / peak);
         !why.empty()) {
       fmt::print("MISTRUSTED {}, {} workers: {}\n", network.name(), workers, why);
       return false;
@@ -215,7 +215,7 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
                  100 * share,
                  options.is_oversubscribed
                      ? "OVERSUBSCRIBED"
-                     : requirement(fmt::format("< {:.0f} %", 100 * kMostOwnWork), share < kMostOwnWork));
+                     : requirement(fmt::format("< {:.0f} %", 100 * kMaxOwnWork), share < kMaxOwnWork));
     std::fflush(stdout);
   }
   return all_right;

@@ -104,15 +104,15 @@ int run(int argc, char** argv) {
   }
 
   listen_for_requests();
-  const exchange::MpiSession session(&argc, &argv, line.patience, line.options.text("device") == "cuda");
+  const exchange::MpiSession session(&argc, &argv, line.timeout, line.options.text("device") == "cuda");
   const exchange::Communicator& communicator = session.world();
   try {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     settings.threads = line.threads;
-    settings.timetable = line.timetable || !line.time_on.empty();
-    if (line.timetable) agreed([&] { check_can_be_replayed(settings, communicator, "--timetable"); });
+    settings.comm_trace = line.comm_trace || !line.time_on.empty();
+    if (line.comm_trace) agreed([&] { check_can_be_replayed(settings, communicator, "--timetable"); });
     if (!line.time_on.empty()) {
       fmt::print("{}", agreed([&] { return time_on_networks(settings, line.time_on, communicator); }));
       return 0;
@@ -129,7 +129,7 @@ int run(int argc, char** argv) {
     if (trace && code == kStoppedOnRequest && communicator.rank() == 0)
       fmt::print("to resume, give --trace another name\n");
     return code;
-  } catch (const AgreedError& error) {
+  } catch (const CollectiveError& error) {
     // The launcher terminates the other ranks when the first one fails. They need not report their position.
     std::signal(SIGTERM, SIG_IGN);
     if (communicator.rank() == 0) print_error("train", error.what());

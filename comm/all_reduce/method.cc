@@ -62,13 +62,13 @@ std::vector<int> groups_by_host(const std::vector<int>& hosts) {
 /// to spread it. Two more rounds stay within the hosts. A host with several groups carries the pieces of each.
 double time_of_running_sum(const std::vector<int>& groups, const std::vector<int>& hosts, double bytes, double round) {
   std::map<int, int> groups_on;  // by host
-  int most_groups = 0;
+  int max_groups = 0;
   for (const int rank : groups) {
     ++groups_on[hosts[rank]];
-    most_groups = std::max(most_groups, groups_on[hosts[rank]]);
+    max_groups = std::max(max_groups, groups_on[hosts[rank]]);
   }
   const auto count = static_cast<double>(groups.size());
-  return most_groups * 3 * (count - 1) / count * bytes + (2 * count + 1) * round;
+  return max_groups * 3 * (count - 1) / count * bytes + (2 * count + 1) * round;
 }
 
 }  // namespace

@@ -47,7 +47,7 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
     : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory),
       rounded_(memory), scales_(memory) {
   REQUIRE(sizeof(T) == 4 || !memory.on_device(), "codec {} supports double precision only on the host",
-          choice.spelling());
+          choice.canonical_name());
   std::vector<quantize::Segment> coded, raw;
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
   for (const skewbench::Tensor& tensor : tensors_for(choice, layout, exchanged)) {
@@ -59,7 +59,7 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
     sent += fmt::format(", {} {} {}", tensor.name, tensor.offset, tensor.length);
   }
   REQUIRE(words_ <= UINT32_MAX, "a message of {} words exceeds the limit of {}", words_, UINT32_MAX);
-  header_ = {hash(choice.spelling()), hash(sent), static_cast<uint32_t>(words_), 0};
+  header_ = {hash(choice.canonical_name()), hash(sent), static_cast<uint32_t>(words_), 0};
   if (memory.on_device()) mismatch_ = std::make_shared<Buffer<quantize::HeaderMismatch>>(memory, 1);
 
   if (tensor_codec_) tensor_codec_->plan_selection(coded);

@@ -303,16 +303,16 @@ TEST(Codec, ScalesAreAgreedOnBeforeTheyAreUsed) {
 TEST(CodecChoice, FeedbackWhereItConverges) {
   for (const char* sound : {"sign", "top_k", "random_k", "qsgd:estimate=contractive"}) {
     EXPECT_TRUE(Choice(sound).has_feedback()) << sound;
-    EXPECT_EQ(Choice(sound).objection(), "") << sound;
+    EXPECT_EQ(Choice(sound).warning(), "") << sound;
   }
   for (const char* unbiased : {"qsgd", "ternary", "random_k:estimate=unbiased"}) {
     EXPECT_FALSE(Choice(unbiased).has_feedback()) << unbiased;
-    EXPECT_NE(Choice(unbiased).objection().find("is not contractive"), std::string::npos) << unbiased;
+    EXPECT_NE(Choice(unbiased).warning().find("is not contractive"), std::string::npos) << unbiased;
   }
   EXPECT_TRUE(Choice("qsgd:feedback=on").has_feedback());
   EXPECT_FALSE(Choice("sign:feedback=off").has_feedback());
   EXPECT_TRUE(Choice().is_none() && !Choice().has_feedback());
-  EXPECT_EQ(Choice("top_k:share=1e-3,feedback=auto").spelling(), "top_k:share=0.001");
+  EXPECT_EQ(Choice("top_k:share=1e-3,feedback=auto").canonical_name(), "top_k:share=0.001");
 }
 
 TEST(CodecChoice, RejectsInvalidSpecifications) {

@@ -22,8 +22,8 @@ using low_precision::NumberType;
 const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
                              "Scaling of the estimate; error feedback and choco need contractive"};
 
-void require(const std::string& objection, const char* codec) {
-  REQUIRE(objection.empty(), "codec {}: {}", codec, objection);
+void require(const std::string& warning, const char* codec) {
+  REQUIRE(warning.empty(), "codec {}: {}", codec, warning);
 }
 
 template <class Arguments>
@@ -282,12 +282,12 @@ Choice::Choice(std::string_view text) {
   fail_unknown("codec", name, known);
 }
 
-std::string Choice::objection() const {
+std::string Choice::warning() const {
   if (is_contractive_) return "";
   return fmt::format(
       "codec {} is not contractive, so its accumulated error can grow and training can diverge; use sign, top_k, "
       "random_k or qsgd:estimate=contractive",
-      spelling());
+      canonical_name());
 }
 
 }  // namespace skewbench::codec

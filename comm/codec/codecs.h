@@ -69,7 +69,7 @@ class TensorCodec {
 
 /// A codec as `--list` shows it.
 struct Description {
-  std::string name, sentence;
+  std::string name, description;
   std::vector<Parameter> parameters;
 };
 std::vector<Description> list_codecs();
@@ -79,7 +79,7 @@ class Choice {
  public:
   explicit Choice(std::string_view text = "none");
 
-  const std::string& spelling() const { return parameters_.spelling(); }
+  const std::string& canonical_name() const { return parameters_.canonical_name(); }
   const Parameters& parameters() const { return parameters_; }
   bool is_none() const { return !make_; }
   /// Whether it is bf16 or int8. Gossip, RelaySum and all-reduce support these two themselves, without error feedback.
@@ -90,7 +90,7 @@ class Choice {
   /// Whether to use error feedback (comm/compressed). It is the default for contractive codecs.
   bool has_feedback() const { return has_feedback_; }
   /// Explains why error feedback can diverge with this codec. Empty for contractive codecs.
-  std::string objection() const;
+  std::string warning() const;
 
   std::unique_ptr<TensorCodec> make() const { return make_ ? make_(parameters_) : nullptr; }  ///< null for `none`
 

@@ -14,7 +14,7 @@ Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& cho
     : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged),
       listener_(listener) {
   REQUIRE(exchange.topology().lanes == 1, "codec {} sends whole vectors, but {} splits them over {} graphs",
-          choice.spelling(), exchange.topology().name, exchange.topology().lanes);
+          choice.canonical_name(), exchange.topology().name, exchange.topology().lanes);
   channel_ = exchange.open({.name = "compressed",
                             .element_bytes = 4,
                             .bound = codec_.words(),

@@ -31,7 +31,7 @@ struct World : exchange::TestWorld {
 
 template <class T>
 void expect_same_bits(const char* topology, int workers, const codec::Choice& choice) {
-  SCOPED_TRACE(choice.spelling() + " on a " + topology);
+  SCOPED_TRACE(choice.canonical_name() + " on a " + topology);
   World<T> world(topology, workers, choice, example(/*rows=*/70));  // two of the codec's blocks
   codec::Codec<T> codec(choice, world.layout, world.layout.size(), Memory(), kSeed);
   const auto& weights = world.topology.mixing(0);
@@ -76,7 +76,7 @@ TEST(Compressed, ResidualHoldsTheCompressionError) {
         for (std::size_t e = 0; e < now.size(); ++e) {
           const float given = kept[static_cast<std::size_t>(i)][e] + x[static_cast<std::size_t>(i)][e],
                       decoded = sent[static_cast<std::size_t>(i)][e];
-          if (choice.spelling().find("_k") != std::string::npos)
+          if (choice.canonical_name().find("_k") != std::string::npos)
             ASSERT_EQ(decoded + now[e], given) << e;
           else
             ASSERT_LE(std::fabs(decoded + now[e] - given), 1e-6f * (std::fabs(decoded) + std::fabs(given))) << e;

@@ -89,11 +89,11 @@ class Exchange {
 
   /// Overlaps computation with communication. Calls prepare(i) for workers with remote receivers,
   /// then begin(), then prepare(i) for the other workers while messages are in flight, then end().
-  /// On a device each group may run concurrently (Queue::take_turns).
+  /// On a device each group may run concurrently (Queue::run_on_streams).
   template <class Prepare, class Begin, class End>
   void overlap(int64_t phase, Prepare prepare, Begin begin, End end) const {
     const auto prepare_those = [&](bool with_remote_receivers) {
-      device::take_turns(memory(), placement_.first(), placement_.last(), [&](int i) {
+      device::run_on_streams(memory(), placement_.first(), placement_.last(), [&](int i) {
         if (crosses(phase, i) == with_remote_receivers) prepare(i);
       });
     };

@@ -7,7 +7,7 @@
 #include <span>
 #include <vector>
 
-#include "comm/exchange/virtual_clock.h"
+#include "comm/exchange/simulated_clock.h"
 #include "comm/topology/topology.h"
 
 namespace skewbench::exchange {
@@ -69,7 +69,7 @@ struct PhaseSeconds {
 struct Meter {
   ByteLedger ledger;
   PhaseSeconds seconds;
-  VirtualClock clock{};  ///< not started for traffic outside the algorithm, such as evaluation
+  SimulatedClock clock{};  ///< not started for traffic outside the algorithm, such as evaluation
 };
 
 }  // namespace skewbench::exchange

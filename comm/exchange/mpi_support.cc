@@ -110,7 +110,7 @@ void check_mpi(int code, const char* call, const char* file, int line) {
   fail("{} failed at {}:{}: {}", call, file, line, std::string(text, static_cast<std::size_t>(length)));
 }
 
-MpiSession::MpiSession(int* argc, char*** argv, double patience, bool uses_gpu) : watchdog_(patience) {
+MpiSession::MpiSession(int* argc, char*** argv, double timeout, bool uses_gpu) : watchdog_(timeout) {
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
   // A process without a launcher would insist on ssh, and never use it.
   setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);
@@ -263,12 +263,12 @@ bool is_same_on_all_ranks(const Communicator& communicator, uint64_t value) {
 }
 
 void broadcast(const Communicator& communicator, std::string& text, int root) {
-  constexpr int64_t kMostBytes = 1 << 30;  // MPI counts in int
+  constexpr int64_t kMaxBytes = 1 << 30;  // MPI counts in int
   int64_t size = std::ssize(text);
   MPI_CALL(MPI_Bcast(&size, 1, MPI_INT64_T, root, communicator.handle()));
   text.resize(static_cast<std::size_t>(size));
-  for (int64_t at = 0; at < size; at += kMostBytes)
-    MPI_CALL(MPI_Bcast(text.data() + at, static_cast<int>(std::min(kMostBytes, size - at)), MPI_BYTE, root,
+  for (int64_t at = 0; at < size; at += kMaxBytes)
+    MPI_CALL(MPI_Bcast(text.data() + at, static_cast<int>(std::min(kMaxBytes, size - at)), MPI_BYTE, root,
                        communicator.handle()));
 }
 

@@ -40,7 +40,7 @@ class Communicator;
 class MpiSession {
  public:
   /// With `uses_gpu`, it selects this rank's GPU before any communication, as CUDA-aware MPI requires.
-  MpiSession(int* argc, char*** argv, double patience = kPatience, bool uses_gpu = false);
+  MpiSession(int* argc, char*** argv, double timeout = kTimeout, bool uses_gpu = false);
   ~MpiSession();
   MpiSession(const MpiSession&) = delete;
   MpiSession& operator=(const MpiSession&) = delete;

@@ -75,7 +75,7 @@ enum class ArenaUse { none, optional, required };
 
 struct TransportEntry {
   const char* name;
-  const char* sentence;
+  const char* description;
   Supports memory;
   ArenaUse arena;
   std::unique_ptr<Transport> (*make)(const Communicator&, Memory);
@@ -112,7 +112,7 @@ const TransportEntry& find_transport(const std::string& name) {
 
 std::vector<Named> list_transports() {
   std::vector<Named> list;
-  for (const TransportEntry& entry : kTransports) list.push_back({entry.name, entry.sentence});
+  for (const TransportEntry& entry : kTransports) list.push_back({entry.name, entry.description});
   return list;
 }
 

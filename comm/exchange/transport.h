@@ -34,8 +34,8 @@ struct ChannelPlan;
 /// The facts that all ranks know about one channel's messages in a round.
 struct Route {
   const ChannelPlan* plan;  ///< must stay at its address as long as the transport is used
-  int64_t most_bytes;       ///< of a message
-  bool fixed_length;        ///< every message has `most_bytes`
+  int64_t max_bytes;        ///< of a message
+  bool fixed_length;        ///< every message has `max_bytes`
 };
 
 inline constexpr int64_t kWhole = std::numeric_limits<int64_t>::max();

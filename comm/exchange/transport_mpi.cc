@@ -242,8 +242,8 @@ class MpiTransport : public Transport {
       for (int at = 0; at < std::ssize(routes_); ++at) {
         const Route& route = routes_[static_cast<std::size_t>(at)];
         const int64_t length = route.fixed_length ? piece_length() : kLongestPiece, begin = number * length;
-        if (route.most_bytes <= begin) continue;
-        has_more = has_more || route.most_bytes > begin + length;
+        if (route.max_bytes <= begin) continue;
+        has_more = has_more || route.max_bytes > begin + length;
         const std::vector<Message> sent = pieces_of(sends, at, begin, length),
                                    received = pieces_of(receives, at, begin, length);
         if (started == arguments_.size()) arguments_.emplace_back();

@@ -11,11 +11,11 @@ int64_t bytes_of_values(int64_t count, ScalarType type) { return count * (type =
 }  // namespace
 
 void sum_by_mpi(const Communicator& communicator, void* values, int64_t count, ScalarType type) {
-  constexpr int64_t kMostValues = 1 << 30;  // MPI counts in int
+  constexpr int64_t kMaxValues = 1 << 30;  // MPI counts in int
   const MPI_Datatype datatype = type == ScalarType::f32 ? MPI_FLOAT : MPI_DOUBLE;
-  for (int64_t begin = 0; begin < count; begin += kMostValues) {
+  for (int64_t begin = 0; begin < count; begin += kMaxValues) {
     std::byte* const part = static_cast<std::byte*>(values) + bytes_of_values(begin, type);
-    const auto length = static_cast<int>(std::min(kMostValues, count - begin));
+    const auto length = static_cast<int>(std::min(kMaxValues, count - begin));
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, part, length, datatype, MPI_SUM, communicator.handle()));
   }
 }

@@ -29,7 +29,7 @@ namespace {
 constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the rest are only counted
 // Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher
 // or a failure detector.
-constexpr int64_t kLeastTcpBytes = 1000;
+constexpr int64_t kMinTcpBytes = 1000;
 // The timeout after SIGTERM. Slurm and Kubernetes send SIGKILL after 30 s.
 constexpr double kStoppingTimeoutSeconds = 15;
 
@@ -131,7 +131,7 @@ struct Watchdog::Snapshot {
   }
   /// Whether there has been no observable progress since `last`.
   bool is_stuck_since(const Snapshot& last) const {
-    if (tcp_bytes && last.tcp_bytes && *tcp_bytes - *last.tcp_bytes >= kLeastTcpBytes) return false;
+    if (tcp_bytes && last.tcp_bytes && *tcp_bytes - *last.tcp_bytes >= kMinTcpBytes) return false;
     if (!is_waiting()) return is_in_call() && calls == last.calls;
     return waits == last.waits && (missing.empty() || last.missing.empty() || bytes() == last.bytes());
   }
@@ -190,7 +190,7 @@ void Watchdog::handle_signal(int number, const Snapshot& snapshot, double second
 
 void Watchdog::watch(clockid_t main_thread_clock) const {
   // Time is counted in polls, so that time spent suspended by a scheduler does not count.
-  const double interval = patience_ > 0 ? std::min(1.0, patience_ / 4) : 1.0;
+  const double interval = timeout_ > 0 ? std::min(1.0, timeout_ / 4) : 1.0;
   Snapshot last;
   double seconds = 0, since_received = 0, since_sent = 0, since_progress = 0, since_signal = 0;
   bool was_stalled = false;
@@ -213,19 +213,19 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
         seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
     const bool is_stopping = activity.stop_requested || (is_connected_ && beacon_->is_peer_stopping());
     const bool is_heartbeat_due =
-        (patience_ > 0 && since_sent >= patience_ / 4) || (is_stopping && since_sent >= kStoppingTimeoutSeconds / 4);
+        (timeout_ > 0 && since_sent >= timeout_ / 4) || (is_stopping && since_sent >= kStoppingTimeoutSeconds / 4);
     if (is_connected_ && makes_progress && is_heartbeat_due) {
       beacon_->send();
       since_sent = 0;
     }
-    if (patience_ > 0 && std::min(seconds, since_received) >= patience_) end(snapshot, seconds, kTimeoutExitCode);
+    if (timeout_ > 0 && std::min(seconds, since_received) >= timeout_) end(snapshot, seconds, kTimeoutExitCode);
     if (activity.stop_requested) {
       since_signal += interval;
       since_progress = makes_progress || since_received == 0 ? 0 : since_progress + interval;
-      const bool is_overdue = since_signal >= std::max(patience_, kPatience);  // as in an infinite loop
+      const bool is_overdue = since_signal >= std::max(timeout_, kTimeout);  // as in an infinite loop
       const bool is_stalled = since_progress >= kStoppingTimeoutSeconds;
       // A slow file system may yet finish the save. Report it early all the same, since SIGKILL may come first.
-      const bool may_finish = is_saving() && (patience_ == 0 || since_progress < patience_);
+      const bool may_finish = is_saving() && (timeout_ == 0 || since_progress < timeout_);
       if (is_overdue || (is_stalled && !may_finish))
         end(snapshot, seconds > 0 ? seconds : since_signal, kTimeoutExitCode);
       if (is_stalled && !was_stalled) report(snapshot, since_progress, /*is_timeout=*/false);
@@ -240,7 +240,7 @@ void block_signal(int number) {
   pthread_sigmask(SIG_BLOCK, &blocked, nullptr);
 }
 
-Watchdog::Watchdog(double patience) : patience_(patience) {
+Watchdog::Watchdog(double timeout) : timeout_(timeout) {
   block_signal(SIGTERM);
   block_signal(SIGINT);
   clockid_t clock{};

@@ -9,7 +9,7 @@
 //   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
 //   train: rank 0, step 412: is computing, not waiting
 //
-// The rank then exits, unless it can write a checkpoint. For that it gets at least kPatience, unless it hangs.
+// The rank then exits, unless it can write a checkpoint. For that it gets at least kTimeout, unless it hangs.
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once
@@ -34,7 +34,7 @@ struct PendingMessage {
 };
 
 constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)
-constexpr double kPatience = 600;      ///< seconds
+constexpr double kTimeout = 600;       ///< seconds
 
 /// The main thread's current state. Only the main thread writes it, except for the requests.
 /// Relaxed ordering suffices for a report.
@@ -93,7 +93,7 @@ class ProgressBeacon;
 class Watchdog {
  public:
   /// `patience` is the timeout in seconds. 0 disables it.
-  explicit Watchdog(double patience);
+  explicit Watchdog(double timeout);
   ~Watchdog();
   Watchdog(const Watchdog&) = delete;
   Watchdog& operator=(const Watchdog&) = delete;
@@ -115,7 +115,7 @@ class Watchdog {
   [[noreturn]] void end(const Snapshot& snapshot, double seconds, int code) const;
   void watch(clockid_t main_thread_clock) const;
 
-  const double patience_;
+  const double timeout_;
   std::unique_ptr<ProgressBeacon> beacon_;
   std::atomic<bool> is_connected_{false}, is_over_{false};
   std::thread thread_;

@@ -33,7 +33,7 @@ constexpr int kSigtermExitCode = 128 + SIGTERM;
 
 /// A simulated rank in the child of a death test.
 struct Rank {
-  explicit Rank(double patience) : watch(patience) {
+  explicit Rank(double timeout) : watch(timeout) {
     watch.rank = 1;
     activity.step = 412;
   }
@@ -119,13 +119,13 @@ TEST(Watchdog, BytesOnTcpAreProgressButChatterIsNot) {
 }
 
 /// Stays in an MPI call for `seconds`, while a second rank runs `other`.
-void wait_beside(void (*other)(), double patience, unsigned seconds) {
+void wait_beside(void (*other)(), double timeout, unsigned seconds) {
   auto own = std::make_unique<ProgressBeacon>(true), others = std::make_unique<ProgressBeacon>(true);
   own->peers = {others->address()};
   others->peers = {own->address()};
   const bool is_other = fork() == 0;
   prctl(PR_SET_PDEATHSIG, SIGKILL);
-  Rank rank(patience);
+  Rank rank(timeout);
   rank.watch.connect(std::move(is_other ? others : own));
   if (is_other) other();
   const InMpi call("MPI_Barrier(everybody)");
@@ -216,7 +216,7 @@ TEST_F(SlowStop, WaitsForAComputingRankThatGotNoSignal) {
   };
   const auto wait = [&] {
     activity.can_checkpoint = true;
-    wait_beside(signal_first_rank, kPatience, 20);
+    wait_beside(signal_first_rank, kTimeout, 20);
   };
   EXPECT_EXIT(wait(), testing::ExitedWithCode(0), "waits in MPI_Barrier");
 }

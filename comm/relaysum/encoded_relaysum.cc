@@ -13,9 +13,9 @@ EncodedRelaySum<T>::EncodedRelaySum(exchange::Exchange& exchange, const codec::C
     : exchange_(exchange), stride_(exchange.topology().lanes),
       change_(exchange.memory(), exchange::lane_length(count, 0, stride_)), decoded_(exchange.memory()) {
   require_trees(exchange.topology());
-  REQUIRE(!exchange.loses_messages(), "RelaySum with codec {} does not tolerate message loss", choice.spelling());
+  REQUIRE(!exchange.loses_messages(), "RelaySum with codec {} does not tolerate message loss", choice.canonical_name());
   if (!choice.is_low_precision()) {
-    REQUIRE(stride_ == 1, "codec {} sends whole vectors, but {} splits them over {} graphs", choice.spelling(),
+    REQUIRE(stride_ == 1, "codec {} sends whole vectors, but {} splits them over {} graphs", choice.canonical_name(),
             exchange.topology().name, stride_);
     codec_.emplace(choice, layout, count, exchange.memory(), seed);
     decoded_.at_least(count);

@@ -132,7 +132,7 @@ TEST(RelaySum, RejectsCycles) {
 
 /// The values stay the same, so the estimates must converge to the exact messages.
 void expect_encoded_relay(const exchange::TestTopology& tree, const codec::Choice& choice, bool has_reference) {
-  SCOPED_TRACE(choice.spelling() + " on " + tree.name);
+  SCOPED_TRACE(choice.canonical_name() + " on " + tree.name);
   Layout layout;
   layout.add("weight", TensorKind::weight, 1, 528);
   layout.add("variance", TensorKind::running_statistic, 1, 16);

@@ -134,9 +134,9 @@ std::vector<MixingMatrix> base_graph(int workers, const std::string& argument) {
   const int64_t typed = argument.empty() ? 2 : parse_integer(argument, "the base of a base graph");
   REQUIRE(typed >= 2, "the base of a base graph is its largest degree plus 1, so at least 2, not {}", typed);
   const int64_t base = std::min<int64_t>(typed, workers), edges = workers * (base - 1);
-  constexpr int64_t kMostPerStep = 1 << 22;
-  REQUIRE(workers <= kMostWorkers && edges <= kMostPerStep,
-          "a base graph is built for up to {} workers and {} edges per step, not {} and {}", kMostWorkers, kMostPerStep,
+  constexpr int64_t kMaxPerStep = 1 << 22;
+  REQUIRE(workers <= kMaxWorkers && edges <= kMaxPerStep,
+          "a base graph is built for up to {} workers and {} edges per step, not {} and {}", kMaxWorkers, kMaxPerStep,
           workers, edges);
   std::vector<MixingMatrix> matrices;
   for (const Phase& phase : base_phases(workers, static_cast<int>(base)))

@@ -34,7 +34,7 @@ std::vector<Circulant> exponential_one_peer(int workers);
 
 /// Returns the symmetric weights of the Base-B graph, one matrix per phase; an empty `argument` means B = 2.
 /// Degrees are below B, and the product of the at most 2 log_B n + 2 phases is 1/n everywhere.
-/// Throws for B < 2 or more than kMostWorkers.
+/// Throws for B < 2 or more than kMaxWorkers.
 std::vector<MixingMatrix> base_graph(int workers, const std::string& argument);
 
 /// A connected simple graph in which all workers have the same number of neighbours, drawn nearly uniformly.
@@ -73,7 +73,7 @@ std::optional<int> workers_in_edge_list(const std::string& path);
 
 /// A topology whose circulant graphs are not expanded into edges, so that it can be very large.
 struct Outline {
-  const char* sentence;
+  const char* description;
   int lanes;
   std::vector<std::variant<Circulant, Graph>> graphs;  ///< [phase * lanes + lane]
   std::vector<MixingMatrix> own_weights{};             ///< likewise; empty if a rule sets the weights

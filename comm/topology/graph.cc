@@ -82,9 +82,9 @@ Graph Graph::complete(int workers) {
 
 const Graph::Lists& Graph::lists() const {
   if (lists_) return *lists_;
-  REQUIRE(edge_count() <= kMostEdges,
+  REQUIRE(edge_count() <= kMaxEdges,
           "a complete graph of {} workers has {} edges, more than {}; only an all-reduce can do without them", workers_,
-          edge_count(), kMostEdges);
+          edge_count(), kMaxEdges);
   std::vector<Edge> all;
   all.reserve(static_cast<size_t>(edge_count()));
   for (int from = 0; from < workers_; ++from)

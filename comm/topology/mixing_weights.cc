@@ -13,7 +13,7 @@ namespace {
 struct Rule {
   const char* name;
   const char* argument;  ///< as shown by --list
-  const char* sentence;
+  const char* description;
   double (*weight)(double degree, double argument);  ///< an edge's weight; `degree` is at least 1
 };
 
@@ -74,7 +74,7 @@ MixingRow row_of(int i, std::span<const int> senders, DegreeOf degree_of, const 
 
 std::vector<Named> list_weights() {
   std::vector<Named> list;
-  for (const Rule& rule : kRules) list.push_back({std::string(rule.name) + rule.argument, rule.sentence});
+  for (const Rule& rule : kRules) list.push_back({std::string(rule.name) + rule.argument, rule.description});
   return list;
 }
 

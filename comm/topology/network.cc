@@ -87,7 +87,7 @@ Sites edge() {
 }
 
 struct NamedNetwork {
-  const char *name, *sentence;
+  const char *name, *description;
   Sites (*make)();
 };
 
@@ -126,7 +126,7 @@ Network make_network(const std::string& name, int workers) {
 
 std::vector<Named> list_networks() {
   std::vector<Named> table;
-  for (const NamedNetwork& network : kNetworks) table.push_back({network.name, network.sentence});
+  for (const NamedNetwork& network : kNetworks) table.push_back({network.name, network.description});
   table.push_back({"FILE.csv", "your own links, as rows of from,to,latency,bandwidth"});
   return table;
 }

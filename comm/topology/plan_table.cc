@@ -90,8 +90,8 @@ struct Question {
 };
 
 Question read_question(const PlanOptions& options) {
-  constexpr int kMost = 10'000'000;  // the edges of such a tree take 2 GB
-  constexpr int kMostOnSites = 512;  // their steps are simulated one by one
+  constexpr int kMax = 10'000'000;  // the edges of such a tree take 2 GB
+  constexpr int kMaxOnSites = 512;  // their steps are simulated one by one
   const int workers = options.workers;
   const bool has_links = !options.network.empty();
   std::string needed;
@@ -100,15 +100,15 @@ Question read_question(const PlanOptions& options) {
   if (options.bandwidth.empty() && !has_links) needed += " --bandwidth 10GB/s";
   if (options.model.empty()) needed += " --model 40MB";
   REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
-  REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
+  REQUIRE(workers >= 1 && workers <= kMax, "topologies are compared for 1 to {} workers, not {}", kMax, workers);
   const double bytes = parse_quantity(options.model, "--model", kSizes),
                compute = parse_quantity(options.compute, "--compute", kTimes);
   Question question{{}, workers, bytes, compute, ""};
   if (!options.network.empty()) {
     question.network = make_network(options.network, workers);
     question.links = "on " + options.network;
-    REQUIRE(question.has_alike_links() || workers <= kMostOnSites,
-            "topologies on {} are compared for at most {} workers, not {}", options.network, kMostOnSites, workers);
+    REQUIRE(question.has_alike_links() || workers <= kMaxOnSites,
+            "topologies on {} are compared for at most {} workers, not {}", options.network, kMaxOnSites, workers);
     return question;
   }
   const Link link{parse_quantity(options.latency, "--latency", kTimes),

@@ -12,8 +12,8 @@ namespace skewbench::topology {
 
 namespace {
 
-constexpr int kMostRegularWorkers = 8192;  // the adjacency matrix takes 8 MB
-constexpr int64_t kMostRegularEdges = 1 << 21;
+constexpr int kMaxRegularWorkers = 8192;  // the adjacency matrix takes 8 MB
+constexpr int64_t kMaxRegularEdges = 1 << 21;
 constexpr int64_t kSwitchesPerPair = 10;
 
 /// An undirected regular graph whose edges can be switched.
@@ -71,16 +71,15 @@ class SwitchChain {
 };
 
 void require_regular_graph(int workers, int64_t degree) {
-  REQUIRE(workers <= kMostRegularWorkers, "random_regular has at most {} workers, not {}", kMostRegularWorkers,
-          workers);
+  REQUIRE(workers <= kMaxRegularWorkers, "random_regular has at most {} workers, not {}", kMaxRegularWorkers, workers);
   const int least = std::min(2, workers - 1);
   REQUIRE(degree >= least && degree < workers,
           "a connected regular graph of {} workers has a degree from {} to {}, not {}", workers, least, workers - 1,
           degree);
   REQUIRE(degree * workers % 2 == 0,
           "no graph of {} workers has degree {} everywhere: one of the two numbers must be even", workers, degree);
-  REQUIRE(degree * workers <= kMostRegularEdges, "random_regular of {} workers has a degree of at most {}, not {}",
-          workers, kMostRegularEdges / workers, degree);
+  REQUIRE(degree * workers <= kMaxRegularEdges, "random_regular of {} workers has a degree of at most {}, not {}",
+          workers, kMaxRegularEdges / workers, degree);
 }
 
 std::string with_graph_seed(const std::string& argument) {

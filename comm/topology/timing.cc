@@ -10,7 +10,7 @@
 namespace skewbench::topology {
 namespace {
 
-constexpr int kMostHubs = 256;
+constexpr int kMaxHubs = 256;
 
 /// The time that a message takes beyond its latency.
 double transfer_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
@@ -207,8 +207,7 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
   if (allowed.hub)
     consider(allowed, timer.through(*allowed.hub));
   else if (is_allowed(Kind::hub))
-    for (int hub = 0; hub < std::min(timer.distinct(), kMostHubs); ++hub)
-      consider({Kind::hub, hub}, timer.through(hub));
+    for (int hub = 0; hub < std::min(timer.distinct(), kMaxHubs); ++hub) consider({Kind::hub, hub}, timer.through(hub));
   return best;
 }
 

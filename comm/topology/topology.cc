@@ -14,7 +14,7 @@ using Graphs = decltype(Outline::graphs);
 struct Family {
   const char* name;
   const char* argument;  ///< as shown in lists; empty if it takes none, in brackets if it can be left out
-  const char* sentence;
+  const char* description;
   int lanes;
   Graphs (*graphs)(int workers, const std::string& argument);  ///< [phase * lanes + lane]
   /// Replaces `graphs` in a family that brings its own weights.
@@ -79,8 +79,8 @@ Graph listed(const Graph& graph) { return graph; }
 Graph listed(const Circulant& graph) {
   if (std::ssize(graph.receivers) == graph.workers() - 1) return Graph::complete(graph.workers());
   const int64_t count = std::ssize(graph.receivers) * int64_t{graph.workers()};
-  REQUIRE(count <= kMostEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}",
-          graph.workers(), graph.receivers.size(), count, kMostEdges);
+  REQUIRE(count <= kMaxEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}",
+          graph.workers(), graph.receivers.size(), count, kMaxEdges);
   std::vector<Edge> edges;
   edges.reserve(static_cast<size_t>(count));
   for (int worker = 0; worker < graph.workers(); ++worker)
@@ -124,16 +124,16 @@ Outline outline(const std::string& name, int workers) {
           argument);
   if (typed.name == "file") {
     EdgeList list = read_edge_list(typed.argument, workers);
-    return {family.sentence, family.lanes, {std::move(list.graph)}, std::move(list.weights)};
+    return {family.description, family.lanes, {std::move(list.graph)}, std::move(list.weights)};
   }
-  if (family.graphs) return {family.sentence, family.lanes, family.graphs(workers, typed.argument)};
-  Outline described{family.sentence, family.lanes, {}, family.weights(workers, typed.argument)};
+  if (family.graphs) return {family.description, family.lanes, family.graphs(workers, typed.argument)};
+  Outline described{family.description, family.lanes, {}, family.weights(workers, typed.argument)};
   for (const MixingMatrix& matrix : described.own_weights) described.graphs.emplace_back(listed(matrix));
   return described;
 }
 
 Topology make_topology(const std::string& name, int workers, const std::string& weights) {
-  REQUIRE(workers >= 1 && workers <= kMostWorkers, "a topology has 1 to {} workers, not {}", kMostWorkers, workers);
+  REQUIRE(workers >= 1 && workers <= kMaxWorkers, "a topology has 1 to {} workers, not {}", kMaxWorkers, workers);
   Outline described = outline(name, workers);
   REQUIRE(described.own_weights.empty() || weights == "metropolis",
           "the graph {} has its own mixing weights, so it cannot take '{}'", name, weights);
@@ -144,7 +144,7 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
   for (const auto& graph : described.graphs)
     topology.graphs.push_back(std::visit([](const auto& each) { return listed(each); }, graph));
   topology.period = static_cast<int>(topology.graphs.size()) / topology.lanes;
-  topology.sentence = described.sentence;
+  topology.description = described.description;
   topology.weights = std::move(described.own_weights);
   topology.weight_rule = weights;
   // An impossible rule is rejected now. One row of a complete graph is enough for that.
@@ -175,7 +175,8 @@ std::optional<int> fixed_size(const std::string& name) {
 
 std::vector<Named> list_topologies() {
   std::vector<Named> list;
-  for (const Family& family : kFamilies) list.push_back({std::string(family.name) + family.argument, family.sentence});
+  for (const Family& family : kFamilies)
+    list.push_back({std::string(family.name) + family.argument, family.description});
   return list;
 }
 

@@ -15,8 +15,8 @@
 
 namespace skewbench::topology {
 
-inline constexpr int kMostWorkers = 65536;      ///< an edge id, from * workers + to, must fit a 32-bit random stream id
-inline constexpr int64_t kMostEdges = 1 << 24;  ///< in a list of edges: 0.3 GB with both adjacency lists
+inline constexpr int kMaxWorkers = 65536;      ///< an edge id, from * workers + to, must fit a 32-bit random stream id
+inline constexpr int64_t kMaxEdges = 1 << 24;  ///< in a list of edges: 0.3 GB with both adjacency lists
 
 /// `from` sends to `to`.
 struct Edge {
@@ -30,7 +30,7 @@ class Graph {
   /// Takes the edges in any order. Rejects fewer than one worker, ids outside 0..workers-1, self loops and duplicates.
   Graph(int workers, std::vector<Edge> edges);
   /// The graph of all pairs. It takes no memory until edges(), out(), in() or edge_index() needs its edges,
-  /// which an all-reduce never does. Those calls throw if there are more than kMostEdges.
+  /// which an all-reduce never does. Those calls throw if there are more than kMaxEdges.
   static Graph complete(int workers);
 
   int workers() const { return workers_; }
@@ -88,7 +88,7 @@ struct Topology {
   /// Likewise; read them with mixing(), which computes those of `complete` at first use.
   mutable std::vector<MixingMatrix> weights;
   std::string weight_rule = "metropolis";  ///< for mixing_matrix()
-  std::string sentence;                    ///< a short description
+  std::string description;                 ///< a short description
 
   /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;

@@ -12,10 +12,10 @@
 
 namespace skewbench::topology {
 
-#define EXPECT_REJECTED(action, part)                                                      \
-  do {                                                                                     \
-    const std::string sentence = refusal([&] { action; });                                 \
-    EXPECT_NE(sentence.find(part), std::string::npos) << sentence << "\nlacks " << (part); \
+#define EXPECT_REJECTED(action, part)                                                            \
+  do {                                                                                           \
+    const std::string description = refusal([&] { action; });                                    \
+    EXPECT_NE(description.find(part), std::string::npos) << description << "\nlacks " << (part); \
   } while (0)
 
 /// The first graph of that topology.

@@ -11,10 +11,10 @@
 #include <optional>
 #include <sstream>
 
+#include "comm/topology/comm_trace.h"
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
 #include "comm/topology/plan_table.h"
-#include "comm/topology/timetable.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
 #include "kernels/base/version.h"
@@ -55,7 +55,7 @@ void print_graph(const Topology& topology, int phase, int lane) {
 }
 
 void print_topology(const Topology& topology, const std::string& weights) {
-  fmt::print("# {}: {}\n", topology.name, topology.sentence);
+  fmt::print("# {}: {}\n", topology.name, topology.description);
   fmt::print("# workers {}, lanes {}, period {}\n", topology.workers, topology.lanes, topology.period);
   fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n", weights);
   fmt::print("# phase lane    edges             degree diameter       gap  lambda_2 lambda_min\n");
@@ -123,16 +123,16 @@ void replay(std::istream& input, const PlanOptions& options, const std::string& 
   const Route route = mean_route == "best" ? Route{Route::Kind::best} : parse_route(mean_route, options.workers);
   RoutedNetwork network(make_network(options.network, options.workers), route, options.workers);
   while (!(input >> std::ws).eof()) {
-    const Timetable timetable(input);
-    REQUIRE(timetable.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
-            timetable.workers(), options.workers);
+    const CommTrace comm_trace(input);
+    REQUIRE(comm_trace.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
+            comm_trace.workers(), options.workers);
     const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a timetable");
     std::vector<Placement> placements;
     while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
     if (placements.empty()) placements.push_back(identity_placement(options.workers));
-    const double all_reduce = network.collective_seconds(Collective::mean, timetable.model_bytes());
+    const double all_reduce = network.collective_seconds(Collective::mean, comm_trace.model_bytes());
     for (const Placement& placement : placements)
-      fmt::print("{} {}\n", all_reduce, fmt::join(timetable.fast_replay(network, placement, steps), " "));
+      fmt::print("{} {}\n", all_reduce, fmt::join(comm_trace.fast_replay(network, placement, steps), " "));
   }
 }
 
@@ -181,11 +181,11 @@ int main(int argc, char** argv) {
     const std::optional<int> size = fixed_size(name);
     if (size && !*workers_option) options.workers = *size;
     if (with_list) {
-      for (const Named& each : list_topologies()) fmt::print("{}", two_columns(each.name, each.sentence, 28));
+      for (const Named& each : list_topologies()) fmt::print("{}", two_columns(each.name, each.description, 28));
       for (const Named& each : list_weights())
-        fmt::print("{}", two_columns("--weights " + each.name, each.sentence, 28));
+        fmt::print("{}", two_columns("--weights " + each.name, each.description, 28));
       for (const Named& each : list_networks())
-        fmt::print("{}", two_columns("--network " + each.name, each.sentence, 28));
+        fmt::print("{}", two_columns("--network " + each.name, each.description, 28));
       return 0;
     }
     if (with_links) {

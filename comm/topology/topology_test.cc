@@ -110,7 +110,7 @@ TEST(Graph, DiameterOfManyWorkers) {
 TEST(Topology, EveryNameHasOneSentence) {
   const auto list = list_topologies();
   EXPECT_EQ(list.size(), 16u);
-  for (const Named& each : list) EXPECT_FALSE(each.sentence.empty()) << each.name;
+  for (const Named& each : list) EXPECT_FALSE(each.description.empty()) << each.name;
 }
 
 TEST(Topology, RandomRegularGraphsExistForEveryFeasibleDegree) {
@@ -307,7 +307,7 @@ TEST(Topology, SpanningTreesUseOnlyLinksOfTheirGraph) {
     }
   }
   EXPECT_EQ(graph_of("spanning_tree:social_network", 32).edges(), graph_of("social_network_tree", 32).edges());
-  EXPECT_TRUE(graph_of("spanning_tree:complete", kMostWorkers).is_tree());
+  EXPECT_TRUE(graph_of("spanning_tree:complete", kMaxWorkers).is_tree());
   EXPECT_EQ(fixed_size("spanning_tree:social_network"), 32);
   EXPECT_EQ(listed_name("Spanning-Tree:Social-Network"), "spanning_tree:social_network");
 }
@@ -445,11 +445,11 @@ TEST_F(EdgeListFile, MissingAndUnreadable) {
 }
 
 TEST(Graph, ACompleteGraphIsDescribedWithoutListingItsEdges) {
-  const Topology topology = make_topology("complete", kMostWorkers, "lazy");
+  const Topology topology = make_topology("complete", kMaxWorkers, "lazy");
   const Graph& graph = topology.graph(0);
   EXPECT_TRUE(graph.is_complete() && graph.is_symmetric() && topology.has_weights());
   EXPECT_EQ(graph.diameter(), 1);
-  EXPECT_EQ(graph.max_degree(), kMostWorkers - 1);
+  EXPECT_EQ(graph.max_degree(), kMaxWorkers - 1);
   EXPECT_NEAR(spectrum(topology).gap(), 0.5, 1e-9);
   EXPECT_FALSE(graph.is_listed());
   EXPECT_REJECTED(make_topology("complete", 5, "edge:0.3"), "at most 0.25");

@@ -5,11 +5,11 @@
 namespace skewbench::augment {
 
 void check(const Problem& problem) {
-  constexpr int64_t kMost = 2147483647;
+  constexpr int64_t kMax = 2147483647;
   const auto [h, w, pixel_bytes, from_h, from_w] = problem;
   REQUIRE(h > 0 && w > 0 && pixel_bytes > 0, "images of {} x {} pixels of {} bytes: extents must be positive", h, w,
           pixel_bytes);
-  REQUIRE(h <= kMost && w <= kMost && pixel_bytes <= kMost,
+  REQUIRE(h <= kMax && w <= kMax && pixel_bytes <= kMax,
           "images of {} x {} pixels of {} bytes: extents must be below 2^31", h, w, pixel_bytes);
   const int64_t longest = std::max({h, w, from_h, from_w});
   REQUIRE(!problem.stretches() || (from_w > 0 && longest <= 4095),

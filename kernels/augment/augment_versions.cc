@@ -7,12 +7,12 @@ namespace {
 
 std::string any(const Augment& a) {
   if (std::string reason = device::error_message_of([&] { check(a.problem); }); !reason.empty()) return reason;
-  constexpr int64_t kMostBytes = 128 * device::kMaxBlocksY;
+  constexpr int64_t kMaxBytes = 128 * device::kMaxBlocksY;
   const int64_t image = product({a.problem.h, a.problem.w, a.problem.pixel_bytes});
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
-  if (image < 0 || image > kMostBytes)
+  if (image < 0 || image > kMaxBytes)
     return fmt::format("images of {} x {} pixels of {} bytes: the limit is {} bytes per image", a.problem.h,
-                       a.problem.w, a.problem.pixel_bytes, kMostBytes);
+                       a.problem.w, a.problem.pixel_bytes, kMaxBytes);
   if (a.n > device::kMaxBlocks) return fmt::format("{} images: too many for a grid", a.n);
   return "";
 }

@@ -18,8 +18,8 @@ class Error : public std::runtime_error {
 
 /// Throws Error with the formatted message. Use it for invalid input, and assert() for internal invariants.
 template <class... Args>
-[[noreturn]] void fail(fmt::format_string<Args...> sentence, Args&&... args) {
-  throw Error(fmt::format(sentence, std::forward<Args>(args)...));
+[[noreturn]] void fail(fmt::format_string<Args...> description, Args&&... args) {
+  throw Error(fmt::format(description, std::forward<Args>(args)...));
 }
 
 /// Text appended to CUDA, NCCL and cuDNN error messages. The program sets it once, to its rank and case.

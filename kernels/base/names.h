@@ -12,7 +12,7 @@ namespace skewbench {
 /// A name and its one-sentence description, as printed by `--list`.
 struct Named {
   std::string name;
-  std::string sentence;
+  std::string description;
 };
 
 /// Returns `label` with `text` beside it, indented by `indent` and wrapped at 80 columns.

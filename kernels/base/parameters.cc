@@ -55,7 +55,7 @@ std::string read(const std::string& component, const Parameter& parameter, const
 }  // namespace
 
 Parameters::Parameters(std::string_view component_name, const std::vector<Parameter>& table, std::string_view text)
-    : spelling_(component_name) {
+    : canonical_name_(component_name) {
   const std::string component(component_name);
   std::vector<std::string> known;
   for (const Parameter& parameter : table) known.push_back(parameter.name);
@@ -77,14 +77,14 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
     const std::string value = at == given.end() ? standard : read(component, parameter, at->second);
     values_[parameter.name] = value;
     if (value == standard) continue;
-    spelling_ += fmt::format("{}{}={}", mark, parameter.name, value);
+    canonical_name_ += fmt::format("{}{}={}", mark, parameter.name, value);
     mark = ',';
   }
 }
 
 const std::string& Parameters::word(const std::string& name) const {
   const auto at = values_.find(name);
-  REQUIRE(at != values_.end(), "{} is not a parameter of {}", name, spelling_);
+  REQUIRE(at != values_.end(), "{} is not a parameter of {}", name, canonical_name_);
   return at->second;
 }
 

@@ -15,7 +15,7 @@
 namespace skewbench {
 
 struct Parameter {
-  std::string name, standard, range, sentence;
+  std::string name, standard, range, description;
 };
 
 /// The parameter values of one component.
@@ -37,11 +37,11 @@ class Parameters {
   void set(const std::string& name, const std::string& value);
 
   /// Canonical form: the component's name, then its non-default values in table order.
-  const std::string& spelling() const { return spelling_; }
+  const std::string& canonical_name() const { return canonical_name_; }
 
  private:
   std::map<std::string, std::string> values_;
-  std::string spelling_;
+  std::string canonical_name_;
 };
 
 /// Returns the choices of a range like "first | last". Empty for a numeric range.

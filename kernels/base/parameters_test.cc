@@ -28,9 +28,9 @@ TEST(Parameters, DefaultsAndValues) {
 }
 
 TEST(Parameters, SpellingIsCanonical) {
-  EXPECT_EQ(read("").spelling(), "slowmo");
-  EXPECT_EQ(read("every=6,share=1e-2,rate=1.0,fires=first").spelling(), "slowmo");
-  EXPECT_EQ(read("fires=last,share=2.0e-1,every=007").spelling(), "slowmo:every=7,share=0.2,fires=last");
+  EXPECT_EQ(read("").canonical_name(), "slowmo");
+  EXPECT_EQ(read("every=6,share=1e-2,rate=1.0,fires=first").canonical_name(), "slowmo");
+  EXPECT_EQ(read("fires=last,share=2.0e-1,every=007").canonical_name(), "slowmo:every=7,share=0.2,fires=last");
 }
 
 TEST(Parameters, ErrorsNameTheValueAndTheRange) {

@@ -167,16 +167,16 @@ __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at
 // Returns true in the one thread that holds the total of its channels.
 template <int N, class T, int kTerms>
 __device__ bool reduce_rows(T& sums, const Shape& shape, const Place<N>& at, const Workspace<kTerms>& workspace) {
-  __shared__ T slots[kMaxWarps * kMostColumns];
+  __shared__ T slots[kMaxWarps * kMaxColumns];
   const bool has_result = threadIdx.x < shape.columns && at.has_pack;
-  device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
+  device::reduce_whole_block_classes<kMaxColumns>(sums, shape.columns, slots);
   if (gridDim.y == 1) return has_result;  // always so in v3 and v5 if there are more tiles than counters
   if (has_result) store_sums<N>(workspace, blockIdx.y, at.channel, sums);
   if (!device::is_last_block(workspace.counters + blockIdx.x, gridDim.y)) return false;
   sums = {};
 #pragma unroll 1
   for (int64_t part = at.row; part < gridDim.y; part += at.rows) sums.merge(load_sums<N>(workspace, part, at.channel));
-  device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
+  device::reduce_whole_block_classes<kMaxColumns>(sums, shape.columns, slots);
   return has_result;
 }
 

@@ -101,7 +101,7 @@ SKEWBENCH_WEAK_ON_HOST extern const device::Version<Backward> kCudnnBackward;
 
 /// Threads per block. Eight such blocks fill an SM, and one may wait at a barrier.
 inline constexpr int kBlock = 8 * device::kWarp;
-inline constexpr int kMostColumns = 8;  ///< adjacent threads; eight packs of four floats fill a 128-byte cache line
+inline constexpr int kMaxColumns = 8;  ///< adjacent threads; eight packs of four floats fill a 128-byte cache line
 
 /// Maps threads to [rows, c], with channels in packs of N. `columns` adjacent threads
 /// (a power of two up to 8) cover packs, and the rest cover rows, so shuffles can reduce over rows.
@@ -114,7 +114,7 @@ struct Shape {
 
 inline Shape shape_of(const Problem& problem, int64_t rows, int n) {
   Shape shape{rows, problem.c, ceil_div(problem.c, n), 1, 0, static_cast<float>(problem.eps)};
-  while (shape.columns < kMostColumns && shape.columns < shape.packs) {
+  while (shape.columns < kMaxColumns && shape.columns < shape.packs) {
     shape.columns *= 2;
     ++shape.log2_columns;
   }

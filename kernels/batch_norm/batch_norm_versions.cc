@@ -20,8 +20,8 @@ std::string check_sizes(const Problem& p, int64_t rows) {
 }
 
 std::string check_parts(const Problem& p, int64_t rows) {
-  if (p.c > device::kCounters * kMostColumns)
-    return fmt::format("{} channels are more than {} tiles of {}", p.c, device::kCounters, kMostColumns);
+  if (p.c > device::kCounters * kMaxColumns)
+    return fmt::format("{} channels are more than {} tiles of {}", p.c, device::kCounters, kMaxColumns);
   if (rows <= kMaxBlocksY * kRowsOfAPart) return "";
   return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMaxBlocksY, kRowsOfAPart);
 }

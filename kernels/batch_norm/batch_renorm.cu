@@ -13,11 +13,11 @@ __global__ void renormalise_kernel(Renormalise a, float eps) {
   if (j >= a.c) return;
   RenormLimits limits = a.limits;
   if (a.uploaded_limits) limits = *a.uploaded_limits;
-  const float most_r = static_cast<float>(limits.r), most_d = static_cast<float>(limits.d);
+  const float max_r = static_cast<float>(limits.r), max_d = static_cast<float>(limits.d);
   const float sigma = sqrtf(a.variance[j] + eps), running = sqrtf(a.running_variance[j] + eps);
   float r = sigma / running, d = (a.mean[j] - a.running_mean[j]) / running;
-  r = r > most_r ? most_r : r < 1 / most_r ? 1 / most_r : r;  // not fminf: that would drop a NaN
-  d = d > most_d ? most_d : d < -most_d ? -most_d : d;
+  r = r > max_r ? max_r : r < 1 / max_r ? 1 / max_r : r;  // not fminf: that would drop a NaN
+  d = d > max_d ? max_d : d < -max_d ? -max_d : d;
   a.r[j] = r;
   a.d[j] = d;
   a.scale[j] = a.gamma[j] * r;

@@ -30,9 +30,9 @@ struct Problem {
   /// 2 x multiply-adds, taps that fall on the padding included. Each of the two gradients costs the same.
   double flops_forward(int64_t n) const;
   /// Without the taps on the padding: a lower bound for the direct algorithm, and so for all versions on a device.
-  double least_flops_forward(int64_t n) const;
+  double min_flops_forward(int64_t n) const;
   /// A lower bound for run_host(), which may use Winograd's algorithm.
-  double least_host_flops_forward(int64_t n) const;
+  double min_host_flops_forward(int64_t n) const;
   /// Throws Error unless all extents are positive, 0 <= pad < min(r, s), the filter fits into the padded image and
   /// no tensor of one image exceeds 2^31 elements.
   void validate() const;

@@ -102,9 +102,9 @@ const HostKernel* host_kernel_for(const Problem& problem) {
   return nullptr;
 }
 
-double Problem::least_host_flops_forward(int64_t n) const {
+double Problem::min_host_flops_forward(int64_t n) const {
   const HostKernel* const own = host_kernel_for(*this);
-  return std::min(least_flops_forward(n), flops_forward(n) / (own ? own->saving : 1));
+  return std::min(min_flops_forward(n), flops_forward(n) / (own ? own->saving : 1));
 }
 
 struct HostPlan::State {

@@ -11,7 +11,7 @@ double Problem::flops_forward(int64_t n) const {
   return 2.0 * double(n) * double(p()) * double(q()) * double(filter_size());
 }
 
-double Problem::least_flops_forward(int64_t n) const {
+double Problem::min_flops_forward(int64_t n) const {
   // Counts the in-bounds (output, tap) pairs on one axis.
   const auto on_image = [this](int64_t outputs, int64_t taps, int64_t extent) {
     int64_t pairs = 0;

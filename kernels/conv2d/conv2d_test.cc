@@ -55,7 +55,7 @@ TEST(Conv2dRef, MinimumFlopsExcludePadding) {
     const Array<double> x(std::size_t(problem.x_size(n)), 1), filter(std::size_t(problem.filter_size()), 1);
     Array<double> y(std::size_t(problem.y_size(n)));  // with all-ones inputs, the product count per output
     run_ref(BasicForward<double>{problem, n, x.data(), filter.data(), nullptr, y.data()});
-    EXPECT_EQ(problem.least_flops_forward(n), 2 * std::accumulate(y.begin(), y.end(), 0.0));
+    EXPECT_EQ(problem.min_flops_forward(n), 2 * std::accumulate(y.begin(), y.end(), 0.0));
   }
 }
 

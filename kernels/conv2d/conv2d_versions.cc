@@ -12,13 +12,12 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
   if (n < 1) return fmt::format("batch size {} must be positive", n);
   // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split,
   // which is at most 2^29.
-  constexpr int64_t kMostExtent = int64_t{1} << 28, kMostInside = int64_t{1} << 29, kMostStride = int64_t{1} << 15;
-  if (std::max(h, w) >= kMostExtent || std::max(h * w, problem.p() * problem.q()) >= kMostInside ||
-      stride >= kMostStride)
+  constexpr int64_t kMaxExtent = int64_t{1} << 28, kMaxInside = int64_t{1} << 29, kMaxStride = int64_t{1} << 15;
+  if (std::max(h, w) >= kMaxExtent || std::max(h * w, problem.p() * problem.q()) >= kMaxInside || stride >= kMaxStride)
     return fmt::format(
         "h={} w={} stride={}: extents must be below 2^28, an image below 2^29 pixels, the stride below 2^15", h, w,
         stride);
-  if (r * s * std::max(c, k) >= kMostInside)
+  if (r * s * std::max(c, k) >= kMaxInside)
     return fmt::format("c={} k={} r={} s={}: r s c and r s k must be below 2^29", c, k, r, s);
   // The factor 4096 leaves room for the element size and for the workspace of a split product and the bias gradient.
   if (product({4096, n, h, w, c}) < 0 || product({4096, n, problem.p(), problem.q(), k}) < 0)
@@ -39,9 +38,9 @@ std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
   const gemm::Plan cut = plan_of<version>(a);  // below 2^60 blocks: check() bounds the arrays and the stride
-  if (cut.blocks() <= cut.most_blocks()) return "";
+  if (cut.blocks() <= cut.max_blocks()) return "";
   return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w,
-                     a.problem.c, a.problem.k, cut.blocks(), cut.most_blocks());
+                     a.problem.c, a.problem.k, cut.blocks(), cut.max_blocks());
 }
 
 template <int version, class Arguments>

@@ -17,7 +17,7 @@ SKEWBENCH_INLINE Lanes fma(float factor, Lanes x, Lanes addend) {
 // One-dimensional transforms, named by outputs and taps.
 // inputs() is B', outputs() is A', slopes() is A, filter() is G, and gradient() is G'. kError is HostKernel::error.
 struct TwoByThree {  // points 0, 1, -1, so all factors are powers of two
-  static constexpr int64_t kOutputs = 2, kTaps = 3, kPatches = 48, kLeastSide = 2;
+  static constexpr int64_t kOutputs = 2, kTaps = 3, kPatches = 48, kMinSide = 2;
   static constexpr double kError = 4;
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
     t[0] = x[0] - x[2];
@@ -51,7 +51,7 @@ struct TwoByThree {  // points 0, 1, -1, so all factors are powers of two
 };
 
 struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
-  static constexpr int64_t kOutputs = 4, kTaps = 3, kPatches = 24, kLeastSide = 4;
+  static constexpr int64_t kOutputs = 4, kTaps = 3, kPatches = 24, kMinSide = 4;
   static constexpr double kError = 64;
   static constexpr float p = 0.75f, q = 1.5f, pp = p * p, qq = q * q;
   static constexpr float of_0 = 1 / (pp * qq), of_p = 1 / (2 * pp * (pp - qq)), of_q = 1 / (2 * qq * (qq - pp));
@@ -102,7 +102,7 @@ struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
 };
 
 struct FourByFive {  // points 0, 1, -1, 2, -2, 1/2, -1/2
-  static constexpr int64_t kOutputs = 4, kTaps = 5, kPatches = 24, kLeastSide = 8;
+  static constexpr int64_t kOutputs = 4, kTaps = 5, kPatches = 24, kMinSide = 8;
   static constexpr double kError = 256;
   static constexpr float of_1 = -2.0f / 9, of_2 = 1.0f / 90, of_half = 32.0f / 45;
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
@@ -176,7 +176,7 @@ bool fits(const Problem& problem) {
   if (problem.r != Form::kTaps || problem.s != Form::kTaps || problem.stride != 1) return false;
   for (const int64_t side :
        {problem.p(), problem.q(), problem.h, problem.w})  // h and w are the outputs of the input gradient
-    if (side % Form::kOutputs != 0 || side < Form::kLeastSide) return false;
+    if (side % Form::kOutputs != 0 || side < Form::kMinSide) return false;
   return true;
 }
 

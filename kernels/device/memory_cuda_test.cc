@@ -191,8 +191,9 @@ TEST(RoutinesCuda, RecoverFromAFailedCaptureAndARefusedUpdate) {
 TEST(MemoryCuda, OutOfMemoryReportsTheSizes) {
   NEEDS_DEVICE();
   device::Queue queue;
-  const std::string sentence = refusal([&] { Buffer<double>(Memory(queue), int64_t{1} << 44); });
-  EXPECT_NE(sentence.find("not enough device memory: 140737488355328 bytes requested"), std::string::npos) << sentence;
+  const std::string description = refusal([&] { Buffer<double>(Memory(queue), int64_t{1} << 44); });
+  EXPECT_NE(description.find("not enough device memory: 140737488355328 bytes requested"), std::string::npos)
+      << description;
 }
 
 }  // namespace skewbench::memory_cuda_test

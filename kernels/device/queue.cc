@@ -14,8 +14,8 @@ std::byte* PinnedBuffer::at_least(int64_t bytes) {
   return static_cast<std::byte*>(data_);
 }
 
-void Queue::take_turns(int first, int last, const std::function<void(int)>& action) {
-  if (takes_turns_ || streams() == 1) return device::take_turns(Memory(), first, last, action);
+void Queue::run_on_streams(int first, int last, const std::function<void(int)>& action) {
+  if (takes_turns_ || streams() == 1) return device::run_on_streams(Memory(), first, last, action);
   streams_[0].reached.record(stream());
   for (std::size_t k = 1; k < streams(); ++k) streams_[0].reached.hold(streams_[k].stream.get());
   takes_turns_ = true;
@@ -37,8 +37,8 @@ void Queue::take_turns(int first, int last, const std::function<void(int)>& acti
   }
 }
 
-void take_turns(Memory memory, int first, int last, const std::function<void(int)>& action) {
-  if (memory.on_device()) return memory.queue().take_turns(first, last, action);
+void run_on_streams(Memory memory, int first, int last, const std::function<void(int)>& action) {
+  if (memory.on_device()) return memory.queue().run_on_streams(first, last, action);
   for (int i = first; i < last; ++i) action(i);
 }
 

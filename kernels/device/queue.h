@@ -1,6 +1,6 @@
 // An in-order work queue on a CUDA device. It owns the choice of kernel versions and one or more streams.
 // Each stream has its own scratch memory for kernels, and page-locked staging buffers for uploads.
-// All work goes to stream 0, except inside take_turns().
+// All work goes to stream 0, except inside run_on_streams().
 #pragma once
 
 #include <array>
@@ -51,7 +51,7 @@ class Queue {
   /// Calls action(i) for i in [first, last), with its work on stream i % streams(). That work follows everything
   /// enqueued before this call and precedes everything after it. Actions may overlap on the device, so none may write
   /// memory that another one uses, except scratch memory selected by turn(). A nested call stays on its stream.
-  void take_turns(int first, int last, const std::function<void(int)>& action);
+  void run_on_streams(int first, int last, const std::function<void(int)>& action);
 
   void use_graphs(bool uses) { uses_graphs_ = uses; }  ///< for Routines::replay(); on by default
   bool is_capturing() const { return is_capturing_; }  ///< if so, the calling thread must not allocate, wait or poll
@@ -121,7 +121,7 @@ class Queue {
   };
   struct PerStream {
     OwnedStream stream;
-    Event reached;  // the start of take_turns() on stream 0, and its end on the others
+    Event reached;  // the start of run_on_streams() on stream 0, and its end on the others
     Array<std::byte> scratch;
     std::array<Upload, kUploads> uploads;
     std::size_t uploaded = 0;  // uploads started so far
@@ -137,8 +137,8 @@ class Queue {
   std::map<const void*, std::function<void()>> checks_;
 };
 
-/// Queue::take_turns() on a device, and a plain loop on the host.
-void take_turns(Memory memory, int first, int last, const std::function<void(int)>& action);
+/// Queue::run_on_streams() on a device, and a plain loop on the host.
+void run_on_streams(Memory memory, int first, int last, const std::function<void(int)>& action);
 
 /// Runs an operation (versions.h) on arrays in `memory`: immediately on the host, or enqueued on the device.
 template <class Arguments>

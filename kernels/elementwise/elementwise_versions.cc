@@ -25,11 +25,11 @@ std::string aligned(const ReluBackward& a) { return any(a) + device::why_not_ali
 std::string aligned(const Add& a) { return any(a) + device::why_not_aligned({a.a, a.b, a.out}); }
 
 std::string aligned(const ImageToReal& a) {
-  constexpr int64_t kMostChannels = 65535, kMostElements = 1024 * device::kMaxBlocks;
+  constexpr int64_t kMaxChannels = 65535, kMaxElements = 1024 * device::kMaxBlocks;
   if (std::string reason = any(a); !reason.empty()) return reason;
-  if (a.channels > kMostChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMostChannels);
+  if (a.channels > kMaxChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMaxChannels);
   const int64_t count = product({a.pixels, a.channels});
-  if (count < 0 || count > kMostElements)
+  if (count < 0 || count > kMaxElements)
     return fmt::format("{} pixels of {} channels: too many for a grid", a.pixels, a.channels);
   if (!device::is_aligned(a.images, 4))
     return fmt::format("the images at {} are not at a multiple of 4", static_cast<const void*>(a.images));

@@ -12,12 +12,12 @@ template <class Arguments>
 std::string any(const Arguments& a) {
   const auto& p = a.problem;
   if (std::string reason = device::error_message_of([&] { check(p); }); !reason.empty()) return reason;
-  constexpr int64_t kMostInGroup = 1 << 30;
+  constexpr int64_t kMaxInGroup = 1 << 30;
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (product({4, a.n, p.pixels, p.c}) < 0)
     return fmt::format("{} samples of {} pixels and {} channels: the size overflows 64 bits", a.n, p.pixels, p.c);
-  if (p.group_size() > kMostInGroup)
-    return fmt::format("groups of {} elements: the limit is {}", p.group_size(), kMostInGroup);
+  if (p.group_size() > kMaxInGroup)
+    return fmt::format("groups of {} elements: the limit is {}", p.group_size(), kMaxInGroup);
   const int64_t blocks = product({a.n, p.groups});
   if (blocks < 0 || blocks > device::kMaxBlocks)
     return fmt::format("{} samples of {} groups: too many for a grid", a.n, p.groups);

@@ -29,9 +29,9 @@ std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
   const gemm::Plan cut = plan(a);
-  return cut.blocks() > cut.most_blocks() ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n,
-                                                        a.problem.c, a.problem.k, cut.blocks(), cut.most_blocks())
-                                          : "";
+  return cut.blocks() > cut.max_blocks() ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n,
+                                                       a.problem.c, a.problem.k, cut.blocks(), cut.max_blocks())
+                                         : "";
 }
 
 template <class Arguments>

@@ -8,13 +8,13 @@ namespace {
 template <class Arguments>
 std::string any(const Arguments& a) {
   if (std::string reason = device::error_message_of([&] { check(a.problem); }); !reason.empty()) return reason;
-  constexpr int64_t kMostInRow = 128 * device::kMaxBlocksY, kLargest = 1 << 20;
+  constexpr int64_t kMaxInRow = 128 * device::kMaxBlocksY, kLargest = 1 << 20;
   const auto& problem = a.problem;
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (problem.size > kLargest) return fmt::format("a window of {}: it may be at most {}", problem.size, kLargest);
   const int64_t row = product({problem.w, problem.c}), rows = product({a.n, problem.h});
-  if (row < 0 || row > kMostInRow)
-    return fmt::format("rows of {} x {} floats: the limit is {} per row", problem.w, problem.c, kMostInRow);
+  if (row < 0 || row > kMaxInRow)
+    return fmt::format("rows of {} x {} floats: the limit is {} per row", problem.w, problem.c, kMaxInRow);
   if (rows < 0 || rows > device::kMaxBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", a.n, problem.h, row);
   return "";

@@ -71,7 +71,7 @@ class Sums {
     if (memory_.on_device()) return mix<T>(memory_, sum.inputs, sum.count, sum.out, sum.out_stride);
     inputs_.insert(inputs_.end(), sum.inputs.begin(), sum.inputs.end());
     sums_.push_back({sum, is_read_again});  // form() points the span into inputs_, which may still reallocate
-    if (inputs_.size() > kMostInputs) form();
+    if (inputs_.size() > kMaxInputs) form();
   }
   void form() {
     const Input<T>* first = inputs_.data();
@@ -86,7 +86,7 @@ class Sums {
 
  private:
   // Caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs.
-  static constexpr std::size_t kMostInputs = 1 << 16;
+  static constexpr std::size_t kMaxInputs = 1 << 16;
 
   Memory memory_;
   std::vector<Input<T>> inputs_;

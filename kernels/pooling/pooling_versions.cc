@@ -22,7 +22,7 @@ int64_t covered(const Problem& problem, int64_t outputs, int64_t extent) {
 }
 
 // The grid's x covers the rows of all images. Its y splits a row among at most 65535 blocks of 128 threads.
-constexpr int64_t kMostInRow = 128 * device::kMaxBlocksY;
+constexpr int64_t kMaxInRow = 128 * device::kMaxBlocksY;
 
 std::string check(const Problem& problem, int64_t n) {
   if (std::string reason = device::error_message_of([&] { problem.validate(); }); !reason.empty()) return reason;
@@ -30,8 +30,8 @@ std::string check(const Problem& problem, int64_t n) {
   if (n < 1) return fmt::format("batch size {}: it must be positive", n);
   const int64_t p = problem.p(), q = problem.q();
   const int64_t row = product({std::max(w, q), c}), rows = product({n, std::max(h, p)});
-  if (row < 0 || row > kMostInRow)
-    return fmt::format("rows of {} x {} floats: the limit is {} per row", std::max(w, q), c, kMostInRow);
+  if (row < 0 || row > kMaxInRow)
+    return fmt::format("rows of {} x {} floats: the limit is {} per row", std::max(w, q), c, kMaxInRow);
   if (rows < 0 || rows > device::kMaxBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", n, std::max(h, p), row);
   if (kind != Kind::global_average && std::max(window, stride) > device::kMaxBlocks / 4)
@@ -61,8 +61,8 @@ std::string quads(const Backward& a) {
 
 std::string global(const Forward& a) {
   if (a.problem.kind != Kind::global_average) return "this version supports only the global average";
-  constexpr int64_t kMostChannels = device::kWarp * device::kMaxBlocksY;
-  if (a.problem.c > kMostChannels) return fmt::format("{} channels: the limit is {}", a.problem.c, kMostChannels);
+  constexpr int64_t kMaxChannels = device::kWarp * device::kMaxBlocksY;
+  if (a.problem.c > kMaxChannels) return fmt::format("{} channels: the limit is {}", a.problem.c, kMaxChannels);
   return any(a);
 }
 

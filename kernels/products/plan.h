@@ -36,7 +36,7 @@ struct Plan {
   TileSize tile;
   int64_t row_tiles, column_tiles, parts, splits, split_depth;
   int64_t blocks() const { return row_tiles * column_tiles * parts * splits; }
-  int64_t most_blocks() const { return splits > 1 ? device::kCounters : device::kMaxBlocks; }
+  int64_t max_blocks() const { return splits > 1 ? device::kCounters : device::kMaxBlocks; }
   int64_t workspace_bytes() const { return splits > 1 ? blocks() * tile.rows * tile.columns * 4 : 0; }
   Grid grid(void* workspace, device::Stream stream) const {
     return {static_cast<unsigned>(row_tiles), static_cast<unsigned>(column_tiles),

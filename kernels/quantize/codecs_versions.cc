@@ -32,10 +32,10 @@ static std::string aligned(const Arguments& a) {
 // Requirements of versions that also index quads with 32 bits.
 template <class Arguments>
 static std::string quads(const Arguments& a) {
-  constexpr int64_t kMost = int64_t{1} << 33;
+  constexpr int64_t kMax = int64_t{1} << 33;
   const int64_t count = a.problem.count;
   return first_of(why_invalid(a),
-                  count <= kMost ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMost),
+                  count <= kMax ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMax),
                   aligned(a));
 }
 

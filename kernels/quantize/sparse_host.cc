@@ -79,20 +79,20 @@ void select(const void* words, uint32_t mask, int64_t count, int64_t k, int32_t*
     if (key > threshold || (key == threshold && equal-- > 0)) *indices++ = index;
 }
 
-constexpr int64_t kMost = std::numeric_limits<int32_t>::max();
+constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
 
 }  // namespace
 
 std::string why_not(const Sparse& problem) {
-  if (problem.count < 1 || problem.count > kMost)
-    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMax)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMax);
   if (problem.k >= 1 && problem.k <= problem.count) return "";
   return fmt::format("{} of {} coordinates: k must be between 1 and the coordinate count", problem.k, problem.count);
 }
 
 std::string why_not(const Significance& problem) {
-  if (problem.count < 1 || problem.count > kMost)
-    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMax)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMax);
   if (problem.threshold >= 0 && problem.threshold <= std::numeric_limits<float>::max()) return "";
   return fmt::format("a threshold of {}: it must be finite and not negative", problem.threshold);
 }

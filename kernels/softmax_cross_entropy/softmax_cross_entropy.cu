@@ -101,7 +101,7 @@ struct Row {
 // Padding is minus infinity, which contributes nothing. All loops are unrolled to keep the array out of local memory.
 template <>
 struct Row<3> {
-  static constexpr int kLanes = kWarp, kRows = kWarps, kQuads = kMostClassesInRegisters / 4 / kWarp;
+  static constexpr int kLanes = kWarp, kRows = kWarps, kQuads = kMaxClassesInRegisters / 4 / kWarp;
   __device__ Row(const float* logits, int classes) : quads(classes / 4) {
     const float4* const row = reinterpret_cast<const float4*>(logits);
 #pragma unroll

@@ -58,6 +58,6 @@ struct BasicEvaluate {
 };
 SKEWBENCH_OPERATION(Evaluate, evaluate_versions);
 
-inline constexpr int64_t kMostClassesInRegisters = 1024;  ///< v3 keeps a row in the registers of one warp
+inline constexpr int64_t kMaxClassesInRegisters = 1024;  ///< v3 keeps a row in the registers of one warp
 
 }  // namespace skewbench::softmax_cross_entropy

@@ -20,8 +20,8 @@ template <class Arguments>
 std::string quads(const Arguments& a, std::initializer_list<const void*> arrays) {
   if (std::string reason = any(a); !reason.empty()) return reason;
   if (a.classes % 4 != 0) return fmt::format("{} classes are not a multiple of 4", a.classes);
-  if (a.classes > kMostClassesInRegisters)
-    return fmt::format("{} classes: the registers of a warp hold {}", a.classes, kMostClassesInRegisters);
+  if (a.classes > kMaxClassesInRegisters)
+    return fmt::format("{} classes: the registers of a warp hold {}", a.classes, kMaxClassesInRegisters);
   return device::why_not_aligned(arrays);
 }
 std::string quads(const LossAndGradient& a) { return quads(a, {a.logits, a.dlogits}); }

@@ -20,7 +20,7 @@ import numpy
 import pandas
 
 from skewbench import Error
-from skewbench.cases import case_state, driver, present_task, sweep_cases
+from skewbench.cases import case_state, current_task, driver, sweep_cases
 from skewbench.comm import comm_results
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.report import evaluations
@@ -83,7 +83,7 @@ def train(
     if callback is not None and not callable(callback):
         raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
     folder, file = _split_destination(out)
-    present_task.TASKS.start(Path.cwd(), _python_variables())
+    current_task.TASKS.start(Path.cwd(), _python_variables())
     outcomes = []
     with _scratch_folder(folder) as scratch:
         requests = grid.expand({"task": task, **options}, cases, Path(scratch))

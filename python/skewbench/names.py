@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from skewbench import Error
 
-MOST_EDITS = 2
+MAX_EDITS = 2
 SHORTEST_PART = 3  # characters that a name must share with a text that it merely contains
 
 
@@ -30,7 +30,7 @@ def nearest(typed: str, known: Collection[str]) -> str | None:
     containing = [name for name in known if text in plain(name)]
     if containing and len(text) >= SHORTEST_PART:
         return min(containing, key=len)
-    allowed_edits = min(len(text) // 3, MOST_EDITS)
+    allowed_edits = min(len(text) // 3, MAX_EDITS)
     edits = {name: _edit_distance(text, plain(name)) for name in known}
     return min((name for name in known if edits[name] <= allowed_edits), key=lambda name: edits[name], default=None)
 

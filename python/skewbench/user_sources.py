@@ -35,7 +35,7 @@ _SET_BY_LAUNCHERS = re.compile(
     r"(SLURM|OMPI|PMIX?|SKEWBENCH)_.*|PYTHON.*|.*_(NUM_THREADS|VISIBLE_DEVICES)|HOSTNAME|TMPDIR"
 )
 _ONLY_HANDLE_NAMES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
-MOST_DATA_FILES = 1000  # per rank; a folder of images may have millions
+MAX_DATA_FILES = 1000  # per rank; a folder of images may have millions
 LARGE_FILE = 10**9  # bytes from which a checksum is cached on disk
 _SMALL_FILE = 1 << 20  # bytes up to which a checksum is not cached, because two edits may get the same time
 _NOT_THE_USERS = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info|torchinductor_\w+|\.triton)/")
@@ -125,7 +125,7 @@ def snapshot(folders: Iterable[str]) -> dict[str, str]:
         files = _nearest_files(folder)
         modules = [path for path in files if path.endswith((".py", ".so"))]
         data = [path for path in files if not path.endswith((".py", ".so"))]
-        for path in modules + data[:MOST_DATA_FILES]:
+        for path in modules + data[:MAX_DATA_FILES]:
             versions[os.path.realpath(path)] = _version(path)
     return versions
 
@@ -333,7 +333,7 @@ class Recorder:
                 self._note_names(dict(frame.f_locals), depth=4)
 
     def _note_names(self, value: object, depth: int) -> None:
-        if len(self._named) >= MOST_DATA_FILES:
+        if len(self._named) >= MAX_DATA_FILES:
             return
         if type(value) is str or issubclass(type(value), Path):
             if "." in str(value)[-16:-1]:  # a suffix, unlike the end of a sentence
@@ -357,7 +357,7 @@ class Recorder:
         if not path or path in self._seen or not is_users(path, with_caches) or not os.path.exists(path):
             return
         if not path.endswith((".py", ".so")):
-            if self._data_files >= MOST_DATA_FILES:
+            if self._data_files >= MAX_DATA_FILES:
                 return
             self._data_files += 1
         self._seen.add(path)  # first, because the checksum opens it again

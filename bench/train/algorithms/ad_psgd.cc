@@ -112,7 +112,7 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
 
 const Registered<AdPsgd> ad_psgd{
     {.name = "ad_psgd",
-     .sentence =
+     .description =
          "asynchronous gossip: after each gradient, a worker averages with one random neighbour (Lian et al. 2018)",
      .paper = "https://arxiv.org/abs/1710.06952",
      .runs_on = one_undirected_graph,

@@ -86,7 +86,7 @@ struct Alias {
 /// The registration of an algorithm. The command line, --list, case strings and tests are derived from it.
 struct AlgorithmEntry {
   std::string name;  ///< must match the file name
-  std::string sentence;
+  std::string description;
   std::string paper{};            ///< a link to the paper that it comes from
   std::vector<Alias> known_as{};  ///< the command line turns them into options, so that a case has one spelling
   void (*runs_on)(const topology::Topology&);

@@ -58,7 +58,7 @@ struct AllReduceSgd : Algorithm {
 
 const Registered<AllReduceSgd> all_reduce_sgd{
     {.name = "all_reduce_sgd",
-     .sentence = "SGD with the exact mean of all gradients, the reference without decentralization",
+     .description = "SGD with the exact mean of all gradients, the reference without decentralization",
      .known_as = {{"BSP", "all_reduce_sgd"},
                   {"DDP", "all_reduce_sgd", "the same gradients; PyTorch also broadcasts running statistics"}},
      .runs_on = complete_graph,

@@ -43,7 +43,7 @@ class Asynchronous : public Algorithm {
     for (int i = 0; i < ctx.workers(); ++i) {
       REQUIRE(batch_seconds(i) >= 1e-9,
               "{} orders its events by time, so a batch must take at least 1 ns; --sample-time gives worker {} {:g} s",
-              ctx.parameters().spelling(), i, batch_seconds(i));
+              ctx.parameters().canonical_name(), i, batch_seconds(i));
       due_[i] = kNever;
     }
     ctx.samples().count_with([this](int64_t) { return busy * ctx.hyper().batch; });

@@ -80,7 +80,7 @@ class MeanOfAll {
   /// Throws with another codec than bf16 or int8.
   const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
     if (encoded_) return encoded_->combine(weight, source);
-    REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.spelling());
+    REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.canonical_name());
     return all_reduce_->combine(weight, source);
   }
   /// The same over some workers, where weight[k] is that of members[k].

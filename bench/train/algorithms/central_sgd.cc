@@ -30,7 +30,7 @@ struct CentralSgd : Algorithm {
 
 const Registered<CentralSgd> central_sgd{
     {.name = "central_sgd",
-     .sentence = "a parameter server averages the gradients and broadcasts its model",
+     .description = "a parameter server averages the gradients and broadcasts its model",
      .runs_on = star,
      .own_topology = "star",
      .has_own_weights = true,

@@ -61,7 +61,7 @@ struct Choco : Algorithm {
 
 const Registered<Choco> choco{
     {.name = "choco",
-     .sentence = "local SGD step, then gossip of compressed differences (Koloskova et al. 2019)",
+     .description = "local SGD step, then gossip of compressed differences (Koloskova et al. 2019)",
      .paper = "https://arxiv.org/abs/1902.00340",
      .known_as = {{"CHOCO-SGD", "choco --codec sign", "or another codec"}},
      .runs_on = one_graph,

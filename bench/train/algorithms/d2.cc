@@ -84,7 +84,7 @@ struct D2 : Algorithm {
 
 const Registered<D2> d2{
     {.name = "d2",
-     .sentence = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
+     .description = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
      .paper = "https://arxiv.org/abs/1803.07068",
      .known_as = {{"exact diffusion", "d2 --weights lazy --momentum 0"},
                   {"EDM", "d2 --weights lazy --momentum-kind heavy_ball",

@@ -36,7 +36,7 @@ struct DPsgd : Algorithm {
 };
 
 const Registered<DPsgd> d_psgd{{.name = "d_psgd",
-                                .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
+                                .description = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
                                 .paper = "https://arxiv.org/abs/1705.09056",
                                 .known_as = {{"DSGD", "d_psgd --momentum 0"},
                                              {"DSGDm", "d_psgd --momentum-kind heavy_ball"},

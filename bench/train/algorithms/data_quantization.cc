@@ -151,8 +151,8 @@ struct DataQuantization : Algorithm {
 
 const Registered<DataQuantization> data_quantization{
     {.name = "data_quantization",
-     .sentence = "workers send quantised samples to a server, which trains on them (our design, after Hanna "
-                 "et al. 2020)",
+     .description = "workers send quantised samples to a server, which trains on them (our design, after Hanna "
+                    "et al. 2020)",
      .paper = "https://arxiv.org/abs/2012.07913",
      .runs_on = star,
      .own_topology = "star",

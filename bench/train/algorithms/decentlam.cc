@@ -39,7 +39,7 @@ struct DecentLam : Algorithm {
 
 const Registered<DecentLam> decentlam{
     {.name = "decentlam",
-     .sentence = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
+     .description = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
      .paper = "https://arxiv.org/abs/2104.11981",
      .runs_on = any_graph,
      .own_topology = "ring",

@@ -101,7 +101,7 @@ struct Dgc : Algorithm {
 
 const Registered<Dgc> dgc{
     {.name = "dgc",
-     .sentence = "sends the largest coordinates of accumulated updates, with momentum correction (Lin et al. 2018)",
+     .description = "sends the largest coordinates of accumulated updates, with momentum correction (Lin et al. 2018)",
      .paper = "https://arxiv.org/abs/1712.01887",
      .runs_on = complete_graph,
      .own_topology = "complete",

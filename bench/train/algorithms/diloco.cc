@@ -28,7 +28,7 @@ struct DiLoCo : LocalRounds<T> {
 
 const Registered<DiLoCo> diloco{
     {.name = "diloco",
-     .sentence = "fedavg with an outer Nesterov step; published with --optimizer adamw (Douillard et al. 2023)",
+     .description = "fedavg with an outer Nesterov step; published with --optimizer adamw (Douillard et al. 2023)",
      .paper = "https://arxiv.org/abs/2311.08105",
      .runs_on = complete_graph,
      .own_topology = "complete",

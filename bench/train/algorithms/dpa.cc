@@ -55,8 +55,8 @@ struct Dpa : Algorithm {
 
 const Registered<Dpa> dpa{
     {.name = "dpa",
-     .sentence = "Decentralized Primal Averaging: the model is a gossiped moving average of the iterates (Ghaderyan "
-                 "and Werner 2026)",
+     .description = "Decentralized Primal Averaging: the model is a gossiped moving average of the iterates (Ghaderyan "
+                    "and Werner 2026)",
      .paper = "https://arxiv.org/abs/2611.16871",
      .runs_on = one_graph,  // on a changing graph, each of the two rounds might see only every second graph
      .own_topology = "ring",

@@ -59,7 +59,7 @@ struct FedAvg : LocalRounds<T> {
 
 const Registered<FedAvg> fedavg{
     {.name = "fedavg",
-     .sentence = "local SGD steps with a periodic exact average of all models (McMahan et al. 2017)",
+     .description = "local SGD steps with a periodic exact average of all models (McMahan et al. 2017)",
      .paper = "https://arxiv.org/abs/1602.05629",
      .known_as = {{"Local SGD", "fedavg:every=8", "or another period"},
                   {"FedProx", "fedavg:mu=0.01", "tune mu"},

@@ -36,7 +36,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
   explicit FedBuff(Context<T>& c)
       : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
-    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().spelling(), busy,
+    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().canonical_name(), busy,
             ctx.workers());
     ctx.for_each_worker([&](int i) {
       ctx.copy(ctx.x(i), trained(i));
@@ -179,7 +179,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
 const Registered<FedBuff> fedbuff{
     {.name = "fedbuff",
-     .sentence =
+     .description =
          "asynchronous federated learning: a server applies the updates in groups as they arrive (Nguyen et al. 2022)",
      .paper = "https://arxiv.org/abs/2106.06639",
      .runs_on = star,

@@ -50,7 +50,7 @@ struct Gaia : Algorithm {
 
 const Registered<Gaia> gaia{
     {.name = "gaia",
-     .sentence = "local SGD steps; significant changes are broadcast (Hsieh et al. 2017)",
+     .description = "local SGD steps; significant changes are broadcast (Hsieh et al. 2017)",
      .paper = "https://www.usenix.org/conference/nsdi17/technical-sessions/presentation/hsieh",
      .runs_on = complete_graph,
      .own_topology = "complete",

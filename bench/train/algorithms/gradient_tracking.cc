@@ -81,7 +81,7 @@ struct GradientTracking : Algorithm {
 
 const Registered<GradientTracking> gradient_tracking{
     {.name = "gradient_tracking",
-     .sentence = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
+     .description = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
      .paper = "https://arxiv.org/abs/1602.00591",
      .known_as = {{"DIGing", "gradient_tracking:form=qg --momentum 0"},
                   {"Momentum Tracking", "gradient_tracking:form=momentum"}},

@@ -51,7 +51,7 @@ void one_tree(const topology::Topology& topology) {
 
 const Registered<LocalRelaySgd> local_relaysgd{
     {.name = "local_relaysgd",
-     .sentence = "RelaySGD with local steps and compressed differences (our own combination)",
+     .description = "RelaySGD with local steps and compressed differences (our own combination)",
      .runs_on = one_tree,
      .own_topology = "binary_tree",
      .parameters = {{"every", "1", "1 ..", "steps between two rounds of messages"},

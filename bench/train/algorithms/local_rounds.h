@@ -43,17 +43,18 @@ class LocalRounds : public Algorithm {
   /// Throws if the parameters set both `every` and `epochs`, or if the task cannot train on a shard.
   explicit LocalRounds(Context<T>& c) : ctx(c) {
     // `every`, or a wrapping algorithm, would come before `epochs`.
-    const std::string& spelling = ctx.parameters().spelling();
-    REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos,
-            "{} sets the length of a round by every, so omit epochs", spelling);
+    const std::string& canonical_name = ctx.parameters().canonical_name();
+    REQUIRE(epochs_ == 0 || canonical_name.find(":epochs=") != canonical_name.npos,
+            "{} sets the length of a round by every, so omit epochs", canonical_name);
     const int64_t every = ctx.parameters().count("every");
-    REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}", split_argument(spelling).name,
-            every);
-    REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name,
+    REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}",
+            split_argument(canonical_name).name, every);
+    REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(canonical_name).name,
             epochs_);
     for (int i = 0; i < ctx.workers() && epochs_ > 0; ++i)
       REQUIRE(ctx.feed().shard_size(i) != 1 || why_not_one_.empty(),
-              "{}: worker {} has only one sample, but {}; use another --skew or --seed", spelling, i, why_not_one_);
+              "{}: worker {} has only one sample, but {}; use another --skew or --seed", canonical_name, i,
+              why_not_one_);
     double total = 0;
     for (int i = 0; i < ctx.workers(); ++i) total += shares_.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
     for (double& share : shares_) share /= total;
@@ -118,8 +119,8 @@ class LocalRounds : public Algorithm {
     const auto place = [&](int worker) {
       return static_cast<int>(std::ranges::lower_bound(all, worker) - all.begin());
     };
-    device::take_turns(in_parallel ? ctx.memory() : Memory(), place(ctx.first()), place(ctx.last()),
-                       [&](int k) { action(all[static_cast<std::size_t>(k)]); });
+    device::run_on_streams(in_parallel ? ctx.memory() : Memory(), place(ctx.first()), place(ctx.last()),
+                           [&](int k) { action(all[static_cast<std::size_t>(k)]); });
   }
 
   /// Returns sum_j p_j over the members.

@@ -19,7 +19,7 @@ struct NoCommunication : Algorithm {
 
 const Registered<NoCommunication> no_communication{
     {.name = "no_communication",
-     .sentence = "each worker trains alone on its own data, the baseline that sends nothing",
+     .description = "each worker trains alone on its own data, the baseline that sends nothing",
      .runs_on = no_edges,
      .own_topology = "none",
      .rejects = {{"running-stats=mixed", "it exchanges nothing"}},

@@ -184,7 +184,7 @@ struct PowerSgd : Algorithm {
 
 const Registered<PowerSgd> powersgd{
     {.name = "powersgd",
-     .sentence = "all-reduce of two thin factors of each gradient matrix, with error feedback (Vogels et al. 2019)",
+     .description = "all-reduce of two thin factors of each gradient matrix, with error feedback (Vogels et al. 2019)",
      .paper = "https://arxiv.org/abs/1905.13727",
      .runs_on = complete_graph,
      .own_topology = "complete",

@@ -191,8 +191,8 @@ class PythonAlgorithm : public Algorithm {
         actions.push_back(text.substr(end + 1));
       }
     }
-    throw AgreedError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks,
-                                  kEndOfTraceback, file_, ctx_.step() + 1, fmt::join(actions, " and ")));
+    throw CollectiveError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks,
+                                      kEndOfTraceback, file_, ctx_.step() + 1, fmt::join(actions, " and ")));
   }
 
   /// Has Python write each worker's message. They start at aligned addresses.
@@ -239,7 +239,7 @@ class PythonAlgorithm : public Algorithm {
   template <class Cache, class Format>
   std::string average_with(Cache& cache, const typename Cache::key_type& key, const Format& format) {
     exchange::Exchange& exchange = ctx_.exchange();
-    if (cache.size() >= kMostLengths) cache.clear();
+    if (cache.size() >= kMaxLengths) cache.clear();
     auto& all_reduce =
         cache.try_emplace(key, exchange.transport(), exchange.placement(), ctx_.meter(), format).first->second;
     const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
@@ -290,7 +290,7 @@ class PythonAlgorithm : public Algorithm {
 
   int64_t& has_used_optimizer(int i) { return ctx_.state().template worker<int64_t>(uses_optimizer_, i)[0]; }
 
-  static constexpr std::size_t kMostLengths = 8;  // each has buffers of its own
+  static constexpr std::size_t kMaxLengths = 8;  // each has buffers of its own
   Context<T>& ctx_;
   const Settings& settings_;
   const std::string file_;
@@ -309,7 +309,7 @@ class PythonAlgorithm : public Algorithm {
 const AlgorithmEntry& python_algorithm_entry() {
   static const AlgorithmEntry entry{
       .name = "an algorithm in Python",
-      .sentence = "",
+      .description = "",
       .runs_on = one_lane_with_weights,
       .own_topology = "ring",
       .rejects = {{"running-stats=mixed", "it decides itself what is sent, so let it yield w.statistics"}}};

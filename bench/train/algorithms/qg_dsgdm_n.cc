@@ -65,7 +65,7 @@ struct QgDsgdmN : Algorithm {
 
 const Registered<QgDsgdmN> qg_dsgdm_n{
     {.name = "qg_dsgdm_n",
-     .sentence =
+     .description =
          "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
      .paper = "https://arxiv.org/abs/2102.04761",
      .known_as = {{"QG-DSGDm", "qg_dsgdm_n --momentum-kind heavy_ball", "DPA's table means qg_gutm:mu=0"}},

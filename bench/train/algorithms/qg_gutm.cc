@@ -44,7 +44,7 @@ struct QgGutm : Algorithm {
 
 const Registered<QgGutm> qg_gutm{
     {.name = "qg_gutm",
-     .sentence = "Global Update Tracking with quasi-global momentum (Aketi et al. 2023)",
+     .description = "Global Update Tracking with quasi-global momentum (Aketi et al. 2023)",
      .paper = "https://arxiv.org/abs/2305.04792",
      .runs_on = any_graph,
      .own_topology = "ring",

@@ -40,7 +40,7 @@ struct RelaySgd : Algorithm {
 
 const Registered<RelaySgd> relaysgd{
     {.name = "relaysgd",
-     .sentence = "local SGD step, then RelaySum averaging on a tree (Vogels et al. 2021)",
+     .description = "local SGD step, then RelaySum averaging on a tree (Vogels et al. 2021)",
      .paper = "https://arxiv.org/abs/2110.04175",
      .known_as = {{"RelaySum", "relaysgd --topology double_binary_trees", "or another tree"}},
      .runs_on = trees,

@@ -33,7 +33,7 @@ struct RelaySgdGrad : Algorithm {
 
 const Registered<RelaySgdGrad> relaysgd_grad{
     {.name = "relaysgd_grad",
-     .sentence = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
+     .description = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
      .paper = "https://arxiv.org/abs/2110.04175",
      .runs_on = trees,
      .own_topology = "binary_tree",

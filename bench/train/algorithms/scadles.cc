@@ -160,11 +160,11 @@ struct Scadles : Algorithm {
   explicit Scadles(Context<T>& c) : ctx(c) {
     const Parameters& p = ctx.parameters();
     if (p.number("sharers") > 0)
-      injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMost, ctx.hyper().batch));
+      injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMax, ctx.hyper().batch));
     if (p.number("delta") > 0) cut.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
   }
   Context<T>& ctx;
-  static constexpr int64_t kLeast = 8, kMost = 1024;  // batch size limits
+  static constexpr int64_t kMin = 8, kMax = 1024;  // batch size limits
   LocalStep<T> local{ctx};
   MeanOfAll<T> mean{ctx};
   std::optional<Injection<T>> injection;
@@ -205,14 +205,14 @@ struct Scadles : Algorithm {
     const Streams* const streams = ctx.feed().streams();
     if (!streams) return ctx.hyper().batch;
     return std::clamp<int64_t>(
-        ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kLeast,
-        kMost);
+        ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kMin,
+        kMax);
   }
 };
 
 const Registered<Scadles> scadles{
     {.name = "scadles",
-     .sentence =
+     .description =
          "SGD on streams, with rate-proportional batches, weighted gradients and shared samples (Tyagi and Swany 2022)",
      .paper = "https://arxiv.org/abs/2301.08897",
      .runs_on = complete_graph,

@@ -61,7 +61,7 @@ struct Scaffold : LocalRounds<T> {
 
 const Registered<Scaffold> scaffold{
     {.name = "scaffold",
-     .sentence = "fedavg with control variates that cancel the drift of local steps (Karimireddy et al. 2020)",
+     .description = "fedavg with control variates that cancel the drift of local steps (Karimireddy et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.06378",
      .runs_on = complete_graph,
      .own_topology = "complete",

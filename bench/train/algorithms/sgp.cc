@@ -64,7 +64,7 @@ struct Sgp : Algorithm {
 
 const Registered<Sgp> sgp{
     {.name = "sgp",
-     .sentence = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
+     .description = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
      .paper = "https://arxiv.org/abs/1811.10792",
      .known_as = {{"push-sum", "sgp:exchanges=1"}},
      .runs_on = one_lane,

@@ -243,7 +243,7 @@ struct SkewScout : Algorithm {
     std::vector<std::string> unused = {"spend"};
     if (is_proportional) unused = {"bound", "loss_weight", "bytes_weight", "share", "every"};
     for (const std::string& name : unused)
-      if (ctx.parameters().spelling().find(name + "=") != std::string::npos)
+      if (ctx.parameters().canonical_name().find(name + "=") != std::string::npos)
         return fmt::format("{} has no effect with controller={}", name, ctx.parameters().word("controller"));
     return "";
   }
@@ -251,8 +251,8 @@ struct SkewScout : Algorithm {
 
 const Registered<SkewScout> skewscout{
     {.name = "skewscout",
-     .sentence = "tunes another algorithm's communication by the accuracy that models lose on other shards "
-                 "(our design, after Hsieh et al. 2020)",
+     .description = "tunes another algorithm's communication by the accuracy that models lose on other shards "
+                    "(our design, after Hsieh et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00189",
      .runs_on = complete_graph,
      .own_topology = "complete",

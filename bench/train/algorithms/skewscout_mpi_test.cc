@@ -88,12 +88,12 @@ TEST(SkewScout, RunsBatchNormOnSixteenWorkersWithTheBitsOfOneRank) {
 }
 
 TEST(SkewScout, RejectsUntunableAlgorithmsAndValues) {
-  for (const auto& [text, sentence] :
+  for (const auto& [text, description] :
        {std::pair{"skewscout:over=gaia,threshold=0.15", "Known: 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5"},
         {"skewscout:over=d_psgd", "'d_psgd'"},
         {"skewscout:over=fedavg,threshold=0.1", "parameter of skewscout 'threshold'"}}) {
     const std::string message = refusal([name = text] { find_algorithm(name); });
-    EXPECT_NE(message.find(sentence), std::string::npos) << message;
+    EXPECT_NE(message.find(description), std::string::npos) << message;
   }
 }
 

@@ -49,7 +49,7 @@ struct SlowMo : Algorithm {
 
 const Registered<SlowMo> slowmo{
     {.name = "slowmo",
-     .sentence = "d_psgd with a periodic slow momentum step from the exact mean of all models (Wang et al. 2020)",
+     .description = "d_psgd with a periodic slow momentum step from the exact mean of all models (Wang et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00643",
      .runs_on = any_graph,
      .own_topology = "ring",

@@ -109,7 +109,7 @@ class SparseUpdates {
       const exchange::Slice slice = from == to ? exchange::Slice{of(to).data.data(), of(to).length}
                                                : ctx_.exchange().received(channel_, from, to);
       REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
-              ctx_.parameters().spelling(), to, from);
+              ctx_.parameters().canonical_name(), to, from);
       arrange(parts_of(slice.count), from == to && !with_own ? ctx_.layout().statistics_begin() : 0);
       const T* const values = slice.as<T>();
       whole_.transfer(quantize::TransferKind::add, values, out);

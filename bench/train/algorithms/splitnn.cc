@@ -167,8 +167,8 @@ struct SplitNN : Algorithm {
 
 const Registered<SplitNN> splitnn{
     {.name = "splitnn",
-     .sentence = "workers hold the first layers and a server the rest; they exchange activations and gradients "
-                 "(Vepakomma et al. 2018)",
+     .description = "workers hold the first layers and a server the rest; they exchange activations and gradients "
+                    "(Vepakomma et al. 2018)",
      .paper = "https://arxiv.org/abs/1812.00564",
      .runs_on = star,
      .own_topology = "star",

@@ -19,7 +19,7 @@ namespace skewbench::train {
 template <class T>
 struct StreamingDiLoCo : Algorithm {
   explicit StreamingDiLoCo(Context<T>& c) : ctx(c) {
-    const std::string& name = ctx.parameters().spelling();
+    const std::string& name = ctx.parameters().canonical_name();
     REQUIRE(parts <= ctx.layout().parameters(), "{} needs {} parameters, but the model has {}", name, parts,
             ctx.layout().parameters());
     REQUIRE(every % parts == 0, "{}: every={} must be a multiple of fragments={}", name, every, parts);
@@ -99,7 +99,7 @@ struct StreamingDiLoCo : Algorithm {
 
 const Registered<StreamingDiLoCo> streaming_diloco{
     {.name = "streaming_diloco",
-     .sentence = "diloco by fragments of the model, which travel while the workers compute (Douillard et al. 2025)",
+     .description = "diloco by fragments of the model, which travel while the workers compute (Douillard et al. 2025)",
      .paper = "https://arxiv.org/abs/2501.18512",
      .runs_on = complete_graph,
      .own_topology = "complete",

@@ -135,7 +135,7 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
   if (spectrum.smallest > bound + 1e-9) return "";  // false for asymmetric weights (NaN)
   return fmt::format(
       "{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}",
-      algorithm.parameters.spelling(), bound, topology.name,
+      algorithm.parameters.canonical_name(), bound, topology.name,
       spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
       : topology.period > 1 ? "change from step to step"
                             : "are not symmetric");
@@ -149,19 +149,20 @@ bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec) {
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec) {
   if (codec.is_none()) return "";
   REQUIRE(&entry != &python_algorithm_entry(),
-          "--codec {}: {} decides itself what is sent, as in w.mean(h, codec=\"int8\")", codec.spelling(), entry.name);
+          "--codec {}: {} decides itself what is sent, as in w.mean(h, codec=\"int8\")", codec.canonical_name(),
+          entry.name);
   std::string known;
   for (const AlgorithmEntry& other : table())
     if (supports_codec(other, codec)) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
-  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.spelling(),
+  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.canonical_name(),
           entry.name, known);
   REQUIRE(supports_codec(entry, codec), "--codec {}: {} supports only bf16 and int8; this codec is for {}",
-          codec.spelling(), entry.name, known);
+          codec.canonical_name(), entry.name, known);
   if (codec.is_low_precision()) return "";
   const bool is_difference = entry.codecs == Codecs::differences;
   REQUIRE(!is_difference || codec.parameters().word("feedback") != "on",
-          "--codec {}: {} has built-in error feedback; omit feedback=on", codec.spelling(), entry.name);
-  return is_difference || codec.has_feedback() ? codec.objection() : "";
+          "--codec {}: {} has built-in error feedback; omit feedback=on", codec.canonical_name(), entry.name);
+  return is_difference || codec.has_feedback() ? codec.warning() : "";
 }
 
 }  // namespace skewbench::train

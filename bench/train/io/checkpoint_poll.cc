@@ -9,7 +9,7 @@ namespace skewbench::train {
 namespace {
 
 constexpr double kUsualSecondsBetweenVotes = 1;
-constexpr double kMostSecondsBetweenVotes = 5;
+constexpr double kMaxSecondsBetweenVotes = 5;
 // A stop takes up to two votes, and a terminated mpirun leaves its ranks only one second.
 constexpr double kSecondsBetweenVotesOnOneHost = 0.25;
 
@@ -73,7 +73,7 @@ Demand CheckpointPoll::own_demand() const {
 
 /// A vote gets twice the time that the last one has needed, if that is more than usual.
 int64_t CheckpointPoll::steps_for_next_vote() const {
-  double wanted = std::clamp(2 * seconds_of_vote_, usual_seconds_between_votes_, kMostSecondsBetweenVotes);
+  double wanted = std::clamp(2 * seconds_of_vote_, usual_seconds_between_votes_, kMaxSecondsBetweenVotes);
   if (seconds_ > 0) wanted = std::min(wanted, seconds_);
   const double seconds_per_step = std::max(MPI_Wtime() - voted_at_, 1e-9) / static_cast<double>(steps_since_vote_);
   // The interval at most doubles, because the first steps may have been unusually short.

@@ -38,7 +38,7 @@ Attributes initial_attributes(const RunDescription& run) {
   for (const auto& [name, value] : run.environment) attributes["environment/" + name] = value;
   for (const auto& [name, value] : run.topology) attributes["topology/" + name] = value;
   for (const auto& [name, value] : run.model) attributes["model/" + name] = value;
-  for (const auto& [name, sentence] : run.recorded) attributes["recorded/" + name + "/sentence"] = sentence;
+  for (const auto& [name, description] : run.recorded) attributes["recorded/" + name + "/sentence"] = description;
   return attributes;
 }
 

@@ -60,7 +60,7 @@ std::string format_header(const Attributes& attributes, const RunDescription& ru
 
   std::vector<std::string> names;
   for (const Column& column : kColumns) names.emplace_back(column.name);
-  for (const auto& [name, sentence] : run.recorded) names.push_back("recorded/" + name);
+  for (const auto& [name, description] : run.recorded) names.push_back("recorded/" + name);
   return fmt::format("{}\n\n{}\n", text, fmt::join(names, "\t"));
 }
 

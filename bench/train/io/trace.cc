@@ -62,7 +62,7 @@ void write_trace_file(const std::string& path, const std::string& case_string, c
 }  // namespace
 
 Trace::Trace(std::string path, const exchange::Communicator& communicator)
-    : path_(std::move(path)), communicator_(communicator), timeline_(kMostSpans / communicator.size()) {
+    : path_(std::move(path)), communicator_(communicator), timeline_(kMaxSpans / communicator.size()) {
   exchange::agree(communicator, [&] {
     if (communicator.rank() == 0) prepare_trace_path(path_);
   });
@@ -101,7 +101,7 @@ std::string Trace::coverage() const {
   int64_t full_in_step = timeline_.has_dropped_spans() ? timeline_.spans().back().step + 1 : kNever;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &full_in_step, 1, MPI_INT64_T, MPI_MIN, communicator_.handle()));
   if (full_in_step == kNever) return "not cut off";
-  return fmt::format("cut off in step {}, at {} spans a rank", full_in_step, kMostSpans / communicator_.size());
+  return fmt::format("cut off in step {}, at {} spans a rank", full_in_step, kMaxSpans / communicator_.size());
 }
 
 void Trace::write(const std::string& case_string) const {

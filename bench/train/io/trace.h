@@ -13,7 +13,7 @@ class Trace {
  public:
   /// The ranks share this number of spans equally. It bounds a rank's memory at 32 MB, twice that on rank 0,
   /// and the file at about 100 MB.
-  static constexpr int64_t kMostSpans = 1'000'000;
+  static constexpr int64_t kMaxSpans = 1'000'000;
 
   /// Collective. Starts recording. Throws on every rank if `path` exists or its folder cannot be written.
   Trace(std::string path, const exchange::Communicator& communicator);

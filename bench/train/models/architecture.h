@@ -52,7 +52,7 @@ struct NormOptions {
 /// A row of the table in norms.cc.
 struct Norm {
   const char* name;
-  const char* sentence;
+  const char* description;
   int (*append)(Architecture&, const std::string& name, int input, const NormOptions&);  ///< null for `none`
   bool can_freeze = true;  ///< supports frozen running statistics
 };
@@ -201,12 +201,10 @@ class Architecture {
   /// less the input gradient of layers that read the images. Taps on the padding count.
   double flops_per_sample() const { return flops_per_sample(&conv2d::Problem::flops_forward, nodes_.size()); }
   /// Lower bounds without the work that a kernel can skip, on a device and on the host.
-  double least_host_flops_per_sample() const {
-    return flops_per_sample(&conv2d::Problem::least_host_flops_forward, nodes_.size());
+  double min_host_flops_per_sample() const {
+    return flops_per_sample(&conv2d::Problem::min_host_flops_forward, nodes_.size());
   }
-  double least_flops_per_sample() const {
-    return flops_per_sample(&conv2d::Problem::least_flops_forward, nodes_.size());
-  }
+  double min_flops_per_sample() const { return flops_per_sample(&conv2d::Problem::min_flops_forward, nodes_.size()); }
 
   /// Writes [layout().size()] values, gaps zero: tensor t is drawn from the stream (seed, worker 0, step t,
   /// initial_parameters). Running means start at 0, running variances at 1.

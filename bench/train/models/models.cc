@@ -28,7 +28,7 @@ const Model& find_model(const std::string& name) {
 
 std::vector<Named> list_models() {
   std::vector<Named> list;
-  for (const Model& model : model_table()) list.push_back({model.name, model.sentence});
+  for (const Model& model : model_table()) list.push_back({model.name, model.description});
   return list;
 }
 

@@ -21,7 +21,7 @@ struct ModelOptions {
 };
 
 struct Model {
-  std::string name, sentence;
+  std::string name, description;
   void (*describe)(Architecture& net, int classes);  ///< appends the layers in forward order
   bool has_norms = true;                             ///< false: accepts only `--norm none`
   std::string file{};                                ///< name of the source file, set on registration

@@ -116,7 +116,7 @@ class BasicNetwork : public Task<T> {
 
   // Split learning (Architecture::cut) takes three calls per batch, without micro-batches.
   // No other call may come between them. Each writes only the gradient tensors of its own layers.
-  // They must not be called inside Queue::take_turns().
+  // They must not be called inside Queue::run_on_streams().
 
   /// Returns the activation at the cut, [count, size].
   const T* forward_to(int cut, const T* parameters, const LabelledImages<T>& samples);

@@ -60,7 +60,7 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses
 
 /// The traffic of a residual network if every operation reads each input once and writes each output once.
 /// Leaves out the statistics of norms, the images as bytes and the loss.
-double least_bytes(const Architecture& network, int64_t n) {
+double min_bytes(const Architecture& network, int64_t n) {
   int64_t floats = network.shape(0).size();  // per sample
   for (const LayerNode& node : network.nodes()) {
     const int64_t x = network.shape(node.input).size(), y = network.shape(node.output).size();
@@ -109,7 +109,7 @@ TEST_F(StepCountsCuda, ResNet20BytesAgainstTheLeast) {
   const Case c{"resnet20", "group", kSmall};
   const int64_t n = 2;
   const StepCounts counts = count_step(c, n, /*executes=*/true);
-  const double least = least_bytes(architecture_of(c), n);
+  const double least = min_bytes(architecture_of(c), n);
   const double distinct = static_cast<double>(counts.distinct_bytes) / least,
                requested = static_cast<double>(counts.requested_bytes) / least;
   fmt::print("least {:.1f} MB; distinct {:.3f} times that, requested {:.3f} times\n", least / 1e6, distinct, requested);

@@ -72,8 +72,8 @@ TEST(CaseRunner, StatisticsOfOneValueAreRefusedAtTheStart) {  // the last maps o
       {{{"norm", "evo_norm_first"}, {"eval-full", "1"}}, "evaluation on 33 test samples"},
       {{{"norm", "group:64"}, {"dataset", "synthetic:1x1x1,2,18,33"}}, "each of 64 groups"}};
   for (const auto& [choices, part] : refused) {
-    const std::string sentence = reason(choices);
-    EXPECT_NE(sentence.find(part), std::string::npos) << sentence;
+    const std::string description = reason(choices);
+    EXPECT_NE(description.find(part), std::string::npos) << description;
   }
   EXPECT_EQ(verdict_of({{"dataset", "synthetic:8x8x1,2,18,4"},
                         {"model", "resnet20"},

@@ -200,7 +200,7 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   Evaluation average = of_mean.blocks.front();
   for (std::size_t block = 1; block < of_mean.blocks.size(); ++block) average.add(of_mean.blocks[block]);
   if (average.loss_weight == 0)
-    throw AgreedError(
+    throw CollectiveError(
         fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
   numbers.loss_of_average = average.loss();
   numbers.accuracy_of_average = if_classes(average.accuracy());

@@ -57,7 +57,7 @@ void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& p
     progress.say(fmt::format("{} of {} ranks cannot write to rank 0's folder, so rank 0 saves their workers", relayed,
                              communicator_.size()));
   if (!error.empty() && is_end)
-    throw AgreedError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
+    throw CollectiveError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
   if (!error.empty())
     progress.say(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
   else if (is_end)

@@ -62,7 +62,8 @@ RunDescription description_of(const LoadedCase<T>& run, const Evaluator<T>& eval
   description.workers = settings.workers;
   description.ranks = run.communicator.size();
   description.vector_length = run.ctx.task().layout().parameters();
-  for (const auto& recorded : run.ctx.recorded()) description.recorded.emplace_back(recorded.name, recorded.sentence);
+  for (const auto& recorded : run.ctx.recorded())
+    description.recorded.emplace_back(recorded.name, recorded.description);
   description.trajectory = settings.trajectory;
   return description;
 }
@@ -133,7 +134,7 @@ void ResultWriter<T>::finish(const std::string& verdict, const std::string& reas
   const std::string sources = agreed([&] { return run_.user_sources(); });  // with what was imported during the run
   write([&](ResultFile& file) {
     if (!sources.empty()) file.set_environment("user_sources", sources);
-    if (run_.trainer.timetable()) file.set_environment("timetable", run_.trainer.timetable()->text());
+    if (run_.trainer.comm_trace()) file.set_environment("timetable", run_.trainer.comm_trace()->text());
     file.finish(verdict, reason, edges, warning);
   });
 }

@@ -117,7 +117,7 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   std::string table = "network,mean_route,step,virtual_seconds,payload_bytes\n";
   for (std::size_t k = 0; k < networks.size(); ++k) {
     const std::string route = trainer.mean_route(networks[k]);
-    const std::vector<double> seconds = trainer.timetable()->replay(networks[k], settings.speeds.route, steps);
+    const std::vector<double> seconds = trainer.comm_trace()->replay(networks[k], settings.speeds.route, steps);
     for (std::size_t row = 0; row < steps.size(); ++row)
       table += fmt::format("{},{},{},{},{}\n", names[k], route, steps[row], seconds[row], payload_bytes[row]);
   }

@@ -74,8 +74,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       task_(std::move(task)) {
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, communicator, placement_, settings_.speeds);
-  if (settings.timetable) meter_.clock.record_into(timetable_.emplace(settings.workers));
-  declare_timetable();
+  if (settings.comm_trace) meter_.clock.record_into(comm_trace_.emplace(settings.workers));
+  declare_comm_trace();
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   const int ranks_on_host = queue_ ? communicator.host().size() : 0;
@@ -109,7 +109,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     else
       algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
     record_samples();
-    if (timetable_) timetable_->set_model_bytes(static_cast<double>(ctx_->exchanged()) * sizeof(T));
+    if (comm_trace_) comm_trace_->set_model_bytes(static_cast<double>(ctx_->exchanged()) * sizeof(T));
     if (queue_)
       add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()),
                   task_->bytes_per_stream(settings.hyper.batch), ranks_on_host);
@@ -119,22 +119,22 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
 /// A checkpoint holds the timetable with worker 0: the number of steps, and then a word for each character.
 /// It has no words if the run records none. --timetable is not part of the case, so a resumed run may differ in it.
 template <class T>
-void Trainer<T>::declare_timetable() {
+void Trainer<T>::declare_comm_trace() {
   const auto write = [this](int worker) {
     std::vector<int64_t> words;
-    if (worker != 0 || !timetable_) return words;
+    if (worker != 0 || !comm_trace_) return words;
     words.push_back(state_.global<int64_t>(steps_)[0]);
-    std::ranges::copy(timetable_->text(), std::back_inserter(words));
+    std::ranges::copy(comm_trace_->text(), std::back_inserter(words));
     return words;
   };
   const auto read = [this](int worker, std::span<const int64_t> words) {
-    if (worker != 0 || !timetable_) return;
+    if (worker != 0 || !comm_trace_) return;
     REQUIRE(!words.empty(),
             "cannot resume: the checkpoint was written without --timetable; omit that option, or delete the run's "
             "checkpoints to start anew");
     std::istringstream text(std::string(words.begin() + 1, words.end()));
-    *timetable_ = topology::Timetable(text);
-    timetable_->set_steps(words[0]);
+    *comm_trace_ = topology::CommTrace(text);
+    comm_trace_->set_steps(words[0]);
   };
   state_.declare_growing({"timetable", write, read});
 }
@@ -289,7 +289,7 @@ std::string Trainer<T>::warning_of_young_statistics() {
 
 template <class T>
 std::string Trainer<T>::mean_route(const topology::Network& network) const {
-  if (!takes_exact_means(settings_)) return "";
+  if (!uses_all_reduce(settings_)) return "";
   const auto elements = static_cast<double>(algorithm_->length_of_mean(ctx_->exchanged()));
   const topology::TimedRoute timed = topology::time_collective(network, settings_.workers, topology::Collective::mean,
                                                                elements * sizeof(T), settings_.speeds.route);

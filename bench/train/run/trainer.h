@@ -26,7 +26,7 @@ class Trainer {
   /// Call algorithm().step() and end_step() next, or step() to do all three.
   void begin_step(double epoch);
   void end_step() {
-    if (timetable_) timetable_->end_step();
+    if (comm_trace_) comm_trace_->end_step();
   }
   void step(double epoch) {
     begin_step(epoch);
@@ -58,7 +58,7 @@ class Trainer {
   std::string mean_route(const topology::Network& network) const;
 
   /// The steps so far, if the settings ask for them.
-  const std::optional<topology::Timetable>& timetable() const { return timetable_; }
+  const std::optional<topology::CommTrace>& comm_trace() const { return comm_trace_; }
 
   Context<T>& context() { return *ctx_; }
   Algorithm& algorithm() const { return *algorithm_; }
@@ -70,7 +70,7 @@ class Trainer {
   void exchange_setup_messages(const partitions::Dataset& dataset);
   int64_t samples_of_present_workers(int64_t step) const;
   void record_samples();
-  void declare_timetable();
+  void declare_comm_trace();
   std::string warning_between_averages(int64_t steps) const;
   std::string warning_of_young_statistics();
   void set_clocks_of_returning_workers();
@@ -78,7 +78,7 @@ class Trainer {
   const Settings& settings_;
   const exchange::Placement placement_;
   exchange::Meter meter_;
-  std::optional<topology::Timetable> timetable_;
+  std::optional<topology::CommTrace> comm_trace_;
   const std::unique_ptr<device::Queue> queue_;
   const std::unique_ptr<Arena> arena_;  // null on a device, and where no other process maps the vectors
   StateTable state_;

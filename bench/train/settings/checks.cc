@@ -56,7 +56,7 @@ void check_count(const Options& options, const std::string& name, int64_t most) 
 }
 
 void check_ranges(const Options& options) {
-  check_count(options, "workers", topology::kMostWorkers);
+  check_count(options, "workers", topology::kMaxWorkers);
   check_count(options, "batch", 1 << 20);
   check_count(options, "eval-samples", int64_t{1} << 40);
   check_count(options, "eval-workers", std::numeric_limits<int>::max());
@@ -126,17 +126,18 @@ void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) 
     for (const Rejection& rejection : entry->rejects) {
       const std::string name = rejection.option.substr(0, rejection.option.find('=')), value = options.text(name);
       const std::string reason = options.is_default(name) ? "" : reason_to_reject(algorithm, name, value);
-      REQUIRE(reason.empty(), "{} does not support --{} {}: {}", algorithm.parameters.spelling(), name, value, reason);
+      REQUIRE(reason.empty(), "{} does not support --{} {}: {}", algorithm.parameters.canonical_name(), name, value,
+              reason);
     }
   }
 }
 
 /// Returns a warning if training may diverge with the codec.
 std::string check_codec(const Settings& settings, const AlgorithmEntry& algorithm) {
-  const std::string objection = check_codec_of(algorithm, settings.hyper.codec);
-  REQUIRE(objection.empty() || settings.options.flag("as-published"), "{}. Pass --as-published to run it anyway",
-          objection);
-  return objection;
+  const std::string warning = check_codec_of(algorithm, settings.hyper.codec);
+  REQUIRE(warning.empty() || settings.options.flag("as-published"), "{}. Pass --as-published to run it anyway",
+          warning);
+  return warning;
 }
 
 /// Returns a warning if training may diverge with the mixing weights.
@@ -219,8 +220,8 @@ void check_gossip_after_training(const Settings& settings, const AlgorithmEntry&
   REQUIRE(settings.topology.has_weights(), "--eval-gossip {} needs mixing weights; {} has none", settings.eval_gossip,
           options.text("topology"));
   const int64_t edges = settings.topology.graph(0).edge_count();
-  REQUIRE(edges <= topology::kMostEdges, "--eval-gossip {} needs a graph of at most {} edges; {} of {} workers has {}",
-          settings.eval_gossip, topology::kMostEdges, options.text("topology"), settings.workers, edges);
+  REQUIRE(edges <= topology::kMaxEdges, "--eval-gossip {} needs a graph of at most {} edges; {} of {} workers has {}",
+          settings.eval_gossip, topology::kMaxEdges, options.text("topology"), settings.workers, edges);
 }
 
 void check_evaluation(const Settings& settings, const AlgorithmEntry& algorithm) {
@@ -266,7 +267,7 @@ void check_participation(const Settings& settings, const ChosenAlgorithm& algori
   const std::string& absence = settings.options.text("absence");
   const bool samples = algorithm.parameters.has("fraction") && algorithm.parameters.number("fraction") < 1;
   REQUIRE(!samples || !algorithm.below, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
-          algorithm.parameters.spelling());
+          algorithm.parameters.canonical_name());
   REQUIRE(!settings.hyper.has_partial_rounds || settings.options.text("all-reduce") != "library",
           "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
   if (absence == "none") return;
@@ -280,13 +281,13 @@ void check_participation(const Settings& settings, const ChosenAlgorithm& algori
 
 void check_mean_route(const Settings& settings, const ChosenAlgorithm& algorithm) {
   const Options& options = settings.options;
-  REQUIRE(options.is_default("mean-route") || takes_exact_means(settings),
+  REQUIRE(options.is_default("mean-route") || uses_all_reduce(settings),
           "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
           settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
   REQUIRE(!settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::hub,
           "--mean-route {} needs all workers in every round; rounds of some go through a hub",
           options.text("mean-route"));
-  const bool is_encoded = settings.hyper.codec.is_low_precision() && takes_exact_means(settings);
+  const bool is_encoded = settings.hyper.codec.is_low_precision() && uses_all_reduce(settings);
   REQUIRE(
       !is_encoded || settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::direct,
       "--mean-route {}: an all-reduce with --codec {} always takes the direct route", options.text("mean-route"),
@@ -326,7 +327,7 @@ std::string warning_of_large_messages(const Settings& settings, const Layout& la
   if (is_gathered) ratio = settings.workers * words(choice) / (2 * static_cast<double>(exchanged));
   if (ratio <= 1) return "";
   return fmt::format("--codec {} sends {:.2f} times the bytes of float32{}; bf16 and int8 send fewer",
-                     choice.spelling(), ratio,
+                     choice.canonical_name(), ratio,
                      is_gathered ? ", because each worker sends its message to all others" : "");
 }
 

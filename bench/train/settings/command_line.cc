@@ -36,7 +36,7 @@ const OptionGroup kExecution = {
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
-     {"patience", fmt::format("{}", exchange::kPatience),
+     {"patience", fmt::format("{}", exchange::kTimeout),
       "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
       "SKEWBENCH_HEARTBEATS=off."},
      {"preflight", "false",
@@ -146,7 +146,7 @@ std::string list_text() {
   std::string text;
   const auto add = [&](const char* kind, const auto& table) {
     for (const auto& entry : table) {
-      text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.sentence);
+      text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.description);
       if constexpr (requires { entry.paper; })
         if (!entry.paper.empty()) text += fmt::format("paper\t{}\t{}\n", entry.name, entry.paper);
       if constexpr (requires { entry.parameters; })
@@ -264,9 +264,9 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   const std::vector<std::string> saved = {"none", "average", "all"};
   if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
   line.preflight = given["preflight"] != "false";
-  line.timetable = given["timetable"] != "false";
-  line.patience = parse_number(given["patience"], "--patience");
-  REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);
+  line.comm_trace = given["timetable"] != "false";
+  line.timeout = parse_number(given["patience"], "--patience");
+  REQUIRE(line.timeout >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.timeout);
   const int64_t threads = parse_integer(given["threads"], "--threads");
   REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);

@@ -11,10 +11,10 @@ struct CommandLine {
   std::vector<std::string> choices;  ///< sentences for the log, about defaults that did not fit
   std::string data, out, variant, trace, save_model;
   std::vector<std::string> time_on;  ///< networks; empty for a training run
-  double patience = 0;
+  double timeout = 0;
   int threads = 1, cuda_streams = 1;
   bool cuda_graph = true;
-  bool preflight = false, timetable = false;
+  bool preflight = false, comm_trace = false;
   CheckpointRules checkpoints;
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
 };

@@ -80,7 +80,7 @@ Fit fit_device(const Wishes& wishes) {
 bool is_collaboration(const Options& options) { return options.text("dataset").starts_with("collaboration:"); }
 
 /// Throws for quadratics, and for a task's own data.
-partitions::Outline outline_of_data(const Wishes& wishes) {
+partitions::Outline dataset_info(const Wishes& wishes) {
   const std::string dataset = partitions::without_dataset_checksum(wishes.options.text("dataset"));
   const NameWithArgument parts = split_argument(dataset);
   REQUIRE(wishes.options.text("model") != "quadratics", "quadratics have no samples");
@@ -90,7 +90,7 @@ partitions::Outline outline_of_data(const Wishes& wishes) {
 }
 
 int64_t samples_for_training(const Wishes& wishes) {
-  return outline_of_data(wishes).samples - std::max<int64_t>(wishes.options.integer("holdout"), 0);
+  return dataset_info(wishes).samples - std::max<int64_t>(wishes.options.integer("holdout"), 0);
 }
 
 Fit fit_dataset(const Wishes& wishes) {
@@ -121,7 +121,7 @@ Fit fit_model(const Wishes& wishes) {
   if (const Fit saved = as_in_saved_model(wishes, "model")) return saved;
   if (options.text("dataset").starts_with("ag_news") || is_collaboration(options))
     return {{"mlp", "because these samples are no images"}};
-  const std::vector<int64_t> dims = outline_of_data(wishes).dims;
+  const std::vector<int64_t> dims = dataset_info(wishes).dims;
   if (dims.empty()) return {};
   if (is_accepted([&] { make_architecture(options.text("model"), {.input = {dims[0], dims[1], dims[2]}}); })) return {};
   const bool wants_norm = wishes.named.contains("norm") && options.text("norm") != "none";
@@ -131,7 +131,7 @@ Fit fit_model(const Wishes& wishes) {
 // --- Workers ---
 
 topology::Topology graph_of(const Wishes& wishes, int64_t workers) {
-  const auto size = static_cast<int>(std::clamp<int64_t>(workers, 1, topology::kMostWorkers));
+  const auto size = static_cast<int>(std::clamp<int64_t>(workers, 1, topology::kMaxWorkers));
   return topology::make_topology(wishes.located_topology(), size);
 }
 
@@ -178,19 +178,19 @@ Fit exact_workers(const Wishes& wishes) {
 int64_t number_behind(const std::string& prefix, const std::string& value) {
   if (!value.starts_with(prefix)) return 0;
   const int64_t number = parse_integer(split_argument(value.substr(prefix.size())).name, value);
-  return std::clamp<int64_t>(number, 0, topology::kMostWorkers);
+  return std::clamp<int64_t>(number, 0, topology::kMaxWorkers);
 }
 
 /// Returns how many workers train at a time, or 0 if the algorithm does not limit that.
 int64_t busy_workers(const Options& options) {
   const Parameters parameters = find_algorithm(options.text("algorithm")).parameters;
-  return parameters.has("busy") ? std::min<int64_t>(parameters.count("busy"), topology::kMostWorkers) : 0;
+  return parameters.has("busy") ? std::min<int64_t>(parameters.count("busy"), topology::kMaxWorkers) : 0;
 }
 
 /// Returns the highest worker that the file names, plus one.
 int workers_in_absence_file(const Wishes& wishes) {
-  const Absence absence(wishes.located("absence"), topology::kMostWorkers, /*seed=*/0);
-  int workers = topology::kMostWorkers;
+  const Absence absence(wishes.located("absence"), topology::kMaxWorkers, /*seed=*/0);
+  int workers = topology::kMaxWorkers;
   while (workers > 0 && !absence.misses_any(workers - 1, 0, std::numeric_limits<int64_t>::max())) --workers;
   return workers;
 }
@@ -230,7 +230,7 @@ Fit more_workers(const Wishes& wishes) {
   need(busy_workers(options), "algorithm");
   if (wishes.is_file("absence")) need(workers_in_absence_file(wishes), "absence");
   const int64_t classes_each = number_behind("classes:", options.text("skew"));
-  if (classes_each > 0 && !wishes.has_task()) need(ceil_div(outline_of_data(wishes).classes, classes_each), "skew");
+  if (classes_each > 0 && !wishes.has_task()) need(ceil_div(dataset_info(wishes).classes, classes_each), "skew");
   if (reason.empty()) return {};
   return fitting_count(next_size_of_graph(wishes, workers, 1), reason);
 }
@@ -246,9 +246,9 @@ Fit fewer_workers(const Wishes& wishes) {
     reason = fmt::format("at most one for each {}", what);
   };
   if (wishes.is_file("network")) allow(sites_that_cannot_be_shared(wishes, static_cast<int>(workers)), "site");
-  if (options.text("skew") == "label-mod") allow(outline_of_data(wishes).classes, "class");
-  if (options.text("skew") == "groups" && !wishes.has_task()) allow(outline_of_data(wishes).groups, "group");
-  const bool has_samples = !wishes.has_task() && is_accepted([&] { outline_of_data(wishes); });
+  if (options.text("skew") == "label-mod") allow(dataset_info(wishes).classes, "class");
+  if (options.text("skew") == "groups" && !wishes.has_task()) allow(dataset_info(wishes).groups, "group");
+  const bool has_samples = !wishes.has_task() && is_accepted([&] { dataset_info(wishes); });
   if (has_samples) allow(samples_for_training(wishes), "sample");
   if (reason.empty()) return {};
   return fitting_count(next_size_of_graph(wishes, workers, -1), reason);
@@ -268,7 +268,7 @@ bool runs_on_graph(const std::string& algorithm, const Wishes& wishes) {
 }
 
 std::string algorithm_for_codec(const codec::Choice& codec, const Wishes& wishes) {
-  const bool suits_gossip = codec.objection().empty() && codec.parameters().word("feedback") != "on";
+  const bool suits_gossip = codec.warning().empty() && codec.parameters().word("feedback") != "on";
   if (suits_gossip) return "choco";
   if (wishes.options.text("topology") == "star") return "central_sgd";
   if (!wishes.named.contains("topology") || runs_on_graph("all_reduce_sgd", wishes)) return "all_reduce_sgd";
@@ -321,7 +321,7 @@ int64_t samples_per_epoch(const Wishes& wishes) {
   const auto read_shards = [&] { shards = partitions::read_partition_file(wishes.path("skew")).partition; };
   const int64_t samples = samples_for_training(wishes);
   if (samples < 1 || !wishes.is_file("skew") || !is_accepted(read_shards)) return samples;
-  return partitions::total_shard_size(shards) * samples / outline_of_data(wishes).samples;
+  return partitions::total_shard_size(shards) * samples / dataset_info(wishes).samples;
 }
 
 /// A step may draw the training set at most once, and the run's length must round to at least one step.
@@ -331,13 +331,13 @@ Fit fit_batch(const Wishes& wishes) {
   const auto in_data = static_cast<double>(samples_per_epoch(wishes));
   const Duration epochs = parse_duration(options.text("epochs"), "--epochs");
   const double in_run = epochs.is_steps ? in_data : epochs.count * in_data;
-  const double most_workers = std::min(in_data, 2 * in_run) / options.number("batch");
-  if (options.number("workers") <= most_workers) return {};
+  const double max_workers = std::min(in_data, 2 * in_run) / options.number("batch");
+  if (options.number("workers") <= max_workers) return {};
   const Settings settings = check_options(options, wishes.data);
   const auto drawing = static_cast<double>(workers_in_first_step(settings));
   const bool rounds_to_a_step = epochs.is_steps || drawing * options.number("batch") <= 2 * in_run;
   if (settings.hyper.has_partial_rounds && rounds_to_a_step) return {};  // such rounds may repeat samples
-  if (drawing == 0 || drawing <= most_workers) return {};
+  if (drawing == 0 || drawing <= max_workers) return {};
   const double shared = std::min(in_data, in_run);
   const int64_t batch = std::max<int64_t>(1, static_cast<int64_t>(shared / drawing));
   return fitting_count(batch, fmt::format("because {:.0f} workers share {:.0f} samples", drawing, shared));
@@ -376,8 +376,8 @@ Fit fit_estimate(const Wishes& wishes) {
   const std::string& value = options.text("codec");
   const codec::Choice codec(value);
   if (!codec.parameters().has("estimate") || names_parameter(value, "estimate")) return {};
-  const std::string objection = check_codec_of(find_algorithm(options.text("algorithm")).entry, codec);
-  if (objection.empty() || options.flag("as-published")) return {};
+  const std::string warning = check_codec_of(find_algorithm(options.text("algorithm")).entry, codec);
+  if (warning.empty() || options.flag("as-published")) return {};
   return {{with_parameter(value, "estimate=contractive"), "because error feedback can diverge otherwise"}};
 }
 

@@ -69,14 +69,14 @@ void name_topology(NormalForm& form, const std::string& data, bool is_only_named
 void spell_dataset(Options& options) {
   const auto [dataset, parameters, has_parameters] = split_argument(options.text("dataset"));
   if (dataset == "quadratics")
-    options.set("dataset", Parameters(dataset, quadratics_parameters(), parameters).spelling());
-  if (dataset == "pca") options.set("dataset", Parameters(dataset, pca_parameters(), parameters).spelling());
+    options.set("dataset", Parameters(dataset, quadratics_parameters(), parameters).canonical_name());
+  if (dataset == "pca") options.set("dataset", Parameters(dataset, pca_parameters(), parameters).canonical_name());
 }
 
 /// Does the same for the algorithm and the codec.
 void spell_algorithm_and_codec(Options& options) {
-  options.set("algorithm", find_algorithm(options.text("algorithm")).parameters.spelling());
-  options.set("codec", codec::Choice(options.text("codec")).spelling());
+  options.set("algorithm", find_algorithm(options.text("algorithm")).parameters.canonical_name());
+  options.set("codec", codec::Choice(options.text("codec")).canonical_name());
 }
 
 bool model_has_norms(const std::string& model) {
@@ -88,8 +88,8 @@ void drop_options_without_effect(Options& options) {
   if (options.is_default("norm") && !model_has_norms(options.text("model"))) options.set("norm", "none");
   if (options.number("momentum") == 0) reset_option(options, "momentum-kind");
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
-  const std::string objection = check_codec_of(algorithm.entry, codec::Choice(options.text("codec")));
-  if (objection.empty()) options.set("as-published", "false");
+  const std::string warning = check_codec_of(algorithm.entry, codec::Choice(options.text("codec")));
+  if (warning.empty()) options.set("as-published", "false");
 }
 
 /// Replaces the ring for algorithms that use only a part of it. RelaySum runs on a spanning tree. That of a ring is a

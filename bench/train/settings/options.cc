@@ -129,7 +129,7 @@ namespace {
 template <class Table>
 std::vector<Named> names_in(const Table& table) {
   std::vector<Named> names;
-  for (const auto& entry : table) names.push_back({entry.name, entry.sentence});
+  for (const auto& entry : table) names.push_back({entry.name, entry.description});
   return names;
 }
 
@@ -151,9 +151,9 @@ std::string spelling_of(const std::string& option, const std::string& value) {
   if (option == "model" || option == "algorithm")
     if (const auto file = parse_python_file(value)) return file->text();
   if (option == "device") return device_name(value);
-  if (option == "topology") return partitions::one_spelling(topology::listed_name(value));
+  if (option == "topology") return partitions::canonicalize(topology::listed_name(value));
   const bool may_be_csv = option == "network" || option == "absence";
-  return partitions::one_spelling(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
+  return partitions::canonicalize(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ std::string spell_python_value(const std::string& value) {
     return escaped;
   }
   const auto is_float = [](const std::string& text) { return text.find_first_of(".eE") != text.npos; };
-  const std::string spelled = partitions::one_spelling(value);
+  const std::string spelled = partitions::canonicalize(value);
   return is_float(value) && !is_float(spelled) ? spelled + ".0" : spelled;
 }
 

@@ -167,7 +167,7 @@ void copy_evaluation(const AlgorithmEntry& algorithm, Settings& settings) {
   settings.trajectory = options.flag("trajectory");
 }
 
-void copy_virtual_clock(Settings& settings) {
+void copy_simulated_clock(Settings& settings) {
   const Options& options = settings.options;
   const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
     return SpreadValues(std::string("--") + name, options.text(name), limits, settings.workers, settings.hyper.seed,
@@ -180,7 +180,7 @@ void copy_virtual_clock(Settings& settings) {
   if (settings.hyper.has_partial_rounds && speeds.route.kind == topology::Route::Kind::fastest)
     speeds.route.kind = topology::Route::Kind::hub;
   if (settings.hyper.codec.is_low_precision() && speeds.route.kind == topology::Route::Kind::fastest &&
-      takes_exact_means(settings))
+      uses_all_reduce(settings))
     speeds.route.kind = topology::Route::Kind::direct;
   const std::string& network = settings.located.at("network");
   if (network != "none" && !network.empty()) speeds.network = topology::make_network(network, settings.workers);
@@ -212,7 +212,7 @@ Settings settings_from(const NormalForm& form, const std::string& data) {
   copy_communication(algorithm, settings);
   copy_participation(algorithm, settings);
   copy_evaluation(algorithm.entry, settings);
-  copy_virtual_clock(settings);
+  copy_simulated_clock(settings);
   return settings;
 }
 
@@ -232,7 +232,7 @@ std::map<std::string, std::string> config_of(const Settings& settings) {
   return config;
 }
 
-bool takes_exact_means(const Settings& settings) {
+bool uses_all_reduce(const Settings& settings) {
   const ChosenAlgorithm algorithm = find_algorithm(settings.options.text("algorithm"));
   const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
   const codec::Choice& codec = settings.hyper.codec;

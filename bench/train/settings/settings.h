@@ -54,7 +54,7 @@ struct Settings {
   bool trajectory = false;
   std::string save_model = "none";     ///< or average, or all; not part of the case
   bool preflight = false;              ///< not part of the case
-  bool timetable = false;              ///< record the steps for a replay; not part of the case
+  bool comm_trace = false;             ///< record the steps for a replay; not part of the case
   bool cuda_graph = true;              ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;     ///< at most; not part of the case
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case
@@ -71,7 +71,7 @@ Settings check_options(Options options, const std::string& data = "", bool is_on
 std::map<std::string, std::string> config_of(const Settings& settings);
 
 /// Returns whether the algorithm may average by all-reduce throughout the run.
-bool takes_exact_means(const Settings& settings);
+bool uses_all_reduce(const Settings& settings);
 
 /// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
 std::string option_that_needs_images(const Settings& settings);

@@ -114,8 +114,8 @@ TEST(CaseString, EachNumberHasOneSpelling) {
                                           {"a::b", "a::b"},
                                           {"x", "x"},
                                           {"file:007.h5", "file:007.h5"}}) {
-    EXPECT_EQ(partitions::one_spelling(typed), spelled) << typed;
-    EXPECT_EQ(partitions::one_spelling(spelled), spelled);
+    EXPECT_EQ(partitions::canonicalize(typed), spelled) << typed;
+    EXPECT_EQ(partitions::canonicalize(spelled), spelled);
   }
 }
 
@@ -154,9 +154,9 @@ TEST(CaseString, RejectsMalformedInput) {
            {standard + "/lr=0.1/lr=0.2", "has lr= twice"},
            {standard + "/data=/a/b", "--data alongside --case"},
        }) {
-    const std::string sentence = refusal([&, &wrong = text] { from_case_string(wrong); });
-    EXPECT_NE(sentence.find(part), std::string::npos) << "'" << text << "': " << sentence;
-    EXPECT_EQ(sentence.find('\n'), std::string::npos);
+    const std::string description = refusal([&, &wrong = text] { from_case_string(wrong); });
+    EXPECT_NE(description.find(part), std::string::npos) << "'" << text << "': " << description;
+    EXPECT_EQ(description.find('\n'), std::string::npos);
   }
 }
 
@@ -194,7 +194,7 @@ TEST(CommandLine, HelpFitsAScreenAndHelpAllHasEveryOptionOnce) {
   }
   for (const auto& [name, value] : kDefaults.all()) {
     EXPECT_EQ(first_words["  --" + name], 1) << name;
-    EXPECT_EQ(value, partitions::one_spelling(value));
+    EXPECT_EQ(value, partitions::canonicalize(value));
   }
 }
 
@@ -282,8 +282,8 @@ TEST(LearningRate, RejectsMalformedSchedules) {
                                "inverse:0",
                                "Constant",
                                "warmup: 1"}) {
-    const std::string sentence = refusal([&] { LearningRate(0.05, schedule); });
-    EXPECT_TRUE(sentence.find("--lr-schedule") != std::string::npos || sentence.find('\'') != std::string::npos)
+    const std::string description = refusal([&] { LearningRate(0.05, schedule); });
+    EXPECT_TRUE(description.find("--lr-schedule") != std::string::npos || description.find('\'') != std::string::npos)
         << schedule;
   }
   for (const double base : {0.0, -0.1}) EXPECT_THROW(LearningRate(base, "constant"), Error);

@@ -7,18 +7,18 @@ namespace skewbench::train {
 
 /// An error that all ranks throw with the same message, so one prints it and all exit.
 /// Any other error is local to one rank, and the other ranks may be waiting for that one.
-class AgreedError : public Error {
+class CollectiveError : public Error {
  public:
   using Error::Error;
 };
 
-/// Calls an action that fails on all ranks or on none, and rethrows its error as an AgreedError.
+/// Calls an action that fails on all ranks or on none, and rethrows its error as an CollectiveError.
 template <class Action>
 auto agreed(Action action) {
   try {
     return action();
   } catch (const Error& error) {
-    throw AgreedError(error.what());
+    throw CollectiveError(error.what());
   }
 }
 

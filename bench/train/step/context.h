@@ -131,7 +131,7 @@ class Context {
   Task<T>& task() { return task_; }
   exchange::Exchange& exchange() { return exchange_; }
   exchange::Meter& meter() { return exchange_.meter(); }
-  exchange::VirtualClock& clock() { return meter().clock; }  ///< the only clock that decisions may depend on
+  exchange::SimulatedClock& clock() { return meter().clock; }  ///< the only clock that decisions may depend on
   StateTable& state() { return state_; }
   Memory memory() const { return state_.memory(); }
   DataFeed& feed() { return feed_; }
@@ -178,7 +178,7 @@ class Context {
   /// The same, but a device may overlap the workers.
   /// action(i) may write only gradient() and vectors that no other worker uses.
   void for_each_worker_in_parallel(const std::function<void(int)>& action) const {
-    device::take_turns(memory(), first(), last(), action);
+    device::run_on_streams(memory(), first(), last(), action);
   }
 
   /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
@@ -358,11 +358,11 @@ class Context {
   /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local
   /// workers only. Call record() in a constructor, with the same names in the same order on every rank.
   struct Recorded {
-    std::string name, sentence;  ///< the description includes the unit
+    std::string name, description;  ///< the description includes the unit
     std::function<double(int worker)> of;
   };
-  void record(std::string name, std::string sentence, std::function<double(int)> of) {
-    recorded_.push_back({std::move(name), std::move(sentence), std::move(of)});
+  void record(std::string name, std::string description, std::function<double(int)> of) {
+    recorded_.push_back({std::move(name), std::move(description), std::move(of)});
   }
 
   /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here,

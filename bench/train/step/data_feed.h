@@ -36,7 +36,7 @@ class DataFeed {
   void augment(int worker, int64_t step, AlignedVector<std::byte>& samples);
 
   /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
-  void arrive_as_streams(const SpreadValues& rates, exchange::VirtualClock& clock) {
+  void arrive_as_streams(const SpreadValues& rates, exchange::SimulatedClock& clock) {
     streams_.emplace(rates, clock, state_);
   }
   Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null without streaming

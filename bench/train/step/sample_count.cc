@@ -8,14 +8,14 @@ namespace skewbench::train {
 namespace {
 
 constexpr double kRoundUp = 1 + 1e-14;  // makes an exact half of a step round up despite floating-point error
-constexpr int64_t kMostIdleSteps = 100'000, kMostCountedSteps = 100'000'000;
+constexpr int64_t kMaxIdleSteps = 100'000, kMaxCountedSteps = 100'000'000;
 
 }  // namespace
 
 int64_t SampleCount::after(int64_t steps) const {
   if (!is_uneven()) return steps * per_full_step_;
-  REQUIRE(steps <= kMostCountedSteps, "a run whose workers draw unequally may have {} steps, not {} or more",
-          kMostCountedSteps, steps);
+  REQUIRE(steps <= kMaxCountedSteps, "a run whose workers draw unequally may have {} steps, not {} or more",
+          kMaxCountedSteps, steps);
   while (std::ssize(after_) <= steps) after_.push_back(after_.back() + of_step_(std::ssize(after_) - 1));
   return after_[static_cast<std::size_t>(steps)];
 }
@@ -29,10 +29,10 @@ double SampleCount::steps_in(double epochs) const {
   const double samples = epochs * per_epoch_ / kRoundUp;  // or a rounding error might wait for the end of an idle time
   for (int64_t steps = std::ssize(after_); static_cast<double>(after_.back()) < samples; ++steps) {
     const int64_t drawn = after(steps);
-    REQUIRE(steps < kMostIdleSteps || drawn > after(steps - kMostIdleSteps),
+    REQUIRE(steps < kMaxIdleSteps || drawn > after(steps - kMaxIdleSteps),
             "no worker takes part in the {} steps from step {} on, so the run stays at epoch {:.3g} of {:g}; --absence "
             "must leave a worker present for a whole round",
-            kMostIdleSteps, steps - kMostIdleSteps, epoch_after(steps), epochs);
+            kMaxIdleSteps, steps - kMaxIdleSteps, epoch_after(steps), epochs);
   }
   const auto reached =
       std::ranges::partition_point(after_, [&](int64_t drawn) { return static_cast<double>(drawn) < samples; });

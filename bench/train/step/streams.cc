@@ -17,7 +17,7 @@ SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed) {
                       Purpose::stream);
 }
 
-Streams::Streams(const SpreadValues& rates, exchange::VirtualClock& clock, StateTable& state)
+Streams::Streams(const SpreadValues& rates, exchange::SimulatedClock& clock, StateTable& state)
     : rates_(rates), clock_(clock), state_(state),
       handle_(state.declare_worker("streams", ScalarType::f64, 2, Location::host)) {}
 

@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "comm/exchange/virtual_clock.h"
+#include "comm/exchange/simulated_clock.h"
 #include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
 
@@ -22,7 +22,7 @@ SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed);
 class Streams {
  public:
   /// Serves the workers of `state` and stores its counters there. The references must outlive it.
-  Streams(const SpreadValues& rates, exchange::VirtualClock& clock, StateTable& state);
+  Streams(const SpreadValues& rates, exchange::SimulatedClock& clock, StateTable& state);
 
   double rate(int worker) const { return rates_(worker); }   ///< samples per second
   int64_t buffered(int worker) const;                        ///< samples at the worker's current time
@@ -36,7 +36,7 @@ class Streams {
   double* of(int worker) const { return state_.worker<double>(handle_, worker).data(); }
 
   const SpreadValues& rates_;
-  exchange::VirtualClock& clock_;
+  exchange::SimulatedClock& clock_;
   StateTable& state_;
   int handle_;
 };

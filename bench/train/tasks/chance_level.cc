@@ -27,13 +27,13 @@ bool is_at_chance_level(double accuracy, std::span<const double> shares) {
 }
 
 std::string chance_level_warning(const std::vector<int>& at_chance, int64_t evaluated) {
-  constexpr std::size_t kMostNamed = 8;
+  constexpr std::size_t kMaxNamed = 8;
   if (at_chance.empty()) return "";
   std::string who = "every evaluated worker";
   if (std::ssize(at_chance) < evaluated)
     who = fmt::format("{} of {} evaluated workers (number {}{})", at_chance.size(), evaluated,
-                      fmt::join(std::span(at_chance).first(std::min(at_chance.size(), kMostNamed)), ", "),
-                      at_chance.size() > kMostNamed ? ", ..." : "");
+                      fmt::join(std::span(at_chance).first(std::min(at_chance.size(), kMaxNamed)), ", "),
+                      at_chance.size() > kMaxNamed ? ", ..." : "");
   return who + " ended at chance level: always predicting one class is about as accurate, or more";
 }
 

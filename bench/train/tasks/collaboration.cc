@@ -13,8 +13,8 @@ namespace skewbench::train {
 namespace {
 
 constexpr int64_t kDimensions = 50, kAnchors = 500;
-constexpr int64_t kMostForMap = 200;  // images used to fit a worker's projection; the source's workers have 100
-constexpr int kIterations = 5;        // subspace iterations; the last singular vectors need not be exact
+constexpr int64_t kMaxForMap = 200;  // images used to fit a worker's projection; the source's workers have 100
+constexpr int kIterations = 5;       // subspace iterations; the last singular vectors need not be exact
 constexpr double kMiddle = 128, kDeviation = 40;
 
 struct Matrix {
@@ -110,7 +110,7 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
   for (int64_t i = 0; i < workers; ++i) {
     const auto& share = partition[static_cast<std::size_t>(i)];
     const Matrix some = images(
-        dataset.train, std::span(share).first(static_cast<std::size_t>(std::min(kMostForMap, std::ssize(share)))));
+        dataset.train, std::span(share).first(static_cast<std::size_t>(std::min(kMaxForMap, std::ssize(share)))));
     maps.push_back(leading({transposed(some)}, d, random(i, 1)));
     seen_anchors.push_back(anchors * maps.back());
     seen.push_back(images(dataset.train, share) * maps.back());

@@ -21,11 +21,11 @@ namespace skewbench::train {
 
 namespace {
 
-constexpr const char* kQuadraticsSentence =
+constexpr const char* kQuadraticsDescription =
     "one quadratic function per worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random, or from an HDF5 file with A, "
     "b, x0 (--dataset file:PATH --model quadratics)";
 
-constexpr const char* kPcaSentence =
+constexpr const char* kPcaDescription =
     "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - "
     "(v'u)^2 / |v|^2";
 
@@ -155,25 +155,25 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
 
 std::vector<Named> list_all_datasets() {
   std::vector<Named> table = partitions::list_datasets();
-  const auto add = [&](const char* name, std::string sentence, const std::vector<Parameter>& parameters) {
+  const auto add = [&](const char* name, std::string description, const std::vector<Parameter>& parameters) {
     for (const Parameter& parameter : parameters)
-      sentence +=
-          fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.sentence);
-    table.push_back({name, sentence});
+      description +=
+          fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.description);
+    table.push_back({name, description});
   };
   table.push_back({"collaboration:NAME",
                    "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per "
                    "image; for mlp or logistic"});
   add(kOwn, "the data that the file of --task brings; the default with --task", {});
-  add("quadratics", kQuadraticsSentence, quadratics_parameters());
-  add("pca", kPcaSentence, pca_parameters());
+  add("quadratics", kQuadraticsDescription, quadratics_parameters());
+  add("pca", kPcaDescription, pca_parameters());
   return table;
 }
 
 std::vector<Named> list_all_models() {
   std::vector<Named> table = list_models();
-  table.push_back({"quadratics", kQuadraticsSentence});
-  table.push_back({"pca", kPcaSentence});
+  table.push_back({"quadratics", kQuadraticsDescription});
+  table.push_back({"pca", kPcaDescription});
   return table;
 }
 

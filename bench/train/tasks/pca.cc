@@ -16,11 +16,11 @@ const std::vector<Parameter>& pca_parameters() {
 
 partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed) {
   const int64_t d = of.count("dimension"), n = of.count("samples");
-  constexpr int64_t kMostNumbers = int64_t{1} << 32;
-  REQUIRE(n <= kMostNumbers / d, "pca: {} samples of {} values exceed the limit of {} values", n, d, kMostNumbers);
+  constexpr int64_t kMaxNumbers = int64_t{1} << 32;
+  REQUIRE(n <= kMaxNumbers / d, "pca: {} samples of {} values exceed the limit of {} values", n, d, kMaxNumbers);
   partitions::Dataset dataset;
   dataset.name = "pca";
-  dataset.source = fmt::format("{} with seed {}", of.spelling(), seed);
+  dataset.source = fmt::format("{} with seed {}", of.canonical_name(), seed);
   dataset.shape = {partitions::SampleType::f32, {d}};
   dataset.classes = 1;
   dataset.train.count = n;

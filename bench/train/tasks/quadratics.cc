@@ -21,8 +21,8 @@ namespace {
 using Vector = std::vector<double>;
 
 constexpr int64_t kLargestDimension = 1024;
-constexpr int64_t kMostElements = int64_t{1} << 28;  // limit for all A_i together: 2 GiB
-constexpr double kSingular = 1e-13;                  // a relative pivot below this is rounding error
+constexpr int64_t kMaxElements = int64_t{1} << 28;  // limit for all A_i together: 2 GiB
+constexpr double kSingular = 1e-13;                 // a relative pivot below this is rounding error
 constexpr double kSmallestSingularValue = 0.5, kLargestSingularValue = 1.0;
 enum Draw : uint32_t { kFunctions, kOptimum };  // selects the random stream
 
@@ -282,8 +282,8 @@ std::pair<Vector, std::vector<hsize_t>> read(hid_t file, const std::string& path
   std::vector<hsize_t> dims(index(rank));
   hdf5::check(H5Sget_simple_extent_dims(space, dims.data(), nullptr), "dataset '{}' of {} cannot be read", name, path);
   const auto count = H5Sget_simple_extent_npoints(space);
-  REQUIRE(count > 0 && count <= kMostElements, "dataset '{}' of {} has {} elements; 1 to {} can be read", name, path,
-          count, kMostElements);
+  REQUIRE(count > 0 && count <= kMaxElements, "dataset '{}' of {} has {} elements; 1 to {} can be read", name, path,
+          count, kMaxElements);
   Vector values(index(count));
   hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()),
               "dataset '{}' of {} cannot be read", name, path);
@@ -316,7 +316,7 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
           "zeta2 = {} and r0 = {} of quadratics must be finite and not negative", zeta2, r0);
   REQUIRE(workers > 1 || zeta2 == 0, "one worker has no gradient at its own optimum: zeta2 must be 0, not {}", zeta2);
   const int64_t d = dimension;
-  REQUIRE(workers * d * d <= kMostElements, "quadratics of {} workers in {} dimensions are too large", workers, d);
+  REQUIRE(workers * d * d <= kMaxElements, "quadratics of {} workers in {} dimensions are too large", workers, d);
   const bool as_published = generator == QuadraticsGenerator::relaysum;
   Draws draws = as_published ? relaysum_draws(workers, d, seed) : philox_draws(workers, d, seed);
   QuadraticsData data{workers, d, std::move(draws.a), Vector(index(workers * d)), Vector(index(d)), 0};

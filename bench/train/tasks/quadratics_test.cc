@@ -267,9 +267,9 @@ class QuadraticsFile : public ::testing::Test {
     }
   }
   void expect_rejected(const std::string& part) const {
-    const std::string sentence = refusal([this] { load_quadratics(path_); });
-    EXPECT_NE(sentence.find(part), std::string::npos) << sentence;
-    EXPECT_NE(sentence.find("problem.h5"), std::string::npos) << sentence;
+    const std::string description = refusal([this] { load_quadratics(path_); });
+    EXPECT_NE(description.find(part), std::string::npos) << description;
+    EXPECT_NE(description.find("problem.h5"), std::string::npos) << description;
   }
   // Expects the file to be rejected when one dataset is replaced.
   void expect_rejected(const std::string& name, Stored stored, const std::string& part) {

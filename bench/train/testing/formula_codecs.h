@@ -39,7 +39,7 @@ inline float ternary_scale(const std::vector<float>& v, double clip) {
 /// Encodes and decodes one tensor of one worker. `draws` are its random numbers, and `scale` is ternary's shared scale.
 inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Parameters& codec, const Draws& draws,
                                          float scale) {
-  const std::string name = split_argument(codec.spelling()).name;
+  const std::string name = split_argument(codec.canonical_name()).name;
   const auto draw = [&](std::size_t e) { return draws.of(static_cast<int64_t>(e)); };
   std::vector<float> decoded = v;
   double sum = 0, squares = 0;
@@ -77,7 +77,7 @@ inline std::vector<float> decoded_tensor(const std::vector<float>& v, const Para
 inline Matrix decoded(const World& all, const Matrix& p, std::size_t first = 0) {
   if (all.settings.hyper.codec.is_none()) return p;
   const Parameters& codec = all.settings.hyper.codec.parameters();
-  const std::string name = split_argument(codec.spelling()).name;
+  const std::string name = split_argument(codec.canonical_name()).name;
   Matrix result = p;
   if (all.settings.hyper.codec.is_low_precision()) {  // all tensors fit into one scale block
     for (Vector& row : result)

@@ -42,10 +42,10 @@ std::atomic_flag locks[1024];
 
 }  // namespace
 
-BlockChecks::BlockChecks(uint32_t most_shared_bytes) : written(most_shared_bytes) {
-  shared_cells = reserve_cells(most_shared_bytes);
-  cell_bytes_ = most_shared_bytes;
-  awaited.thread_plus_1.assign(most_shared_bytes / 4 + 1, AwaitedWords::kNobody);
+BlockChecks::BlockChecks(uint32_t max_shared_bytes) : written(max_shared_bytes) {
+  shared_cells = reserve_cells(max_shared_bytes);
+  cell_bytes_ = max_shared_bytes;
+  awaited.thread_plus_1.assign(max_shared_bytes / 4 + 1, AwaitedWords::kNobody);
 }
 
 BlockChecks::~BlockChecks() {

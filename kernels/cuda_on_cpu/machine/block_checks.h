@@ -60,7 +60,7 @@ class KnownAllocations {
 };
 
 struct BlockChecks {
-  explicit BlockChecks(uint32_t most_shared_bytes);
+  explicit BlockChecks(uint32_t max_shared_bytes);
   ~BlockChecks();
   BlockChecks(const BlockChecks&) = delete;
   BlockChecks& operator=(const BlockChecks&) = delete;

@@ -86,9 +86,9 @@ Settings from_environment() {
   for (const EnvironmentVariable& variable : kVariables) {
     const char* value = std::getenv(variable.name);
     if (value == nullptr) continue;
-    const std::string objection = apply_setting(result, variable.name, value);
-    if (objection.empty()) continue;
-    std::fprintf(stderr, "%s\n", objection.c_str());
+    const std::string warning = apply_setting(result, variable.name, value);
+    if (warning.empty()) continue;
+    std::fprintf(stderr, "%s\n", warning.c_str());
     std::_Exit(2);  // may run before main, where nothing could catch an Error
   }
   return result;

@@ -12,7 +12,7 @@ namespace skewbench::cuda_on_cpu {
 namespace {
 
 constexpr uint32_t kAllLanes = ~0u;
-constexpr uint32_t kM = 16, kN = 8, kMostK = 16;
+constexpr uint32_t kM = 16, kN = 8, kMaxK = 16;
 
 struct Operands {
   const uint32_t *a, *b;

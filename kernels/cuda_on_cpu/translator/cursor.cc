@@ -36,7 +36,9 @@ std::string without_comments(std::string_view text) {
 
 Cursor::Cursor(std::string_view text, std::string path) : text_(without_comments(text)), path_(std::move(path)) {}
 
-void Cursor::fail(const std::string& sentence) const { throw Error(fmt::format("{}:{}: {}", path_, line_, sentence)); }
+void Cursor::fail(const std::string& description) const {
+  throw Error(fmt::format("{}:{}: {}", path_, line_, description));
+}
 
 void Cursor::advance() {
   if (text_[at_] == '\n') ++line_;
@@ -97,7 +99,7 @@ std::string Cursor::opcode_rest() {
 uint64_t Cursor::number() {
   const bool negative = take('-');
   std::string digits = identifier();
-  const std::string spelling = digits;
+  const std::string canonical_name = digits;
   if (digits.ends_with('U')) digits.pop_back();
   int base = 10;
   if (digits.size() > 1 && digits[0] == '0') {
@@ -108,7 +110,7 @@ uint64_t Cursor::number() {
   uint64_t value = 0;
   const char* const end = digits.data() + digits.size();
   const auto [stop, error] = std::from_chars(digits.data(), end, value, base);
-  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is not a number", spelling));
+  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is not a number", canonical_name));
   return negative ? uint64_t{0} - value : value;
 }
 

@@ -29,7 +29,7 @@ class Cursor {
   size_t position();                              ///< after skipping spaces
   std::string text_since(size_t position) const;  ///< spaces normalised
 
-  [[noreturn]] void fail(const std::string& sentence) const;
+  [[noreturn]] void fail(const std::string& description) const;
 
  private:
   void skip_spaces();

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from skewbench import Error, paths, user_sources
-from skewbench.cases import driver, inputs, present_task
+from skewbench.cases import current_task, driver, inputs
 from skewbench.cases.case import Case
 from skewbench.names import unknown
 from skewbench.sweeps import file_names
@@ -77,7 +77,7 @@ def check_tasks(file: SweepFile) -> None:
     of_tasks = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
     for key in of_tasks.intersection(file.tuned()):
         (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
-        file.present_tasks[key] = present_task.TASKS.checksum(trial)
+        file.present_tasks[key] = current_task.TASKS.checksum(trial)
 
 
 def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
-from skewbench.cases import case_state, driver, present_task
+from skewbench.cases import case_state, current_task, driver
 from skewbench.cases.case import Case
 from skewbench.cases.expansion import expand
 from skewbench.results import stored, user_code
@@ -228,7 +228,7 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
 def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, case: Case | None = None) -> Outcome:
     """`build_hash` is that of the present sources, and `case` would repeat the run. Either may be unknown."""
     edited = user_sources.changed(run.user_sources, case.search_folders if case else None)
-    if case and not edited and present_task.TASKS.differs(case, run):
+    if case and not edited and current_task.TASKS.differs(case, run):
         edited = [user_sources.TASK]
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason

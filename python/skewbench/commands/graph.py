@@ -18,7 +18,7 @@ from skewbench.run.progress import advise
 from skewbench.waiting import Waiting
 
 SIZE_PREFIXES = {"": 1, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
-MOST_WORKERS = 512  # `topology --compare` times no more on a network
+MAX_WORKERS = 512  # `topology --compare` times no more on a network
 
 
 def shared_options(needs_network: bool) -> Callable:
@@ -27,7 +27,7 @@ def shared_options(needs_network: bool) -> Callable:
         click.option(
             "--out", type=click.Path(path_type=Path), required=True, help="The file to write. It must not exist."
         ),
-        click.option("--workers", type=click.IntRange(2, MOST_WORKERS), default=16, metavar="N", help="[16]"),
+        click.option("--workers", type=click.IntRange(2, MAX_WORKERS), default=16, metavar="N", help="[16]"),
         click.option("--network", required=needs_network, metavar="NAME|FILE.csv", help="As in `skewbench train`."),
         click.option("--model", default="407KB", metavar="SIZE", help="A message's size. [407KB, the MLP's]"),
         click.option("--compute", default="0ms", metavar="TIME", help="Computation in the predicted step. [0ms]"),

@@ -25,8 +25,8 @@ from skewbench.run import launch, race, replay
 from skewbench.run.progress import duration, say
 from skewbench.run.race import Field
 from skewbench.run.runner import Runner, Settings
-from skewbench.sweeps import race_rules
-from skewbench.sweeps.race_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
+from skewbench.sweeps import leaderboard_rules
+from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
 from skewbench.waiting import Waiting
 
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
@@ -119,11 +119,11 @@ def command(**options: Any) -> None:
         skewbench race --algorithm mine.py    my entry, on the whole board
 
     A run is trained once, and timed on a simulated clock. `regions:100x` is a network with messages 100 times as large.
-    Whatever is not stored is trained, after an estimate of the time. results/summaries/race.md has the rules.
+    Whatever is not stored is trained, after an estimate of the time. results/summaries/leaderboard.md has the rules.
     """
     request = Request(**options)
     with Waiting("Preparing the race"):
-        plan = _plan(request, race_rules.read_rules())
+        plan = _plan(request, leaderboard_rules.read_rules())
     progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
     with contextlib.redirect_stdout(progress):
         fields = _trained_fields(plan, request)
@@ -193,7 +193,7 @@ def _reference(entries: list[Entry], rules: Rules) -> Entry:
 
 def _rivals(rules: Rules, only: str, division: str | None) -> list[Entry]:
     """The reference always takes part."""
-    standing = race_rules.leaderboard_entries(rules)
+    standing = leaderboard_rules.leaderboard_entries(rules)
     in_division = [entry.name for entry in standing if division in (None, entry.division)]
     matching = [name for name in in_division if re.search(only, name, re.IGNORECASE)]
     if not matching:
@@ -202,12 +202,12 @@ def _rivals(rules: Rules, only: str, division: str | None) -> list[Entry]:
 
 
 def _guests(request: Request, rules: Rules, rivals: list[Entry]) -> list[Entry]:
-    guests = race_rules.read_entries(request.entry_file, rules) if request.entry_file else []
+    guests = leaderboard_rules.read_entries(request.entry_file, rules) if request.entry_file else []
     division = request.division or COMMUNICATION
     for text in map(in_lower_case, request.algorithm):
         options = {"algorithm": text} | ({"topology": in_lower_case(request.topology)} if request.topology else {})
         file, colon, arguments = text.partition(":")
-        guests.append(race_rules.entry_with_rates(Path(file).name + colon + arguments, options, division, rules))
+        guests.append(leaderboard_rules.entry_with_rates(Path(file).name + colon + arguments, options, division, rules))
     names = [entry.name for entry in rivals + guests]
     for guest in guests:
         if names.count(guest.name) > 1:
@@ -229,7 +229,7 @@ def _changes(request: Request, rules: Rules) -> dict[str, str]:
 
 def _require_stored(fields: list[Field], rules: Rules) -> None:
     """Raises Error if an entry of the leaderboard lacks runs, so that printing it never starts hours of training."""
-    standing = race_rules.leaderboard_entries(rules)
+    standing = leaderboard_rules.leaderboard_entries(rules)
     for field in fields:
         for start in field.unstored():
             if start.entry in standing:
@@ -369,7 +369,7 @@ def _show(fields: list[Field], plan: Plan, request: Request) -> None:
 
 
 def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:
-    from skewbench.figures import race_map  # Matplotlib is slow to load
+    from skewbench.figures import winner_map  # Matplotlib is slow to load
 
     points = {}
     with tempfile.TemporaryDirectory() as folder:
@@ -380,7 +380,7 @@ def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:
         races = [race.timed(field, list(points), plan.route, plan.rules) for field in fields]
     figure.parent.mkdir(parents=True, exist_ok=True)
     with Waiting("Drawing the figure"):
-        race_map.draw(races, points, figure)
+        winner_map.draw(races, points, figure)
     click.echo(f"Who wins: {paths.relative(figure)}")
     _print_notes(plan)
 

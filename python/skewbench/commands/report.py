@@ -17,7 +17,7 @@ from skewbench.results.outcome import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
 from skewbench.waiting import Waiting
 
-MOST_LINES = 80  # of tables in the terminal
+MAX_LINES = 80  # of tables in the terminal
 
 
 @click.command()
@@ -150,10 +150,10 @@ def _report_benchmark(files: list[Path], table_name: str | None, format: str | N
 
 def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> Sequence[layout.Block | str]:
     """Returns all tables if they are short. Otherwise it returns at most the main one, with a hint."""
-    if _line_count(tables) <= MOST_LINES:
+    if _line_count(tables) <= MAX_LINES:
         return tables
     main = table.brief_block(sweep, grid) if grid.has_accuracy else tables[0]
-    if _line_count([main]) <= MOST_LINES:
+    if _line_count([main]) <= MAX_LINES:
         return [main, "The report has more tables. `--table NAME` prints one of them here."]
     return ["The tables are long, and are in the report. `--table NAME` prints one here."]
 

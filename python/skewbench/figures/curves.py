@@ -15,7 +15,7 @@ from skewbench.report.result_table import Cell, Grid
 from skewbench.results.results_file import Run
 
 PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
-MOST_MARKERS = 12  # on one curve
+MAX_MARKERS = 12  # on one curve
 
 
 @dataclass
@@ -127,7 +127,7 @@ def _draw_curve(panel: plt.Axes, curve: Curve, x: np.ndarray, y: np.ndarray) -> 
     mean = y.mean(axis=0)
     if len(y) > 1:
         panel.fill_between(x, y.min(axis=0), y.max(axis=0), color=colour, alpha=0.2, linewidth=0)
-    panel.plot(x, mean, markevery=1 + len(x) // MOST_MARKERS, **curve.look)
+    panel.plot(x, mean, markevery=1 + len(x) // MAX_MARKERS, **curve.look)
     if curve.cell.diverged:
         panel.plot(x[-1], mean[-1], marker="x", markersize=9, markeredgewidth=2, color=colour)
 

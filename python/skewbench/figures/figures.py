@@ -28,9 +28,9 @@ ROUNDING_OF_DOUBLE = 1e-12
 DOUBLE_MODELS = ("quadratics", "pca")
 PARTICIPATION = {SHARE, STALENESS, "samples_seen", "rounds"}  # recorded values for which participation() stands
 DRAWN = ".drawn"  # in a folder of figures: a line "CHECKSUM NAME" for each file of the last report
-MOST_GRAPHS = 8
+MAX_GRAPHS = 8
 GRAPHS_IN_A_ROW = 4
-MOST_BARS = 50  # in a panel; more values are drawn as dots
+MAX_BARS = 50  # in a panel; more values are drawn as dots
 
 
 @dataclass
@@ -135,8 +135,8 @@ def graphs(grid: Grid) -> Drawing | None:
     shown: list[tuple[Run, worker_graphs.Graph]] = []
     left_out = []
     for run in _runs_with_distinct_graphs(grid):
-        if len(shown) == MOST_GRAPHS:
-            left_out.append(f"Only the first {MOST_GRAPHS} graphs are drawn.")
+        if len(shown) == MAX_GRAPHS:
+            left_out.append(f"Only the first {MAX_GRAPHS} graphs are drawn.")
             break
         try:
             shown.append((run, worker_graphs.graph_of(run)))
@@ -173,7 +173,7 @@ def _runs_with_distinct_graphs(grid: Grid) -> list[Run]:
     for curve in curves.all_curves(grid):  # the most workers come last
         run = curve.cell.runs[0]
         runs = by_topology[stated_topology(run.config)]
-        if curve.workers <= worker_graphs.MOST_WORKERS or curve.skew not in runs:
+        if curve.workers <= worker_graphs.MAX_WORKERS or curve.skew not in runs:
             runs[curve.skew] = run
     series = [[runs[skew] for skew in grid.skews if skew in runs] for _, runs in sorted(by_topology.items())]
     if sum(map(len, series)) > GRAPHS_IN_A_ROW:
@@ -456,7 +456,7 @@ def _draw_by_number(panel: plt.Axes, values: np.ndarray, colour: str) -> None:
     """Draws a value for each worker or class. A cross tells NaN from 0."""
     numbers = np.arange(len(values))
     is_known = ~np.isnan(values)
-    if len(values) <= MOST_BARS:
+    if len(values) <= MAX_BARS:
         panel.bar(numbers[is_known], values[is_known], color=colour)
     else:
         panel.plot(numbers, values, ".", color=colour, markersize=2.5, clip_on=False)

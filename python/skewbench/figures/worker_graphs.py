@@ -18,10 +18,10 @@ CLASS_COLOURS = (
     *("#d7263d", "#ff8c42", "#f9d030", "#9bd34f", "#1b8a5a"),
     *("#4fd1c5", "#2f7de1", "#383fa6", "#a368dc", "#f78fc2"),
 )
-MOST_WORKERS = 1024
-MOST_LINKS = 2100  # of a denser graph, only the links of worker 0 are drawn
-MOST_SLICES = 400  # with more, each worker gets a blend of its colours
-MOST_BY_SPRINGS = 100  # workers; that layout takes seconds for more
+MAX_WORKERS = 1024
+MAX_LINKS = 2100  # of a denser graph, only the links of worker 0 are drawn
+MAX_SLICES = 400  # with more, each worker gets a blend of its colours
+MAX_BY_SPRINGS = 100  # workers; that layout takes seconds for more
 RADII = (0.015, 0.082)  # the smallest and the largest of a worker, in inches
 POINTS_PER_INCH = 72
 
@@ -41,9 +41,9 @@ class Graph:
 def graph_of(run: Run) -> Graph:
     """Returns the graph of a run. Raises Error if it is too large to draw, or if its edges cannot be had."""
     topology, workers = run.config["topology"], int(run.config["workers"])
-    if workers > MOST_WORKERS:
-        raise Error(f"it has more than {MOST_WORKERS:,} workers")
-    if topology == "complete" and math.comb(workers, 2) > MOST_LINKS:
+    if workers > MAX_WORKERS:
+        raise Error(f"it has more than {MAX_WORKERS:,} workers")
+    if topology == "complete" and math.comb(workers, 2) > MAX_LINKS:
         return Graph(workers, {(0, other) for other in range(1, workers)}, set(), is_partial=True)
     links: set[Link] = set()
     other_links: set[Link] = set()
@@ -52,7 +52,7 @@ def graph_of(run: Run) -> Graph:
             group = links if (phase, lane) == (0, 0) else other_links
             group.add((min(sender, receiver), max(sender, receiver)))
     other_links -= links
-    if len(links) + len(other_links) > MOST_LINKS:
+    if len(links) + len(other_links) > MAX_LINKS:
         return Graph(workers, _of_worker_0(links), _of_worker_0(other_links), is_partial=True)
     return Graph(workers, links, other_links)
 
@@ -97,7 +97,7 @@ def class_looks(names: list[str]) -> dict[str, dict]:
 
 def has_slices(histogram: np.ndarray) -> bool:
     """Returns whether draw() shows a slice for each class, and not a blend."""
-    return np.count_nonzero(histogram) <= MOST_SLICES
+    return np.count_nonzero(histogram) <= MAX_SLICES
 
 
 def draw(panel: plt.Axes, graph: Graph, histogram: np.ndarray | None) -> None:
@@ -160,7 +160,7 @@ def _places(graph: Graph, reach: np.ndarray) -> np.ndarray:
         if max(degrees) == graph.workers - 1:  # a star
             return np.insert(_circle(graph.workers - 1), np.argmax(degrees), 0, axis=0) * reach.min()
         return _stretched(_levels(network), reach)
-    if graph.workers > MOST_BY_SPRINGS:
+    if graph.workers > MAX_BY_SPRINGS:
         return _circle(graph.workers) * reach.min()
     by_springs = networkx.kamada_kawai_layout(network)
     return _pushed_apart(np.array([by_springs[worker] for worker in network]), reach)

@@ -26,7 +26,7 @@ CLAIMS = ROOT / "jobs/claims"
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
 BEST_FIRST = (SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED)
 FINDING_KEYS = ("statement", "metric", "target", "of", "minus", "over", "each", "above", "below")
-FEWEST_SEEDS, MOST_SEEDS = 3, 20
+FEWEST_SEEDS, MAX_SEEDS = 3, 20
 
 
 @dataclass(eq=False)
@@ -107,8 +107,8 @@ class Finding:
             raise Error(f"{where}: its cases do not have the same seeds, and cannot be paired")
         self.cases_by_seed = {seed: [case for term in terms for case in term[seed]] for seed in terms[0]}
         self.seeds = len(self.cases_by_seed)
-        if not FEWEST_SEEDS <= self.seeds <= MOST_SEEDS:
-            raise Error(f"{where} has {self.seeds} seeds; a finding needs {FEWEST_SEEDS} to {MOST_SEEDS}")
+        if not FEWEST_SEEDS <= self.seeds <= MAX_SEEDS:
+            raise Error(f"{where} has {self.seeds} seeds; a finding needs {FEWEST_SEEDS} to {MAX_SEEDS}")
         self.cases = [case for its_cases in self.cases_by_seed.values() for case in its_cases]
         self.effect = self._judge()
 

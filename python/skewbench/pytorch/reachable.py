@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from skewbench.pytorch import contents
 from skewbench.pytorch.contents import Contents
 
-MOST_COST_IN_PACKAGES = 20_000  # as in Contents; the nearest come first, and all that pandas reaches takes minutes
+MAX_COST_IN_PACKAGES = 20_000  # as in Contents; the nearest come first, and all that pandas reaches takes minutes
 _STANDARD_FOLDERS = [sysconfig.get_path("stdlib"), os.path.join(sysconfig.get_path("stdlib"), "lib-dynload")]
 _STANDARD_LIBRARY = {*sys.builtin_module_names, *(module.name for module in pkgutil.iter_modules(_STANDARD_FOLDERS))}
 _STANDARD_LIBRARY |= {"_frozen_importlib", "_frozen_importlib_external"}
@@ -39,7 +39,7 @@ def survey(roots: Iterable[tuple[str, object]]) -> dict[str, Contents]:
     cost_in_packages = 0
     while waiting:
         variable = waiting.popleft()
-        if variable.name in found or (variable.is_installed and cost_in_packages > MOST_COST_IN_PACKAGES):
+        if variable.name in found or (variable.is_installed and cost_in_packages > MAX_COST_IN_PACKAGES):
             continue
         held = Contents(variable.value)
         found[variable.name] = held

@@ -3,7 +3,7 @@
     python -m skewbench.pytorch.serve task FILE ARGUMENTS FOLDER
     python -m skewbench.pytorch.serve algorithm FILE ARGUMENTS
 
-python/skewbench/pytorch/README.md lists the requests. The first one imports PyTorch, so that the rank can report a failure.
+README.md lists the requests. The first one imports PyTorch, so that the rank can report a failure.
 """
 
 from __future__ import annotations

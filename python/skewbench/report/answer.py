@@ -17,7 +17,7 @@ from skewbench.results.outcome import Outcome, SweepResults
 from skewbench.sweeps.sweep_file import KEEP_THE_RATE
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
-MOST_NAMES = 3  # in a sentence
+MAX_NAMES = 3  # in a sentence
 # Rows that differ only in these options show the same method.
 NOT_OF_A_METHOD = {
     *KEEP_THE_RATE,
@@ -272,6 +272,6 @@ def _may_be_chance(one: Result, other: Result) -> bool:
 
 def listed(names: list[str]) -> str:
     """Returns "A", "A and B", or "A, B and 5 others"."""
-    if len(names) > MOST_NAMES:
-        names = [*names[: MOST_NAMES - 1], f"{len(names) - MOST_NAMES + 1} others"]
+    if len(names) > MAX_NAMES:
+        names = [*names[: MAX_NAMES - 1], f"{len(names) - MAX_NAMES + 1} others"]
     return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]

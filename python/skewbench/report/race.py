@@ -1,4 +1,4 @@
-"""Judges the runs of a race, and makes its tables. jobs/race/rules.toml has the rules."""
+"""Judges the runs of a race, and makes its tables. jobs/leaderboard/rules.toml has the rules."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.report import layout
 from skewbench.results.results_file import Run
-from skewbench.sweeps.race_rules import COMMUNICATION, DIVISIONS, OPEN, Rules, Target, Workload, setting_text
+from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, OPEN, Rules, Target, Workload, setting_text
 
 
 def scores(run: Run, is_loss: bool) -> np.ndarray:

@@ -31,7 +31,7 @@ DEFAULT_TARGET = 80.0  # percent
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
-MOST_NAMED_RUNS = 3  # in a warning
+MAX_NAMED_RUNS = 3  # in a warning
 SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
 
@@ -303,9 +303,9 @@ def _warning_notes(grid: Grid) -> list[str]:
     notes = []
     for warning in sorted({run.environment.get("warning", "") for run in grid.runs} - {""}):
         names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
-        where = ", ".join(names[:MOST_NAMED_RUNS])
-        if len(names) > MOST_NAMED_RUNS:
-            where += f" and {len(names) - MOST_NAMED_RUNS} more"
+        where = ", ".join(names[:MAX_NAMED_RUNS])
+        if len(names) > MAX_NAMED_RUNS:
+            where += f" and {len(names) - MAX_NAMED_RUNS} more"
         notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
     return notes
 

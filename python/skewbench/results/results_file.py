@@ -134,7 +134,7 @@ class Run:
 
     @property
     def timetable(self) -> str:
-        """What --timetable has recorded, as in comm/topology/timetable.h. Raises Error for a run without it."""
+        """What --timetable has recorded, as in comm/topology/comm_trace.h. Raises Error for a run without it."""
         if "timetable" not in self.environment:
             raise Error(f"{paths.relative(self.path)} lacks the timetable of the run {self.id}; train it again")
         return self.environment["timetable"]

@@ -1,4 +1,4 @@
-"""Finds or trains the runs of a race, and times them. jobs/race/rules.toml has the rules."""
+"""Finds or trains the runs of a race, and times them. jobs/leaderboard/rules.toml has the rules."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run, read_run
 from skewbench.run import launch, replay, sweeps
 from skewbench.run.runner import Runner
-from skewbench.sweeps.race_rules import Entry, Rules, Target, Workload, setting_text
+from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, setting_text
 from skewbench.sweeps.sweep_file import SweepFile
 from skewbench.waiting import Waiting
 

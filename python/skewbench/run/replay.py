@@ -1,4 +1,4 @@
-"""Times finished runs on any network, by replaying their timetables (comm/topology/timetable.h)."""
+"""Times finished runs on any network, by replaying their timetables (comm/topology/comm_trace.h)."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from skewbench.sweeps.file_names import LAUNCH
 from skewbench.sweeps.sweep_file import SweepFile
 
 FOLDER = WORK / "results/tuning"
-MOST_MOVES = 30  # along the grid, before a search gives up
+MAX_MOVES = 30  # along the grid, before a search gives up
 TUNING_SEED = 100  # of a new [tune] table, unless the sweep reports that seed
 
 
@@ -56,7 +56,7 @@ def climb(score: Callable[[int], object], start: int) -> int:
     A much lower index must score worse too, because unstable learning rates can form a second peak.
     """
     best = lowest = start
-    for _ in range(MOST_MOVES):
+    for _ in range(MAX_MOVES):
         lowest = min(lowest, best - 1)
         for index in (best - 1, best + 1, lowest - 3):
             if (score(index), -index) > (score(best), -best):
@@ -65,7 +65,7 @@ def climb(score: Callable[[int], object], start: int) -> int:
         else:
             return best
     raise Error(
-        f"no learning rate is better than its neighbours after {MOST_MOVES} moves along the grid; "
+        f"no learning rate is better than its neighbours after {MAX_MOVES} moves along the grid; "
         "state lr in the case's [[grid]], or remove the [tune] table"
     )
 
@@ -134,7 +134,7 @@ class Search:
 
     def start_at(self, rate: float) -> None:
         """Makes the search start at the grid index that is closest to a rate."""
-        indices = range(-MOST_MOVES, len(self.file.rates) + MOST_MOVES)
+        indices = range(-MAX_MOVES, len(self.file.rates) + MAX_MOVES)
         self.start = min(indices, key=lambda index: abs(math.log(self._rate(index) / rate)))
 
     def next_tasks(self) -> list[Task]:

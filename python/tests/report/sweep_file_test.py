@@ -5,7 +5,7 @@ import re
 import pytest
 
 from skewbench import Error, paths, user_sources
-from skewbench.cases import present_task, sweep_cases
+from skewbench.cases import current_task, sweep_cases
 from skewbench.cases.expansion import ask_defaults, check_tasks, expand
 from skewbench.papers import published
 from skewbench.sweeps import input_names, sweep_file
@@ -129,10 +129,10 @@ def test_a_rate_without_its_case_is_refused(half_tuned):
 def test_a_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch):
     task = user_sources.Source("old", "task", user_sources.TASK, user_sources.TASK)
     half_tuned.save_rate("skew=label:100", 0.5, sources=[task])
-    monkeypatch.setattr(present_task.TASKS, "checksum", lambda case: "old")
+    monkeypatch.setattr(current_task.TASKS, "checksum", lambda case: "old")
     assert "0.5" in rates(expand(half_tuned))
     for present in ("new", ""):  # the second cannot be built
-        monkeypatch.setattr(present_task.TASKS, "checksum", lambda case, present=present: present)
+        monkeypatch.setattr(current_task.TASKS, "checksum", lambda case, present=present: present)
         with pytest.raises(Error, match="has changed"):
             expand(half_tuned.with_overrides([]))
 

@@ -65,7 +65,7 @@ struct Contestant {
   std::function<int64_t()> workspace_bytes = [] { return int64_t{0}; };
   std::function<void(const Addresses&, device::Stream)> run{};
   double tolerance_factor = 1;  ///< widens the tolerances for deliberately coarse arithmetic
-  double least_tolerance = 0;   ///< lower bound of all tolerances, if one output inherits another's error
+  double min_tolerance = 0;     ///< lower bound of all tolerances, if one output inherits another's error
   bool may_transform = false;   ///< may use FFT or Winograd, which save an unknown share of the multiplications
 
   std::string name() const;  ///< "device/hand.v2"

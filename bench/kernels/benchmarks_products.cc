@@ -95,8 +95,8 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
   label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
   label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
   for (Contest& contest : contests.all) {
-    contest.skippable_flops = p.flops_forward(n) - p.least_flops_forward(n);
-    contest.skippable_host_flops = p.flops_forward(n) - p.least_host_flops_forward(n);
+    contest.skippable_flops = p.flops_forward(n) - p.min_flops_forward(n);
+    contest.skippable_host_flops = p.flops_forward(n) - p.min_host_flops_forward(n);
   }
 }
 

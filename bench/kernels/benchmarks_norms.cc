@@ -73,7 +73,7 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
   // oneDNN 2.6 sums the statistics in float32, and y inherits their error: 6e-5 at 1.6 million rows.
   contests.add("forward", forward)
       .add_onednn("batch_normalization", onednn::batch_norm(rows, p.c, static_cast<float>(p.eps), p.relu))
-      .least_tolerance = column_sum;
+      .min_tolerance = column_sum;
   // The given statistics differ from the batch's, which exposes a version that uses the wrong ones.
   const auto inference = [=](Arrays& a) {
     return ForwardInference{p,

@@ -1,4 +1,4 @@
-#include "comm/exchange/virtual_clock.h"
+#include "comm/exchange/simulated_clock.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@ namespace skewbench::exchange {
 
 namespace {
 
-using EventKind = topology::Timetable::Kind;
+using EventKind = topology::CommTrace::Kind;
 
 EventKind event_of(topology::Collective collective, Waiting waiting) {
   if (collective == topology::Collective::gather) return EventKind::gather;
@@ -16,8 +16,8 @@ EventKind event_of(topology::Collective collective, Waiting waiting) {
 
 }  // namespace
 
-void VirtualClock::start(StateTable& state, const Communicator& communicator, const Placement& placement,
-                         const Speeds& speeds) {
+void SimulatedClock::start(StateTable& state, const Communicator& communicator, const Placement& placement,
+                           const Speeds& speeds) {
   speeds_ = &speeds;
   state_ = &state;
   communicator_ = &communicator;
@@ -27,31 +27,31 @@ void VirtualClock::start(StateTable& state, const Communicator& communicator, co
   sent_.resize(static_cast<std::size_t>(placement.workers()));
 }
 
-double VirtualClock::latest() const {
+double SimulatedClock::latest() const {
   double latest = 0;
   for (int i = state_->first(); i < state_->last(); ++i) latest = std::max(latest, now(i));
   return latest;
 }
 
-double VirtualClock::latest_of_all() const {
+double SimulatedClock::latest_of_all() const {
   double last = latest();
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &last, 1, MPI_DOUBLE, MPI_MAX, communicator_->handle()));
   return last;
 }
 
-void VirtualClock::announce_times() {
+void SimulatedClock::announce_times() {
   if (!runs()) return;
   rank_times_->announce(latest());
   has_announced_ = true;
 }
 
-double VirtualClock::start_of_collective() {
+double SimulatedClock::start_of_collective() {
   if (!has_announced_) announce_times();
   has_announced_ = false;
   return rank_times_->await_latest();
 }
 
-void VirtualClock::catch_up(const std::map<int, std::vector<int>>& others_of) {
+void SimulatedClock::catch_up(const std::map<int, std::vector<int>>& others_of) {
   const int own_rank = placement_->rank();
   std::vector<RankTimes::Outgoing> outgoing;
   std::vector<int> senders, receiving_workers;
@@ -78,32 +78,32 @@ void VirtualClock::catch_up(const std::map<int, std::vector<int>>& others_of) {
   for (const auto& [worker, seconds] : from_this_rank) wait_until(worker, seconds);
 }
 
-void VirtualClock::wait_until(int worker, double seconds) {
+void SimulatedClock::wait_until(int worker, double seconds) {
   if (runs()) times(worker)[0] = std::max(times(worker)[0], seconds);
 }
 
-void VirtualClock::compute(int worker, double samples) {
-  if (timetable_)
-    timetable_->add({EventKind::compute, {static_cast<double>(worker), samples * speeds_->sample_time(worker)}});
+void SimulatedClock::compute(int worker, double samples) {
+  if (comm_trace_)
+    comm_trace_->add({EventKind::compute, {static_cast<double>(worker), samples * speeds_->sample_time(worker)}});
   if (runs()) times(worker)[0] += seconds_for(worker, samples);
 }
 
-double VirtualClock::seconds_for(int worker, double samples) const {
+double SimulatedClock::seconds_for(int worker, double samples) const {
   return samples * speeds_->sample_time(worker) * speeds_->network.slowdown(worker);
 }
 
-void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
-  if (timetable_) {
+void SimulatedClock::send(int from, std::vector<topology::Outgoing>& messages) {
+  if (comm_trace_) {
     std::vector<double> numbers = {static_cast<double>(from)};
     for (const auto [to, bytes] : messages) numbers.insert(numbers.end(), {static_cast<double>(to), bytes});
-    timetable_->add({EventKind::send, numbers});
+    comm_trace_->add({EventKind::send, numbers});
   }
   double& left = busy_until(from);
   left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
 }
 
-void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
-  if (timetable_) timetable_->add({EventKind::round});
+void SimulatedClock::end_round(std::span<const topology::Incoming> remote) {
+  if (comm_trace_) comm_trace_->add({EventKind::round});
   const auto local = static_cast<std::size_t>(state_->last() - state_->first());
   for (int to = state_->first(); to < state_->last(); ++to) {
     topology::Incoming incoming = sent_[static_cast<std::size_t>(to)];
@@ -114,7 +114,7 @@ void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
   std::ranges::fill(sent_, topology::Incoming{});
 }
 
-const topology::TimedRoute& VirtualClock::route_of(topology::Collective collective, double bytes) {
+const topology::TimedRoute& SimulatedClock::route_of(topology::Collective collective, double bytes) {
   const std::pair key{collective, bytes};
   const auto workers = static_cast<int>(sent_.size());
   if (!routes_.contains(key))
@@ -122,9 +122,9 @@ const topology::TimedRoute& VirtualClock::route_of(topology::Collective collecti
   return routes_[key];
 }
 
-void VirtualClock::run_collective(topology::Collective collective, double bytes, Waiting waiting) {
+void SimulatedClock::run_collective(topology::Collective collective, double bytes, Waiting waiting) {
   if (!runs()) return;
-  if (timetable_) timetable_->add({event_of(collective, waiting), {bytes}});
+  if (comm_trace_) comm_trace_->add({event_of(collective, waiting), {bytes}});
   const double end = start_of_collective() + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
     if (waiting == Waiting::now)
@@ -134,19 +134,19 @@ void VirtualClock::run_collective(topology::Collective collective, double bytes,
   }
 }
 
-void VirtualClock::await_collective() {
+void SimulatedClock::await_collective() {
   if (!runs()) return;
-  if (timetable_) timetable_->add({EventKind::await});
+  if (comm_trace_) comm_trace_->add({EventKind::await});
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
 }
 
-void VirtualClock::run_mean_among(const std::vector<int>& members, double up, double down) {
+void SimulatedClock::run_mean_among(const std::vector<int>& members, double up, double down) {
   if (!runs()) return;
-  if (timetable_) {
-    topology::Timetable::Event event{EventKind::mean_among, {up}};
+  if (comm_trace_) {
+    topology::CommTrace::Event event{EventKind::mean_among, {up}};
     if (up != down) event = {EventKind::encoded_mean_among, {up, down}};
     for (const int i : members) event.numbers.push_back(i);
-    timetable_->add(event);
+    comm_trace_->add(event);
   }
   const int hub = route_of(topology::Collective::mean, down).route.hub.value_or(0);  // a single worker has no route
   const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, up, down);

@@ -1,4 +1,4 @@
-#include "bench/kernels/contest.h"
+#include "bench/kernels/benchmark.h"
 
 #include <fmt/format.h>
 

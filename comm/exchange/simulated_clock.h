@@ -12,7 +12,7 @@
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/rank_times.h"
-#include "comm/topology/timetable.h"
+#include "comm/topology/comm_trace.h"
 #include "comm/topology/timing.h"
 #include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
@@ -26,11 +26,11 @@ struct Speeds {
   topology::Route route{};  ///< of collectives
 };
 
-/// When workers wait for a collective: at once, or in VirtualClock::await_collective().
+/// When workers wait for a collective: at once, or in SimulatedClock::await_collective().
 enum class Waiting { now, later };
 
 /// The clocks of the local workers. They stay at 0 until start().
-class VirtualClock {
+class SimulatedClock {
  public:
   /// Collective. Starts the clocks at 0. The references must outlive this object.
   void start(StateTable& state, const Communicator& communicator, const Placement& placement, const Speeds& speeds);
@@ -72,7 +72,7 @@ class VirtualClock {
   void run_mean_among(const std::vector<int>& members, double up, double down);
 
   /// Adds computations, messages and collectives to the timetable from now on. This rank must host all workers.
-  void record_into(topology::Timetable& timetable) { timetable_ = &timetable; }
+  void record_into(topology::CommTrace& comm_trace) { comm_trace_ = &comm_trace; }
 
  private:
   /// Returns the route that a collective takes, and its time.
@@ -90,7 +90,7 @@ class VirtualClock {
   bool has_announced_ = false;
   int times_ = 0;  // state handle
   std::vector<topology::Incoming> sent_;
-  topology::Timetable* timetable_ = nullptr;
+  topology::CommTrace* comm_trace_ = nullptr;
   std::map<std::pair<topology::Collective, double>, topology::TimedRoute> routes_;  // by bytes
 };
 

@@ -10,8 +10,8 @@ import click
 from skewbench.report import layout
 from skewbench.report.race import Attempt, Race, score
 from skewbench.run.race import Field, timed
-from skewbench.sweeps import race_rules
-from skewbench.sweeps.race_rules import Entry, Rules, Target
+from skewbench.sweeps import leaderboard_rules
+from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target
 
 LEADERS = 6
 EASIER_TARGETS = {"mlp16": "86%", "mlp64": "85%", "lenet5": "58%", "gpt": "2.2"}
@@ -48,8 +48,8 @@ def cross_validated(race: Race) -> Race:
 @click.command()
 def main() -> None:
     """Print the scores as Markdown."""
-    rules = race_rules.read_rules()
-    entries = race_rules.leaderboard_entries(rules)
+    rules = leaderboard_rules.read_rules()
+    entries = leaderboard_rules.leaderboard_entries(rules)
     races = replayed(entries, rules)
     others = [entry.name for entry in entries if entry.name != rules.reference]
     names = sorted(others, key=lambda name: -score(name, races))[:LEADERS]

@@ -17,11 +17,11 @@ from skewbench.report import race as report
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
 from skewbench.run import launch, race, replay
-from skewbench.sweeps import race_rules
+from skewbench.sweeps import leaderboard_rules
 from tests.train.helpers import idx, write_images
 
-RULES = race_rules.read_rules()
-ENTRIES = race_rules.read_entries(race_rules.ENTRIES, RULES)
+RULES = leaderboard_rules.read_rules()
+ENTRIES = leaderboard_rules.read_entries(leaderboard_rules.ENTRIES, RULES)
 DATASET = "synthetic:8x8x1,4,1200,100"
 TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
 OFF_THE_BOARD = ["race", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]

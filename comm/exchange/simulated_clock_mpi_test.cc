@@ -1,6 +1,6 @@
 // Tests the virtual clock against a single-process simulation, on several rank counts.
 // ranks: 1 2 3 5
-#include "comm/exchange/virtual_clock.h"
+#include "comm/exchange/simulated_clock.h"
 
 #include <gtest/gtest.h>
 
@@ -40,7 +40,7 @@ struct World : TestWorld {
 int64_t samples_of(int worker, int64_t step) { return 1 + (worker + step) % 3; }
 int64_t length_of(int worker, int64_t step) { return (worker * 7 + step) % 4 * 5; }  // sometimes empty
 
-TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
+TEST(SimulatedClock, ARoundEndsAfterComputationAndAllArrivals) {
   for (const char* name : {"ring", "star", "complete", "exponential_one_peer"}) {
     World world(name);
     const int fixed = world.exchange.open({.name = "fixed", .element_bytes = 8, .bound = 3});
@@ -86,7 +86,7 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
   }
 }
 
-TEST(VirtualClock, ACollectiveStartsWithTheLastWorker) {
+TEST(SimulatedClock, ACollectiveStartsWithTheLastWorker) {
   World world("complete");
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.compute(i, 2);
   world.meter.clock.run_collective(topology::Collective::mean, 40);
@@ -95,7 +95,7 @@ TEST(VirtualClock, ACollectiveStartsWithTheLastWorker) {
   EXPECT_EQ(world.times(), std::vector(kWorkers, 20 + seconds));
 }
 
-TEST(VirtualClock, WorkersCatchUpWithTheEarlierTimesOfOthers) {
+TEST(SimulatedClock, WorkersCatchUpWithTheEarlierTimesOfOthers) {
   World world("complete");
   const double before[] = {5, 1, 7, 2, 3};
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.set(i, before[i]);

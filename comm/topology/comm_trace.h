@@ -47,7 +47,7 @@ class RoutedNetwork {
 using Placement = std::vector<int>;
 Placement identity_placement(int workers);
 
-class Timetable {
+class CommTrace {
  public:
   enum class Kind {
     compute,
@@ -67,9 +67,9 @@ class Timetable {
     auto operator<=>(const Event&) const = default;
   };
 
-  explicit Timetable(int workers) : workers_(workers) {}
+  explicit CommTrace(int workers) : workers_(workers) {}
   /// Reads a text(), up to and including its line `cycle`. Throws for any other text.
-  explicit Timetable(std::istream& text);
+  explicit CommTrace(std::istream& text);
 
   void set_model_bytes(double bytes) { model_bytes_ = bytes; }
   void add(Event event) { present_step_.push_back(std::move(event)); }

@@ -1,4 +1,4 @@
-"""Reads the rules and the entries of the race. jobs/race/rules.toml explains them."""
+"""Reads the rules and the entries of the race. jobs/leaderboard/rules.toml explains them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from skewbench import Error, paths
 from skewbench.names import in_lower_case, unknown
 from skewbench.sweeps.toml_file import read_toml
 
-RULES = paths.ROOT / "jobs/race/rules.toml"
-ENTRIES = paths.ROOT / "jobs/race/entries.toml"
+RULES = paths.ROOT / "jobs/leaderboard/rules.toml"
+ENTRIES = paths.ROOT / "jobs/leaderboard/entries.toml"
 COMMUNICATION, OPEN = DIVISIONS = ("communication", "open")
 
 

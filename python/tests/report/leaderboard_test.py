@@ -10,10 +10,10 @@ import pytest
 from skewbench import Error, paths
 from skewbench.report import race
 from skewbench.results import stored
-from skewbench.sweeps import race_rules
-from skewbench.sweeps.race_rules import Target
+from skewbench.sweeps import leaderboard_rules
+from skewbench.sweeps.leaderboard_rules import Target
 
-RULES = race_rules.read_rules()
+RULES = leaderboard_rules.read_rules()
 WORKLOAD = replace(RULES.workloads["mlp16"], samples=800, target=Target(80))
 MISS = math.inf
 
@@ -151,31 +151,33 @@ def test_an_entry_that_breaks_the_rules_is_refused(tmp_path, table, sentence):
     path = tmp_path / "mine.toml"
     path.write_text(f"[mine]\n{table}\n")
     with pytest.raises(Error, match=sentence):
-        race_rules.read_entries(path, RULES)
+        leaderboard_rules.read_entries(path, RULES)
 
 
 @pytest.mark.parametrize("names", [("FedAvg", "fedavg:every=2"), ("x.py:k=1", "./x.py@0123abcd:k=2")])
 def test_parameters_and_spellings_do_not_make_a_second_algorithm(tmp_path, names):
     path = tmp_path / "mine.toml"
     path.write_text(f'[mine]\nmlp16 = ["--algorithm {names[0]}", "--algorithm {names[1]}"]\n')
-    assert len(race_rules.read_entries(path, RULES)[0].settings["mlp16"]) == 2
+    assert len(leaderboard_rules.read_entries(path, RULES)[0].settings["mlp16"]) == 2
 
 
 def test_a_new_entry_of_the_leaderboard_must_list_its_trials(tmp_path, monkeypatch):
     path = tmp_path / "entries.toml"
-    monkeypatch.setattr(race_rules, "ENTRIES", path)
+    monkeypatch.setattr(leaderboard_rules, "ENTRIES", path)
     path.write_text('[new]\ngpt = ["--algorithm d2"]\n')
     with pytest.raises(Error, match="new must list its tuning runs as trials.gpt"):
-        race_rules.leaderboard_entries(RULES)
+        leaderboard_rules.leaderboard_entries(RULES)
     path.write_text(path.read_text() + "trials.gpt = []\n")
-    assert race_rules.leaderboard_entries(RULES)[0].trials == {"gpt": []}
+    assert leaderboard_rules.leaderboard_entries(RULES)[0].trials == {"gpt": []}
 
 
 def test_the_communication_division_has_five_different_settings_for_each_entry_and_workload():
-    for entry in race_rules.leaderboard_entries(RULES):
+    for entry in leaderboard_rules.leaderboard_entries(RULES):
         if entry.division == "open":
             continue
-        counts = {name: len(set(map(race_rules.setting_text, settings))) for name, settings in entry.settings.items()}
+        counts = {
+            name: len(set(map(leaderboard_rules.setting_text, settings))) for name, settings in entry.settings.items()
+        }
         assert counts == dict.fromkeys(RULES.workloads, RULES.settings), entry.name
 
 

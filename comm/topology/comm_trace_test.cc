@@ -1,6 +1,6 @@
 // Tests a timetable's text, and its replay against times by hand.
 // python/tests/train/train_network_test.py compares replays with the clocks of real runs.
-#include "comm/topology/timetable.h"
+#include "comm/topology/comm_trace.h"
 
 #include <gtest/gtest.h>
 
@@ -10,55 +10,55 @@
 
 namespace skewbench::topology::timetable_test {
 
-using Kind = Timetable::Kind;
+using Kind = CommTrace::Kind;
 using Seconds = std::vector<double>;
 
 const Network kNetwork(Link{.latency = 1, .bandwidth = 10});
 const Route kDirect{Route::Kind::direct};
 
-Timetable parsed(const std::string& text) {
+CommTrace parsed(const std::string& text) {
   std::istringstream lines(text);
-  return Timetable(lines);
+  return CommTrace(lines);
 }
 
 /// Worker 0 computes in each step, and sends to worker 1 in every third.
-void add_steps(Timetable& timetable, int first, int last) {
+void add_steps(CommTrace& comm_trace, int first, int last) {
   for (int step = first; step < last; ++step) {
-    timetable.add({Kind::compute, {0, 0.5}});
+    comm_trace.add({Kind::compute, {0, 0.5}});
     if (step % 3 == 2) {
-      timetable.add({Kind::send, {0, 1, 20}});
-      timetable.add({Kind::round});
+      comm_trace.add({Kind::send, {0, 1, 20}});
+      comm_trace.add({Kind::round});
     }
-    timetable.end_step();
+    comm_trace.end_step();
   }
 }
 
-TEST(Timetable, KeepsEachKindOfStepOnceAndTheShortestCycle) {
-  Timetable timetable(2);
-  timetable.set_model_bytes(40);
-  add_steps(timetable, 0, 7);
+TEST(CommTrace, KeepsEachKindOfStepOnceAndTheShortestCycle) {
+  CommTrace comm_trace(2);
+  comm_trace.set_model_bytes(40);
+  add_steps(comm_trace, 0, 7);
   const std::string text =
       "timetable 2 40\nstep\ncompute 0 0.5\nstep\ncompute 0 0.5\nsend 0 1 20\nround\ncycle 0 0 1\n";
-  EXPECT_EQ(timetable.text(), text);
+  EXPECT_EQ(comm_trace.text(), text);
   EXPECT_EQ(parsed(text).text(), text);
   // A message takes 2 s to leave, so the second one starts at 3.5 s and not at 3.
   EXPECT_EQ(parsed(text).replay(kNetwork, kDirect, {0, 2, 3, 6}), (Seconds{0, 1, 1.5 + 1 + 2, 3.5 + 1 + 2}));
 }
 
-TEST(Timetable, GoesOnFromItsTextAfterAnyStep) {
-  Timetable whole(2);
+TEST(CommTrace, GoesOnFromItsTextAfterAnyStep) {
+  CommTrace whole(2);
   add_steps(whole, 0, 9);
   for (int stop = 1; stop < 9; ++stop) {
-    Timetable first(2);
+    CommTrace first(2);
     add_steps(first, 0, stop);
-    Timetable resumed = parsed(first.text());
+    CommTrace resumed = parsed(first.text());
     resumed.set_steps(stop);
     add_steps(resumed, stop, 9);
     EXPECT_EQ(resumed.text(), whole.text()) << stop;
   }
 }
 
-TEST(Timetable, AStartedMeanTravelsWhileTheWorkersCompute) {
+TEST(CommTrace, AStartedMeanTravelsWhileTheWorkersCompute) {
   const auto after = [](const std::string& events) {
     return parsed("timetable 2 40\nstep\n" + events + "cycle 0\n").replay(kNetwork, kDirect, {1})[0];
   };
@@ -68,7 +68,7 @@ TEST(Timetable, AStartedMeanTravelsWhileTheWorkersCompute) {
   EXPECT_EQ(after("start_mean 40\ncompute 1 7\nawait\n"), 7);
 }
 
-TEST(Timetable, FastReplayAgreesWithTheExactOne) {
+TEST(CommTrace, FastReplayAgreesWithTheExactOne) {
   const std::vector<int64_t> steps = {0, 1, 2, 7, 100, 101, 102, 3001};
   const std::string ring = "send 0 1 9000\nsend 1 2 500\nsend 2 0 70000\n";
   const std::vector<std::string> endings = {
@@ -80,39 +80,39 @@ TEST(Timetable, FastReplayAgreesWithTheExactOne) {
   for (const char* name : {"ethernet", "regions", "edge"}) {
     RoutedNetwork routed(make_network(name, 3), kDirect, 3);
     for (const std::string& ending : endings) {
-      const Timetable timetable = parsed("timetable 3 40\nstep\ncompute 0 0.01\ncompute 2 0.002\n" + ending);
-      const Seconds exact = timetable.replay(routed.network(), kDirect, steps);
-      const Seconds fast = timetable.fast_replay(routed, {0, 1, 2}, steps);
+      const CommTrace comm_trace = parsed("timetable 3 40\nstep\ncompute 0 0.01\ncompute 2 0.002\n" + ending);
+      const Seconds exact = comm_trace.replay(routed.network(), kDirect, steps);
+      const Seconds fast = comm_trace.fast_replay(routed, {0, 1, 2}, steps);
       for (std::size_t at = 0; at < steps.size(); ++at)
         EXPECT_NEAR(fast[at], exact[at], 1e-9 * exact[at]) << name << ", step " << steps[at] << "\n" << ending;
     }
   }
 }
 
-TEST(Timetable, FastReplaySkipsPeriods) {
+TEST(CommTrace, FastReplaySkipsPeriods) {
   RoutedNetwork routed(kNetwork, kDirect, 2);
-  const Timetable timetable = parsed("timetable 2 40\nstep\nmean 40\ncycle 0\n");
-  EXPECT_EQ(timetable.fast_replay(routed, {0, 1}, {1'000'000'000'000}), Seconds{6e12});
+  const CommTrace comm_trace = parsed("timetable 2 40\nstep\nmean 40\ncycle 0\n");
+  EXPECT_EQ(comm_trace.fast_replay(routed, {0, 1}, {1'000'000'000'000}), Seconds{6e12});
 }
 
-TEST(Timetable, APlacementRenumbersTheWorkers) {
+TEST(CommTrace, APlacementRenumbersTheWorkers) {
   RoutedNetwork routed(make_network("edge", 4), kDirect, 4);
-  const Timetable original =
+  const CommTrace original =
       parsed("timetable 4 4\nstep\ncompute 0 1\nsend 0 2 900\nround\nmean_among 80 1 2\ncycle 0\n");
-  const Timetable moved = parsed("timetable 4 4\nstep\ncompute 1 1\nsend 1 3 900\nround\nmean_among 80 2 3\ncycle 0\n");
+  const CommTrace moved = parsed("timetable 4 4\nstep\ncompute 1 1\nsend 1 3 900\nround\nmean_among 80 2 3\ncycle 0\n");
   EXPECT_EQ(original.fast_replay(routed, {1, 2, 3, 0}, {1}), moved.replay(routed.network(), kDirect, {1}));
   EXPECT_THROW(original.fast_replay(routed, {0, 1, 2, 2}, {1}), Error);
   EXPECT_THROW(original.fast_replay(routed, {0, 1, 2}, {1}), Error);
 }
 
-TEST(Timetable, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
+TEST(CommTrace, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
   RoutedNetwork routed(kNetwork, {Route::Kind::best}, 4);
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 4), 1 + 3 * 0.4);
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::encoded_mean, 4), 2 * (1 + 3 * 0.1));  // has no choice
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
 }
 
-TEST(Timetable, RefusesADamagedText) {
+TEST(CommTrace, RefusesADamagedText) {
   for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
                            "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
                            "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",

@@ -1,4 +1,4 @@
-#include "comm/topology/timetable.h"
+#include "comm/topology/comm_trace.h"
 
 #include <fmt/ranges.h>
 
@@ -13,8 +13,8 @@
 namespace skewbench::topology {
 namespace {
 
-using Kind = Timetable::Kind;
-using Event = Timetable::Event;
+using Kind = CommTrace::Kind;
+using Event = CommTrace::Event;
 
 const std::vector<std::string> kEventNames = {
     "compute",    "send",  "round",      "mean",         "gather",
@@ -63,7 +63,7 @@ bool is_valid(const Event& event, int workers) {
   }
 }
 
-/// The clocks of all workers in one process. comm/exchange/virtual_clock.h does the same on any number of ranks.
+/// The clocks of all workers in one process. comm/exchange/simulated_clock.h does the same on any number of ranks.
 class Clocks {
  public:
   Clocks(RoutedNetwork& routed, const Placement& placement)
@@ -210,10 +210,10 @@ Placement identity_placement(int workers) {
   return placement;
 }
 
-Timetable::Timetable(std::istream& text) {
+CommTrace::CommTrace(std::istream& text) {
   Line line = read_line(text);
   REQUIRE(line.word == "timetable" && line.numbers.size() == 2 && line.numbers[0] >= 1 &&
-              is_index(line.numbers[0], kMostWorkers + 1),
+              is_index(line.numbers[0], kMaxWorkers + 1),
           "a timetable starts with 'timetable WORKERS BYTES', not with '{}'", line.text);
   workers_ = static_cast<int>(line.numbers[0]);
   model_bytes_ = line.numbers[1];
@@ -237,14 +237,14 @@ Timetable::Timetable(std::istream& text) {
   REQUIRE(!steps_.empty(), "the timetable's cycle has no step");
 }
 
-void Timetable::end_step() {
+void CommTrace::end_step() {
   const auto [known, is_first] = numbers_.try_emplace(present_step_, kinds_.size());
   if (is_first) kinds_.push_back(present_step_);
   steps_.push_back(known->second);
   present_step_.clear();
 }
 
-std::string Timetable::text() const {
+std::string CommTrace::text() const {
   std::string text = fmt::format("timetable {} {}\n", workers_, model_bytes_);
   for (const Step& step : kinds_) {
     text += "step\n";
@@ -259,13 +259,13 @@ std::string Timetable::text() const {
   return text + fmt::format("cycle {}\n", fmt::join(steps_.begin(), end_of_cycle, " "));
 }
 
-void Timetable::set_steps(int64_t steps) {
+void CommTrace::set_steps(int64_t steps) {
   const std::vector<std::size_t> cycle = steps_;
   steps_.resize(static_cast<std::size_t>(steps));
   for (std::size_t step = 0; step < steps_.size(); ++step) steps_[step] = cycle[step % cycle.size()];
 }
 
-std::vector<double> Timetable::replay(const Network& network, const Route& route,
+std::vector<double> CommTrace::replay(const Network& network, const Route& route,
                                       const std::vector<int64_t>& steps) const {
   RoutedNetwork routed(network, route, workers_);
   Clocks clocks(routed, identity_placement(workers_));
@@ -280,7 +280,7 @@ std::vector<double> Timetable::replay(const Network& network, const Route& route
   return seconds;
 }
 
-std::vector<double> Timetable::fast_replay(RoutedNetwork& network, const Placement& placement,
+std::vector<double> CommTrace::fast_replay(RoutedNetwork& network, const Placement& placement,
                                            const std::vector<int64_t>& steps) const {
   REQUIRE(std::ranges::is_permutation(placement, identity_placement(workers_)),
           "a placement must name each of the {} workers once, not '{}'", workers_, fmt::join(placement, " "));
