@@ -29,6 +29,8 @@ COMMANDS = {
     "convert": "Convert a graph, latency matrix or partition from elsewhere.",
     "bench": "Measure communication, kernels and training speed.",
 }
+# {former name: current name}. The help does not list them.
+ALIASES = {"race": "leaderboard"}
 
 
 @contextlib.contextmanager
@@ -51,6 +53,8 @@ class Commands(Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
+        if name not in COMMANDS:
+            name = ALIASES.get(name, name)
         if name not in COMMANDS:
             return None
         return importlib.import_module(f"skewbench.commands.{name}").command

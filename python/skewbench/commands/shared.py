@@ -26,7 +26,7 @@ class Group(click.Group):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
         typed, known = args[0], self.list_commands(ctx)
-        if typed.lower() in known or ctx.resilient_parsing:
+        if self.get_command(ctx, typed.lower()) or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
         spellings = self.spellings(ctx)
         hint = names.nearest(typed, spellings)
