@@ -52,7 +52,7 @@ def case_lines(case: str) -> str:
 
 def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
     """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
-    content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
+    content = {"name": "rerun", "grid": [original.sweep_options()]}
     (case,) = expand(SweepFile(content, overrides=overrides)).cases
     if case.options.get("save-model", "none") != "none":
         raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")

@@ -257,7 +257,7 @@ def _check_structure(content: dict, path: Path | str) -> None:
             raise Error(f"{path}: '{key}' has the wrong type")
         if key in ("ranks", "timeout") and not value > 0:
             raise Error(f"{path}: '{key}' must be positive, not {value}")
-    for key in ("name", "reason", "grid"):
+    for key in ("name", "grid"):
         if not content.get(key):
             raise Error(f"{path} needs '{key}'")
     if not FOLDER_NAME.fullmatch(content["name"]):

@@ -113,7 +113,7 @@ class Workplace:
             "PYTHON": sys.executable,
         }
 
-    def write(self, body: str, head: str = 'name = "trial"\nreason = "a test"\n') -> None:
+    def write(self, body: str, head: str = 'name = "trial"\n') -> None:
         """Writes the sweep file."""
         self.file.write_bytes((head + body).encode(errors="surrogateescape"))
 

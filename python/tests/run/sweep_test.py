@@ -286,7 +286,7 @@ GRID = '[[grid]]\nskew = "iid"\n'
         (HEAD + '[grid]\nskew = "iid"\n', r"'grid' must be tables, \[\[grid\]\]"),
         ("", "needs 'name'"),
         ('name = "\udcff"\n' + GRID, "not valid TOML: .*utf-8"),
-        ('name = "trial"\n' + GRID, "needs 'reason'"),
+        (GRID, "needs 'name'"),
         ('name = "../x"\nreason = "r"\n' + GRID, "is not a valid folder name"),
         ("name = trial\n", "not valid TOML"),
     ],
