@@ -15,7 +15,7 @@ from skewbench.cases.case import Case
 from skewbench.cases.expansion import expand
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, SweepResults
-from skewbench.results.results_file import UNFINISHED_NAME, VOID, Run, UnreadableResult, read_folder, read_run
+from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
 from skewbench.sweeps import sweep_file
 
 RUNS = paths.WORK / "results/runs"
@@ -94,7 +94,6 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
         if source.suffix == ".csv":
             stored_runs = stored.read(source)
             outcomes += stored.outcomes_of(stored_runs).values()
-            notes += [f"not read: the stored run {run.id} is {VOID}" for run in stored_runs if run.is_void]
         else:
             part = load_folder(source, check_build)
             outcomes += part.cases

@@ -99,8 +99,7 @@ def repeats_note(runs: list[stored.StoredRun]) -> str:
     """Says how many cases were stored more than once, and how many of those gave the same bits each time."""
     by_case = defaultdict(list)
     for run in runs:
-        if not run.is_void:
-            by_case[run.name].append(run)
+        by_case[run.name].append(run)
     repeated = [group for group in by_case.values() if len(group) > 1]
     same = 0
     for first, *others in repeated:

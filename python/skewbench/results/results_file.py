@@ -57,15 +57,14 @@ METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a tas
 OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
-# Messages about the runs of has_old_clock(), and about those that are void.
+# Describes the runs of has_old_clock() in messages.
 OLD_CLOCK = "made with an older virtual clock, which overstated latencies; train them again for their times"
-VOID = "void, because its --stream ran on an older virtual clock"
 
 
 def has_old_clock(config: Mapping[str, str]) -> bool:
     """Returns whether a result is from before latencies overlapped, which came with the option --network.
 
-    Its virtual times are wrong. Its other values are right, unless it is void.
+    Its virtual times are wrong. Its other values are right.
     """
     return "network" not in config
 
@@ -121,11 +120,6 @@ class Run:
     @property
     def has_old_clock(self) -> bool:
         return has_old_clock(self.config)
-
-    @property
-    def is_void(self) -> bool:
-        """Whether the old clock has decided which samples had arrived, so that none of its values may be shown."""
-        return self.has_old_clock and self.config.get("stream", "none") != "none"
 
     @property
     def mean_route(self) -> str:
@@ -290,8 +284,6 @@ def read_run(path: Path | str) -> Run:
         found = _read_in_child_process(path)
     if isinstance(found, str):
         raise UnreadableResult(f"{path.name} cannot be read: {found}")
-    if found.is_void:
-        raise UnreadableResult(f"{path.name} is {VOID}; move it away, and train its case again")
     return found
 
 

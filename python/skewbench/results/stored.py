@@ -1,7 +1,7 @@
 """Stored runs: one row of results/stored/SWEEP.csv for each finished run. results/stored/README.md has the columns.
 
 A case may have several rows, from a repeat or another revision. The first one counts. A stored run names its
-revision, so it is never OUTDATED. A void run counts as missing.
+revision, so it is never OUTDATED.
 """
 
 from __future__ import annotations
@@ -172,20 +172,17 @@ def outcomes(sweep: str | None = None) -> dict[str, Outcome]:
 
 
 def outcomes_of(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
-    """Returns {case name: Outcome} with the first run of each case that is not void."""
+    """Returns {case name: Outcome} with the first run of each case."""
     found = {}
     for run in stored_runs:
-        if run.name not in found and not run.is_void:
+        if run.name not in found:
             found[run.name] = Outcome(run.config, run.case, run.verdict, run)
     return found
 
 
 def find(run_id: str) -> Outcome:
     """Returns the stored run with this ID of 8 hex digits. Raises Error if there is none, or if cases share it."""
-    matching = [run for run in runs() if run.id == run_id.lower()]
-    found = outcomes_of(matching)
-    if matching and not found:
-        raise Error(f"the stored run {run_id} is {results_file.VOID}; run its sweep again with --store")
+    found = outcomes_of(run for run in runs() if run.id == run_id.lower())
     if not found:
         raise Error(f"no stored run has the ID {run_id}; `skewbench paper show NAME --cell ROW/COLUMN` lists IDs")
     if len(found) > 1:

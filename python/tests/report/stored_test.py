@@ -258,19 +258,6 @@ def test_across_clocks_the_other_stored_values_are_compared(make_run):
     assert stored.differences(old, repeat) == ["loss_of_average"]
 
 
-def test_a_stream_on_the_old_clock_is_void(make_run):
-    with pytest.raises(Error, match="is void, because its --stream"):
-        make_run(options={"stream": 64}, old_clock=True)
-    run = make_run(options={"stream": 64})
-    config = {name: value for name, value in run.config.items() if name != "network"}
-    stored.add("s", dataclasses.replace(run, config=config, started="earlier"))
-    assert stored.outcomes() == {}
-    with pytest.raises(Error, match="is void"):
-        stored.find(run.id)
-    stored.add("s", run)
-    assert stored.find(run.id).run.started == run.started
-
-
 def test_the_network_and_the_route_are_named(make_run):
     run = make_run(options={"network": "gaia", "sample-time": 0.002}, mean_route="hub:1")
     outcome = Outcome(run.config, run.case, run.verdict, run)
