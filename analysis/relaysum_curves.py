@@ -11,12 +11,13 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.papers import published
+from skewbench.paths import ROOT
 from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.results_file import Run
 
 PUBLISHED = published.PUBLISHED / "relaysum_fig4_curves.csv"
-UNFINISHED = Path(__file__).with_name("relaysum_table2_unfinished.csv")
+UNFINISHED = ROOT / "results/summaries/relaysum_table2_unfinished.csv"
 SWEEP = "relaysum-figure4"
 METHODS = {"all-reduce": "all_reduce_sgd", "RelaySGD": "relaysgd"}  # the paper's name: our algorithm
 UNFINISHED_METHODS = {"relaysgd": "RelaySGD", "qg_dsgdm_n": "quasi-global momentum"}

@@ -1,9 +1,10 @@
-"""Times a round of FedAvg with 10 members, among 10 workers and among 1,000. Run it with the Python of skewbench."""
+"""Times a round of FedAvg with 10 members, among 10 workers and among 1,000."""
 
 import statistics
 import tempfile
 from pathlib import Path
 
+import click
 import h5py
 
 import skewbench
@@ -37,8 +38,9 @@ def milliseconds_per_round(model: str, local_steps: int, workers: int) -> float:
     return 1000 * (last - first) / rounds
 
 
+@click.command()
 def main() -> None:
-    """Prints a row for each model and length of a round. The two worker counts take turns."""
+    """Print the time of a round for each model and number of local steps."""
     print(f"# ms a round of {MEMBERS} members; one rank, batch 10, medians of {REPETITIONS}")
     print("# model   steps  among 10  among 1,000  ratio")
     for model in ("logistic", "mlp"):

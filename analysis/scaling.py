@@ -92,7 +92,7 @@ def _heading(figure: plt.Figure, left: float, title: str, remark: str) -> None:
 
 def _draw_chart(panel: plt.Axes, grid: Grid) -> None:
     lines = {
-        "gossip without skew": (cells_of(grid, RANDOM_RING, "iid"), GREY, ":"),
+        "gossip without skew": (cells_of(grid, RANDOM_RING, "iid"), COLOURS["d_psgd"], ":"),
         "RelaySGD, random order": (cells_of(grid, RANDOM_TREE), COLOURS["relaysgd"], "D-"),
         "RelaySGD, sorted order": (cells_of(grid, SORTED_TREE), COLOURS["relaysgd"], "--"),
         "gossip, random order": (cells_of(grid, RANDOM_RING), COLOURS["d_psgd"], "o-"),

@@ -12,6 +12,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.figures import figure_style
 from skewbench.papers import metrics
+from skewbench.paths import ROOT
 from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.results_file import Run
@@ -40,6 +41,7 @@ def cost(sweep: str, metric: str, **options: str) -> float:
 # --- SkewScout ---
 
 SKEWS = (20, 60, 100)
+BEST_FIXED = "MLP: DGC with the best fixed density"
 FULL_SCALE = "skewscout_full"
 NETWORKS = {
     FULL_SCALE: "GN-LeNet, CIFAR-10, full scale",
@@ -81,7 +83,7 @@ def best_fixed_share(skew: int) -> Saving:
 def savings() -> dict[str, list[Saving]]:
     """Returns each method's saving at the three skews."""
     rows = {f"{name}: ours": [saving(sweep, "skewscout", skew) for skew in SKEWS] for sweep, name in NETWORKS.items()}
-    rows["MLP: the best fixed share"] = [best_fixed_share(skew) for skew in SKEWS]
+    rows[BEST_FIXED] = [best_fixed_share(skew) for skew in SKEWS]
     for name, algorithm in CONTROLLERS.items():
         rows[f"MLP: {name}"] = [saving("skewscout", algorithm, skew) for skew in SKEWS]
     return rows
@@ -99,10 +101,11 @@ def skewscout_table() -> layout.Block:
 def draw_skewscout(path: Path) -> None:
     """Draws both against the skew, without our controller over other algorithms."""
     shown = {name: by_skew for name, by_skew in savings().items() if "ours, over" not in name}
-    looks = dict(zip(shown, figure_style.distinct_looks(len(shown))))
+    algorithms = ["dgc" if name == BEST_FIXED else "skewscout" for name in shown]
+    looks = dict(zip(shown, figure_style.looks_of(algorithms)))
     figure, (factors, losses), _ = figure_style.panels(2, "label skew (%)", width=3, gap=0.7)
     for name, by_skew in shown.items():
-        looks[name]["linestyle"] = "-" if name.endswith("ours") else "--"
+        looks[name]["markersize"] = 5
         factors.plot(SKEWS, [each.factor for each in by_skew], **looks[name])
         losses.plot(SKEWS, [each.lost for each in by_skew], **looks[name])
     factors.set(title="Times fewer bytes than all-reduce", yscale="log", xticks=SKEWS)
@@ -178,8 +181,9 @@ def draw_upload(path: Path) -> None:
     figure, (axis,), _ = figure_style.panels(1, "parameters (millions)", width=4.4, height=2.8)
     millions = {name: model.parameters / 1e6 for name, model in MODELS.items()}
     ends = []
-    for (codec, name), look in zip(UPLOADS.items(), figure_style.distinct_looks(len(UPLOADS))):
-        look |= {"linewidth": 3} if codec == "none" else {"linestyle": "--"}
+    algorithms = ["data_quantization" if codec == "none" else "central_sgd" for codec in UPLOADS]
+    for (codec, name), look in zip(UPLOADS.items(), figure_style.looks_of(algorithms)):
+        look |= {"linewidth": 3} if codec == "none" else {"markersize": 5}
         models = [model for model in MODELS if has_run(model, codec)]
         megabytes = [upload(model, codec, 30) / 1e6 for model in models]
         axis.plot([millions[model] for model in models], megabytes, **look)
@@ -237,10 +241,11 @@ def draw_streams(path: Path) -> None:
     """Draws the seconds to the target as bars."""
     figure, (axis,), _ = figure_style.panels(1, width=5, height=2.4)
     places = np.arange(len(STREAMS))
-    colours = (figure_style.COLOURS[ALL_REDUCE], "#c4cad1", figure_style.COLOURS["scadles"])
-    for shift, colour, (name, options) in zip((-0.27, 0, 0.27), colours, ON_STREAMS.items()):
+    for shift, hatch, (name, options) in zip((-0.27, 0, 0.27), ("", "///", ""), ON_STREAMS.items()):
+        colour = figure_style.algorithm_colour(options["algorithm"])
         seconds = [on_stream(stream, "virtual_seconds@83", options) for stream in STREAMS]
-        axis.bar_label(axis.bar(places + shift, seconds, 0.25, color=colour, label=name), fmt="%.0f")
+        bars = axis.bar(places + shift, seconds, 0.25, color=colour, hatch=hatch, edgecolor="white", label=name)
+        axis.bar_label(bars, fmt="%.0f")
     axis.set_xticks(places, [f"{stream}, {'slow' if '1' in stream else 'fast'}" for stream in STREAMS])
     axis.set(title="Virtual seconds until 83 % accuracy", xlabel="stream")
     axis.xaxis.grid(False)
@@ -289,13 +294,13 @@ FIGURES = {"quagmire": draw_skewscout, "quantised_data": draw_upload, "scadles":
 @click.command()
 @click.argument("name", type=click.Choice([*TABLES, "figures"]))
 def main(name: str) -> None:
-    """Print a table as Markdown, or redraw the figures beside this script."""
+    """Print a table as Markdown, or redraw the figures in results/summaries."""
     if name in TABLES:
         layout.show(TABLES[name](), format="markdown")
         return
     with figure_style.plt.rc_context(figure_style.STYLE):
         for page, draw in FIGURES.items():
-            draw(Path(__file__).with_name(f"{page}.svg"))
+            draw(ROOT / f"results/summaries/{page}.svg")
 
 
 if __name__ == "__main__":

@@ -100,6 +100,9 @@ def command(
         if table_name or brief or out:
             raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")
         table_name = METRIC_PREFIX + metric
+    no_costs = table.why_no_costs(sweep, grid, target)
+    if table_name == "cost" and no_costs:
+        raise Error(no_costs)
     if table_name:
         table_name = names.spelling(table_name, blocks)
         if table_name not in blocks:
@@ -115,6 +118,8 @@ def command(
         layout.show(tables[0], format=format)
         return
 
+    if no_costs:
+        blocks["traffic"].notes.append(f"there is no table of costs: {no_costs}")
     shown: Sequence[layout.Block | str]
     if is_brief:
         shown = tables[:1]

@@ -7,6 +7,7 @@ import colorsys
 import logging
 import math
 import os
+import re
 import zlib
 from collections.abc import Sequence
 from pathlib import Path
@@ -61,7 +62,7 @@ FILE_OPTIONS: dict[str, dict] = {
 }
 
 # Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green
-# blindness, and the others are spread as widely as possible in Oklab. Markers follow this order and part similar ones.
+# blindness. Markers follow this order, and distinguish similar colours.
 COLOURS = {
     "all_reduce_sgd": "#6e7781",  # the reference stays neutral
     "d_psgd": "#d55e00",
@@ -87,18 +88,35 @@ COLOURS = {
     "data_quantization": "#007e00",
     "splitnn": "#7e78c0",
     "no_communication": "#a08a6c",
+    "powersgd": "#c98200",
+    "streaming_diloco": "#8f3fa8",
+    "muon": "#12877f",
+    "sparseloco": "#6f9a1e",
+    "noloco": "#d9705f",
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
 
 
+def _algorithm_name(algorithm: str) -> str:
+    """Strips the parameters from a value of --algorithm, and the folder, suffix and hash from a Python file."""
+    python_file = re.search(r"([^/:]+)\.py(?=[@:]|$)", algorithm)
+    return python_file[1] if python_file else algorithm.partition(":")[0]
+
+
+def algorithm_colour(algorithm: str) -> str:
+    """Returns the colour, as #rrggbb, that a value of --algorithm has in every figure."""
+    return look_of(algorithm)["color"]
+
+
 def look_of(algorithm: str, variant: int = 0) -> dict:
     """Returns the plot() arguments of an algorithm's series number `variant`. Unknown names get a hue by hash."""
-    if algorithm in COLOURS:
-        number = list(COLOURS).index(algorithm)
-        colour = COLOURS[algorithm]
+    name = _algorithm_name(algorithm)
+    if name in COLOURS:
+        number = list(COLOURS).index(name)
+        colour = COLOURS[name]
     else:
-        number = zlib.crc32(algorithm.encode(errors="replace"))
+        number = zlib.crc32(name.encode(errors="replace"))
         colour = colors.to_hex(colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number)))
     return {
         "color": colour,
@@ -114,7 +132,7 @@ def looks_of(algorithms: list[str]) -> list[dict]:
     seen: collections.Counter[str] = collections.Counter()
     looks = []
     for algorithm in algorithms:
-        name = algorithm.partition(":")[0]
+        name = _algorithm_name(algorithm)
         looks.append(look_of(name, seen[name]))
         seen[name] += 1
     return looks

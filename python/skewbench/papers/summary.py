@@ -30,12 +30,12 @@ def block(table: PublishedTable, results: list[CellResult]) -> Block:
         row = [cell.row, cell.column, cell.published["value"]]
         if cell in shown:
             texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
-            row += [texts["ours"] + _marks(shown[cell]), texts[compared] or "-"]
+            row += [(texts["ours"] or "-") + _marks(shown[cell]), texts[compared] or "-"]
         elif shown:
             row += ["-", "-"]
         rows.append(row)
     notes = [*_legend(table, list(shown.values())), *_notes_on_runs(table, results)]
-    return Block(table.title, header, rows, 2, notes)
+    return Block(table.title, header, rows, 2, notes, name=table.name)
 
 
 def equal_counts(results: list[CellResult]) -> str:

@@ -117,7 +117,7 @@ def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
 def _summary(values: list[float], is_ratio: bool) -> str:
     """Formats our numbers as mean ± standard deviation, or ratios as their geometric mean."""
     if not values:
-        return "-"
+        return ""
     if np.isinf(values).any():
         return f"missed {np.isinf(values).sum()}/{len(values)}"
     if np.isnan(values).any():

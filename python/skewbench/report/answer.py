@@ -54,7 +54,7 @@ def findings(grid: Grid) -> list[str]:
     results = _results(grid)
     if not results:
         return ["No run has a result to show."]
-    if len(results) > 1 and set(grid.values("stop-at")) - {"none"}:
+    if len(results) > 1 and grid.stops_at_target:
         return ["These runs stop when they reach a target, so their last values do not rank them."]
     if len(grid.values("dataset")) > 1 or (not grid.has_accuracy and len(grid.values("model")) > 1):
         return ["These runs solve different tasks, so their last values do not rank them."]
@@ -167,9 +167,7 @@ def _results(grid: Grid) -> list[Result]:
         method = methods.label(grid, row)
         for skew, cell in row.cells.items():
             runs = cell.finished
-            values = cell.accuracies(grid.metric)
-            if not grid.has_accuracy:
-                values = [run.rows["loss_of_average"][-1] for run in runs]
+            values = cell.accuracies(grid.metric) if grid.has_accuracy else cell.losses()
             if values and np.isfinite(values).all():
                 samples = np.mean([run.rows["samples"][-1] for run in runs])
                 results.append(Result(method, int(runs[0].config["workers"]), skew, values, samples))

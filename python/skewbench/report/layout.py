@@ -9,6 +9,7 @@ import collections
 import csv
 import io
 import itertools
+import re
 import textwrap
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -49,6 +50,24 @@ LATEX = {
     "θ": r"$\theta$",
     "µ": r"$\mu$",
 }
+# {pattern of a column's name: its heading in LaTeX}
+LATEX_HEADINGS = {
+    "iid": "IID",
+    "dirichlet:(.+)": r"α = \1",
+    "dirichlet-published:(.+)": r"α = \1 (published split)",
+    "label:(.+)": r"\1 % sorted by label",
+    "label-mod": "disjoint classes",
+    "classes:1": "1 class per worker",
+    "classes:(.+)": r"\1 classes per worker",
+    "quantity:(.+)": r"quantity skew, α = \1",
+    "noise:(.+)": r"feature noise \1",
+    "alpha": "α",
+    r"zeta\^2": "ζ²",
+    "lr": "learning rate",
+    "lr-schedule": "learning rate schedule",
+    "batch": "batch size",
+    "norm": "normalisation",
+}
 
 
 @dataclass
@@ -63,6 +82,8 @@ class Block:
     rows: list[list]
     labels: int = 1
     notes: list[str] = field(default_factory=list)
+    best: set[tuple[int, int]] = field(default_factory=set)  # (row, column) of the cells that LaTeX sets in bold
+    name: str = ""  # for the LaTeX label; the default is the title
 
     def groups(self) -> list[tuple[str, int]]:
         """Returns the shared headings with the number of columns below each, or nothing if there are none."""
@@ -210,24 +231,42 @@ def as_markdown(block: Block) -> str:
 def as_latex(block: Block) -> str:
     """Returns a `table` environment for booktabs and graphicx, with the title as caption. A wide table shrinks."""
 
-    def escaped(text: object) -> str:
-        return "".join(LATEX.get(character, character) for character in str(text))
-
-    def line(cells: list) -> str:
-        return " & ".join(map(escaped, cells)) + r" \\"
-
     lines = [r"\begin{table}", r"\centering"]
-    if block.title:
-        lines.append(rf"\caption{{{escaped(block.title)}}}")
+    label = "-".join(re.findall("[a-z0-9]+", (block.name or block.title or " ".join(block.names())).lower()))
+    lines += [rf"\caption{{{_escape_latex(block.title)}}}", rf"\label{{tab:{label}}}"]
     alignment = "l" * block.labels + "r" * (len(block.header) - block.labels)
     lines.append(r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%")
     lines += [rf"\begin{{tabular}}{{{alignment}}}", r"\toprule"]
     if block.groups():
-        groups = [rf"\multicolumn{{{count}}}{{c}}{{{escaped(group)}}}" for group, count in block.groups()]
+        groups = [rf"\multicolumn{{{count}}}{{c}}{{{_escape_latex(group)}}}" for group, count in block.groups()]
         lines.append(" & ".join(groups) + r" \\")
-    lines += [line(block.names()), r"\midrule", *map(line, block.rows), r"\bottomrule", r"\end{tabular}}"]
-    lines += [rf"\par{{\footnotesize {escaped(note)}\par}}" for note in block.notes]
+    lines += [" & ".join(map(_latex_heading, block.names())) + r" \\", r"\midrule"]
+    lines += [_latex_row(block, row) for row in range(len(block.rows))]
+    lines += [r"\bottomrule", r"\end{tabular}}"]
+    if block.best:
+        lines.append(r"\par{\footnotesize bold: the best mean for a task and worker count; no significance test\par}")
+    lines += [rf"\par{{\footnotesize {_escape_latex(note)}\par}}" for note in block.notes]
     return "\n".join([*lines, r"\end{table}"])
+
+
+def _escape_latex(text: object) -> str:
+    return "".join(LATEX.get(character, character) for character in str(text))
+
+
+def _latex_heading(name: str) -> str:
+    for pattern, heading in LATEX_HEADINGS.items():
+        match = re.fullmatch(pattern, name)
+        if match:
+            return _escape_latex(match.expand(heading))
+    return _escape_latex(name)
+
+
+def _latex_row(block: Block, row: int) -> str:
+    cells = []
+    for column, value in enumerate(block.rows[row]):
+        text = _escape_latex(value)
+        cells.append(rf"\textbf{{{text}}}" if (row, column) in block.best else text)
+    return " & ".join(cells) + r" \\"
 
 
 def as_csv(block: Block) -> str:

@@ -78,7 +78,7 @@ class Cell:
 
     def loss_text(self) -> str:
         """Returns the last loss of the averaged model, as the mean over seeds."""
-        losses = [run.rows["loss_of_average"][-1] for run in self.finished]
+        losses = self.losses()
         if not losses:
             return self._state_text()
         return f"{np.mean(losses):.4g}" + self._share_text(len(losses))
@@ -113,8 +113,24 @@ class Cell:
 
     def payload_text(self) -> str:
         """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
-        sent = [run.payload_per_worker()[-1] for run in self.finished]
+        sent = self.payloads()
         return bytes_text(np.mean(sent)) if sent else "-"
+
+    def costs(self, target: float, cost: str) -> list[float]:
+        """Returns each finished run's cost for cost_text(), or infinity. Bytes on a star are up plus down."""
+        values = []
+        for run in self.finished:
+            is_reached = np.any(run.accuracy_percent() >= target)
+            values.append(float(np.sum(_cost_at_target(run, target, cost))) if is_reached else math.inf)
+        return values
+
+    def losses(self) -> list[float]:
+        """Returns the last loss of the averaged model in each finished run."""
+        return [run.rows["loss_of_average"][-1] for run in self.finished]
+
+    def payloads(self) -> list[float]:
+        """Returns the mean bytes sent per worker in each finished run."""
+        return [run.payload_per_worker()[-1] for run in self.finished]
 
     def cost_text(self, target: float, cost: str) -> str:
         """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker first had `target` percent."""
@@ -198,6 +214,11 @@ class Grid:
     def has_accuracy(self) -> bool:
         """False for tasks without classes, such as quadratics."""
         return not self.runs or any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in self.runs)
+
+    @property
+    def stops_at_target(self) -> bool:
+        """Whether any case has --stop-at, so that final accuracies and losses do not rank the cases."""
+        return bool(set(self.values("stop-at")) - {"none"})
 
     @property
     def timed_runs(self) -> list[Run]:

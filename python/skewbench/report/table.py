@@ -7,6 +7,7 @@ import functools
 import math
 import re
 from collections.abc import Callable, Mapping
+from typing import NamedTuple
 
 import numpy as np
 
@@ -36,6 +37,17 @@ SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
 
 CellText = Callable[[Cell], str]
+
+
+class Column(NamedTuple):
+    """How a table formats a quantity, and how it finds the best cell."""
+
+    text: CellText
+    values: Callable[[Cell], list[float]] | None = None  # one for each seed; None if the cells cannot be ranked
+    higher_is_better: bool = False
+
+
+PAYLOAD = Column(Cell.payload_text, Cell.payloads)
 
 
 def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTINGS) -> list[str]:
@@ -137,22 +149,73 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
     """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, own, metrics, traffic, speed-up.
 
     Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
+    Only the first table is returned even if it has no number, since it shows the state of each case.
     """
     if grid.has_accuracy:
         metrics = ["mean", "worst", "average"]
         if grid.metric in ("top5", "worst_class"):
             metrics.append(grid.metric)
-        columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
-        blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
-        blocks["accuracy"].notes += _notes(sweep, grid)
+        columns = {METRICS[metric]: _accuracy_column(grid, metric) for metric in metrics}
+        name, main = "accuracy", _block(grid, "Accuracy in %", columns)
     else:
-        blocks = {"loss": _block(grid, "Loss of the averaged model", {"loss": Cell.loss_text})}
-        blocks["loss"].notes += _notes(sweep, grid)
+        loss = Column(Cell.loss_text, None if grid.stops_at_target else Cell.losses)
+        name, main = "loss", _block(grid, "Loss of the averaged model", {"loss": loss})
+    main.notes += _notes(sweep, grid)
+    blocks = {name: main}
+
+    if any(cell.finished for cell in grid.cells):
+        if grid.has_accuracy and not why_no_costs(sweep, grid, target):
+            blocks["cost"] = _cost_block(grid, _targets(sweep, grid, target))
+        blocks |= _other_blocks(grid)
+    for name, block in blocks.items():
+        block.name = f"{sweep.name} {name}"
+    return blocks
+
+
+def why_no_costs(sweep: SweepResults, grid: Grid, target: float | None) -> str:
+    """Returns advice if runs have finished but none reaches its target accuracy, or else an empty string."""
+    targets = _targets(sweep, grid, target)
+    accuracies: list[float] = []
+    for row in grid.rows:
+        for skew, cell in row.cells.items():
+            for run in cell.finished:
+                if np.any(run.accuracy_percent() >= targets[skew]):
+                    return ""
+                accuracies += filter(math.isfinite, run.accuracy_percent())
+    if not accuracies:
+        return ""
+    return (
+        f"no finished run reaches {_targets_text(targets)}, and the highest accuracy is {max(accuracies):.1f} %; "
+        "choose a lower --target"
+    )
+
+
+def _targets(sweep: SweepResults, grid: Grid, target: float | None) -> dict[str, float]:
+    """Returns the target accuracy in % for each skew."""
+    if target is None:
+        return {skew: sweep.targets.get(skew, DEFAULT_TARGET) for skew in grid.skews}
+    return dict.fromkeys(grid.skews, target)
+
+
+def _targets_text(targets: dict[str, float]) -> str:
+    distinct = set(targets.values())
+    if len(distinct) == 1:
+        return f"{distinct.pop():g} %"
+    return ", ".join(f"{value:g} % ({skew})" for skew, value in targets.items())
+
+
+def _accuracy_column(grid: Grid, metric: str) -> Column:
+    values = None if grid.stops_at_target else functools.partial(Cell.accuracies, metric=metric)
+    return Column(functools.partial(Cell.accuracy_text, metric=metric), values, higher_is_better=True)
+
+
+def _other_blocks(grid: Grid) -> dict[str, Block]:
+    blocks = {}
     if grid.own_score_names:
         blocks["own"] = _own_block(grid)
     for name in grid.metric_names:
         blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
-    blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": Cell.payload_text})
+    blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": PAYLOAD})
     if speed_up.all_series(grid):
         blocks["speed-up"] = speed_up.block(grid)
     return blocks
@@ -161,22 +224,17 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
 def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     """Returns a sweep in one table, the best method first: accuracies, the worst worker, and the bytes sent."""
     strongest = grid.skews[-1]
-    accuracy = functools.partial(Cell.accuracy_text, metric=grid.metric)
-    worst = functools.partial(Cell.accuracy_text, metric="worst")
     labels = ["workers"] if "workers" in grid.varied else []
-
-    rows = []
-    for row in _best_first(grid):
-        texts = [methods.label(grid, row)]
-        texts += [row.options[option] for option in labels]
-        texts += [_cell_text(row, skew, accuracy) for skew in grid.skews]
-        texts += [_cell_text(row, strongest, worst), _cell_text(row, strongest, Cell.payload_text)]
-        rows.append(texts)
-
-    header = ["method", *labels, *grid.skews, "worst", "sent"]
-    notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
-    title = f"Accuracy of the {METRICS[grid.metric]} in %"
-    return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
+    rows = _best_first(grid)
+    block = Block(f"Accuracy in % ({METRICS[grid.metric]})", ["method", *labels], [], 1 + len(labels), name=sweep.name)
+    for row in rows:
+        block.rows.append([methods.label(grid, row), *(row.options[option] for option in labels)])
+    for skew in grid.skews:
+        _add_column(block, skew, rows, skew, _accuracy_column(grid, grid.metric))
+    _add_column(block, "worst", rows, strongest, _accuracy_column(grid, "worst"))
+    _add_column(block, "sent", rows, strongest, PAYLOAD)
+    block.notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}", *_notes(sweep, grid)]
+    return block
 
 
 def _best_first(grid: Grid) -> list[Row]:
@@ -204,8 +262,11 @@ def _is_numeric_axis(grid: Grid, option: str) -> bool:
 def _own_block(grid: Grid) -> Block:
     columns = {}
     for name in grid.own_score_names:
-        title = "accuracy in %" if name == "accuracy" else name.removeprefix(METRIC_PREFIX)
-        columns[title] = functools.partial(Cell.own_text, name=name)
+        text = functools.partial(Cell.own_text, name=name)
+        if name == "accuracy":
+            columns["accuracy in %"] = _accuracy_column(grid, "own")._replace(text=text)
+        else:
+            columns[name.removeprefix(METRIC_PREFIX)] = Column(text)
     block = _block(grid, f"The mean worker on its own test samples: {', '.join(columns)}", columns)
     block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
     runs = [run for run in grid.runs if run.own_score_names and run.evaluations]
@@ -218,8 +279,8 @@ def _own_block(grid: Grid) -> Block:
 
 def _metric_block(grid: Grid, name: str) -> Block:
     columns = {
-        METRICS["mean"]: functools.partial(Cell.metric_text, name=name, of_average=False),
-        METRICS["average"]: functools.partial(Cell.metric_text, name=name, of_average=True),
+        METRICS["mean"]: Column(functools.partial(Cell.metric_text, name=name, of_average=False)),
+        METRICS["average"]: Column(functools.partial(Cell.metric_text, name=name, of_average=True)),
     }
     block = _block(grid, f"{name} at the last evaluation", columns)
     block.notes += sampling_notes(run.worker_counts for run in grid.runs) + _mark_notes(grid)
@@ -228,24 +289,19 @@ def _metric_block(grid: Grid, name: str) -> Block:
     return block
 
 
-def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
-    if target is None:
-        targets = {skew: sweep.targets.get(skew, DEFAULT_TARGET) for skew in grid.skews}
-    else:
-        targets = dict.fromkeys(grid.skews, target)
-    if len(set(targets.values())) == 1:
-        goal = f"{targets[grid.skews[0]]:g} %"
-    else:
-        goal = ", ".join(f"{value:g} % ({skew})" for skew, value in targets.items())
+def _cost_column(targets: dict[str, float], cost: str) -> Column:
+    def target(cell: Cell) -> float:
+        return targets[cell.cases[0].options["skew"]]
 
-    def cost_text(cell: Cell, cost: str) -> str:
-        return cell.cost_text(targets[cell.cases[0].options["skew"]], cost)
+    return Column(lambda cell: cell.cost_text(target(cell), cost), lambda cell: cell.costs(target(cell), cost))
 
-    columns = {"bytes per worker": functools.partial(cost_text, cost="payload")}
+
+def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
+    columns = {"bytes per worker": _cost_column(targets, "payload")}
     if grid.has_times:
-        columns[CLOCKS[grid.clock]] = functools.partial(cost_text, cost=grid.clock)
+        columns[CLOCKS[grid.clock]] = _cost_column(targets, grid.clock)
     cost = "Cost" if grid.has_times else "Bytes per worker"
-    block = _block(grid, f"{cost} until the mean worker reaches {goal}", columns)
+    block = _block(grid, f"{cost} until the mean worker reaches {_targets_text(targets)}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
     block.notes += _sampling_notes(grid) + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
@@ -257,17 +313,48 @@ def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
     return block
 
 
-def _block(grid: Grid, title: str, quantities: Mapping[str, CellText]) -> Block:
+def _block(grid: Grid, title: str, quantities: Mapping[str, Column]) -> Block:
     """Returns a table with the options that vary as its labels, and a column for each quantity and skew."""
     labels = grid.varied or ["algorithm"]
     header = ["method" if option == "algorithm" else option for option in labels]
     rows = [[methods.column_text(grid, row, option) for option in labels] for row in grid.rows]
-    for name, text in quantities.items():
+    block = Block(title, header, rows, len(labels))
+    for name, column in quantities.items():
         for skew in grid.skews:
-            header.append(f"{name}: {skew}" if len(quantities) > 1 else skew)
-            for row, texts in zip(grid.rows, rows):
-                texts.append(_cell_text(row, skew, text))
-    return Block(title, header, rows, len(labels))
+            _add_column(block, f"{name}: {skew}" if len(quantities) > 1 else skew, grid.rows, skew, column)
+    return block
+
+
+def _add_column(block: Block, name: str, rows: list[Row], skew: str, column: Column) -> None:
+    for index in _best_rows(rows, skew, column):
+        block.best.add((index, len(block.header)))
+    block.header.append(name)
+    for row, texts in zip(rows, block.rows):
+        texts.append(_cell_text(row, skew, column.text))
+
+
+def _best_rows(rows: list[Row], skew: str, column: Column) -> list[int]:
+    """Returns the indices of the best rows for each task and worker count. Means that print alike are tied."""
+    if column.values is None:
+        return []
+    groups = collections.defaultdict(list)
+    for index, row in enumerate(rows):
+        if skew in row.cells:
+            groups[row.options.get("dataset"), row.options.get("model"), row.options.get("workers")].append(index)
+
+    best = []
+    for indices in groups.values():
+        means, printed = {}, {}
+        for index in indices:
+            cell = rows[index].cells[skew]
+            values = column.values(cell)
+            if values and np.isfinite(values).all():
+                means[index] = float(np.mean(values))
+                printed[index] = column.text(cell).partition("±")[0]
+        if means and len(indices) > 1:
+            ranking = sorted(means, key=lambda index: means[index], reverse=column.higher_is_better)
+            best += [index for index in ranking if printed[index] == printed[ranking[0]]]
+    return best
 
 
 def _cell_text(row: Row, skew: str, text: CellText) -> str:

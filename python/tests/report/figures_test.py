@@ -151,6 +151,11 @@ def test_an_algorithm_has_its_own_colour_in_any_company():
         assert [look["color"] for look in figure_style.looks_of([f"{name}:mu=0", name])] == [colour] * 2
 
 
+def test_a_python_algorithm_keeps_its_colour_when_it_is_edited_or_moved():
+    names = ["mine.py@0123abcd", "mine.py@4567abcd:mu=1", "some/folder/mine.py"]
+    assert len({figure_style.algorithm_colour(name) for name in names}) == 1
+
+
 def test_the_first_sweep_has_curves_of_eight_points_and_bands():
     cases = sweep_file.load(paths.ROOT / "jobs/sweeps/first.toml").stated_cases()
     for case in cases:

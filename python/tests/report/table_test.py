@@ -332,3 +332,37 @@ def test_a_cell_names_a_verdict_other_than_passed(runs):
     runs.write(options={"seed": "2"}, verdict="NOT_VERIFIED")
     for block in table.all_blocks(runs.load(), runs.grid()).values():
         assert all(text.endswith(" not_verified") for text in block.rows[0][1:])
+
+
+def tables(runs, target=None):
+    return table.all_blocks(runs.load(), runs.grid(), target)
+
+
+def bold_cells(block):
+    return re.findall(r"\\textbf\{(.*?)\}", layout.as_latex(block))
+
+
+def test_latex_has_readable_headings_a_label_and_the_best_values_in_bold(runs):
+    for algorithm, final, payload in (("d2", [0.7, 1], 900), ("d_psgd", [0.82, 0.82], 2000), ("sgp", [0.5, 0.5], 10)):
+        runs.write([[0.1, 0.1], final], {"algorithm": algorithm, "skew": "dirichlet:0.1"}, payload_per_step=payload)
+    text = layout.as_latex(tables(runs)["accuracy"])
+    assert r"method & $\alpha$ = 0.1 &" in text and r"\label{tab:s-accuracy}" in text
+    assert bold_cells(table.brief_block(runs.load(), runs.grid())) == ["85.0", "82.0", "100 B"]
+    assert [cell for cell in bold_cells(tables(runs)["cost"]) if "B" in cell] == ["9 kB"]
+
+
+def test_ties_are_bold_and_tasks_are_ranked_separately(runs):
+    cells = [("a", "d2", NAN), ("a", "dgc", 0.9), ("a", "sgp", 0.9001), ("b", "d2", 0.4), ("b", "sgp", 0.5)]
+    for dataset, algorithm, value in cells:
+        runs.write([[0.1, 0.1], [value, value]], {"algorithm": algorithm, "dataset": dataset})
+    block = tables(runs)["accuracy"]
+    best = [block.rows[row][column] for row, column in block.best if column == block.labels]
+    assert sorted(best) == ["50.0", "90.0", "90.0"]
+
+
+def test_tables_without_a_number_are_left_out(runs):
+    missing = runs.load({"seed": "1"})
+    assert list(table.all_blocks(missing, Grid(missing.cases))) == ["accuracy"]
+    runs.write(RISING)
+    assert "cost" in tables(runs, target=80) and "cost" not in tables(runs, target=90)
+    assert "reaches 90 %, and the highest accuracy is 85.0 %" in table.why_no_costs(runs.load(), runs.grid(), 90)

@@ -1,0 +1,1 @@
+"""Scripts that make the tables, figures and timing records in results/."""
