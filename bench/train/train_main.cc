@@ -110,6 +110,7 @@ int run(int argc, char** argv) {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
+    settings.replica_check = line.replica_check;
     settings.threads = line.threads;
     settings.comm_trace = line.comm_trace || !line.time_on.empty();
     if (line.comm_trace) agreed([&] { check_can_be_replayed(settings, communicator, "--timetable"); });

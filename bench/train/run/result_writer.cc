@@ -24,6 +24,7 @@ TextPairs environment_of(const LoadedCase<T>& run, const std::string& command_li
   if (run.trainer.queue()) environment.emplace_back("cuda_graph", settings.cuda_graph ? "on" : "off");
   if (settings.preflight) environment.emplace_back("preflight", run.preflight_report);
   if (settings.save_model != "none") environment.emplace_back("save_model", settings.save_model);
+  if (settings.replica_check != "sample") environment.emplace_back("replica_check", settings.replica_check);
   if (!history.empty()) environment.emplace_back("continued", history);
   if (!run.warning.empty()) environment.emplace_back("warning", run.warning);
   if (!sources.empty()) environment.emplace_back("user_sources", sources);

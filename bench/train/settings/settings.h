@@ -60,6 +60,8 @@ struct Settings {
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case
   std::vector<std::string> choices{};  ///< sentences for the log, about the options that the driver has chosen
   std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
+
+  std::string replica_check = "sample";  ///< or all; not part of the case
 };
 
 /// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it

@@ -36,7 +36,7 @@ DATA_CHECKSUM = "dataset:checksum"  # among the defaults of a rate, unless its d
 KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
     *LAUNCH,
-    *("device", "threads", "kernels", "exchange"),
+    *("device", "threads", "kernels", "exchange", "replica-check"),
     *("checkpoint-every", "if-changed", "preflight", "save-model", "timetable", "trace"),
 }
 
