@@ -1,14 +1,12 @@
-"""Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes.
+"""Starts, signals and stops MPI programs, and sets up their environment.
 
+It is also the interface to mpi_launcher.py, cleanup.py and processors.py.
 It needs only the standard library, because make, the bundle's packer and ReFrame's interpreter import it.
 """
 
 from __future__ import annotations
 
-import atexit
 import contextlib
-import fcntl
-import functools
 import os
 import re
 import shlex
@@ -16,223 +14,21 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
-import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from skewbench import Error, waiting
-from skewbench.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
+from skewbench.run.cleanup import guard, process_folder, temporary_base
+from skewbench.run.mpi_launcher import MPICH, OPENMPI, Launcher, find_launcher, is_one_host, mpi_library  # noqa: F401
+from skewbench.run.processors import cores, cpu_quota, default_ranks, gpus, output_of  # noqa: F401
 
-OPENMPI, MPICH, SRUN = "Open MPI", "MPICH", "srun"
 GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
 QUIET_WAIT = 5  # seconds after which a command says that it waits for checkpoints
 WAIT_NOTICE = f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them"
 _SECONDS_TO_START = 10  # until a launcher has started its ranks
-
-# Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
-_LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
-_BANNERS = {OPENMPI: r"Open MPI|OpenRTE|Open RTE", MPICH: r"HYDRA|MPICH|Intel\(R\) MPI"}
-_LAUNCHERS = {
-    OPENMPI: ("mpirun.openmpi", "mpirun", "mpiexec"),
-    MPICH: ("mpirun.mpich", "mpiexec.hydra", "mpirun", "mpiexec"),
-    None: ("mpirun", "mpiexec"),
-}
-
-
-def _kind(patterns: dict[str, str], text: str) -> str | None:
-    for kind, pattern in patterns.items():
-        if re.search(pattern, text):
-            return kind
-    return None
-
-
-def mpi_library(program: str | Path) -> str | None:
-    """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
-    return _kind(_LIBRARIES, output_of("ldd", str(program)))
-
-
-def _site_forbids_oversubscription() -> bool:
-    """Checks Open MPI's settings. If they forbid it, --oversubscribe is an error even when the ranks fit."""
-    settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
-    for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
-        with contextlib.suppress(OSError):
-            settings += Path(os.path.expanduser(path)).read_text(errors="replace").splitlines()
-    return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
-
-
-@dataclass
-class Launcher:
-    """An MPI launcher command and its kind: OPENMPI, MPICH or SRUN."""
-
-    command: list[str]
-    kind: str | None
-
-    def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
-        """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
-
-        bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
-        """
-        count = "--ntasks" if self.kind == SRUN else "-np"
-        return [*self.command, count, str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
-
-    def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
-        """Returns the options for placing the ranks, except those that the user has chosen."""
-        if self.kind == SRUN and threads > 1:
-            return [f"--cpus-per-task={threads}"]
-        if self.kind != OPENMPI:
-            return []
-        in_command = " ".join(self.command[1:]).lower()
-        stated = " ".join([in_command, *(name.lower() for name in os.environ if "_MCA_" in name)])
-        fits = ranks * threads <= cores()
-        options = []
-        if "oversubscribe" not in in_command and not _site_forbids_oversubscription():
-            options.append("--oversubscribe")  # ignore slots: a Slurm task with many cores counts as one
-        if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
-            binds = bind and fits and owns_cpuset()
-            if binds and threads > 1:
-                options += ["--map-by", f"slot:PE={threads}"]
-            options += ["--bind-to", "core" if binds else "none"]
-        if not fits and _is_one_host() and "yield_when_idle" not in stated:
-            options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
-        return options
-
-
-def _candidates(program: str | Path) -> list[str]:
-    """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
-    names = _LAUNCHERS[mpi_library(program)]
-    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", output_of("ldd", str(program)))
-    prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
-    candidates = []
-    for prefix in prefixes:
-        for name in names:
-            path = str(prefix / "bin" / name)
-            candidates.append(name if shutil.which(name) == path else path)
-    return [*candidates, *names]
-
-
-def find_launcher(program: str | Path) -> Launcher:
-    """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
-
-    Raises Error if there is none, or if MPIRUN belongs to another library, which would start independent singletons.
-    """
-    library = mpi_library(program)
-    wanted = os.environ.get("MPIRUN")
-    commands = [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]
-    for command in commands:
-        if not command or not shutil.which(command[0]):
-            continue
-        if Path(command[0]).name == SRUN:
-            return Launcher(command, SRUN)
-        kind = _kind(_BANNERS, output_of(command[0], "--version"))
-        if not library or not kind or kind == library:
-            return Launcher(command, kind or library)
-        if wanted:
-            raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
-    if wanted:
-        raise Error(f"MPIRUN={wanted} is not a command")
-    raise Error(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
-
-
-# The guard reads folder names until the process that started it is gone.
-# It then ends all processes that carry its token, and removes the folders.
-_GUARD = """trap "" TERM; exec 3<&0; (
-while IFS= read -r folder <&3; do set -- "$@" "$folder"; done
-for signal in TERM CONT 0 0 0 0 0 0 KILL KILL; do
-  left=$(grep -lszxF "SKEWBENCH_OWNER=$0" /proc/[0-9]*/environ | cut -d/ -f3)
-  [ -n "$left" ] || break
-  kill -$signal $left
-  sleep 0.2
-done
-rm -rf "$@") &"""
-
-
-@functools.cache
-def _guard() -> tuple[str, int]:
-    """Starts the shell that cleans up after this process, even after SIGKILL. Returns its token and the pipe to it."""
-    token = uuid.uuid4().hex
-    reader, writer = os.pipe()
-    subprocess.run(
-        ["sh", "-c", _GUARD, token],
-        check=True,
-        start_new_session=True,
-        cwd="/",
-        stdin=reader,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        env={"PATH": f"{os.defpath}:{os.environ.get('PATH', '')}"},
-    )
-    os.close(reader)
-    return token, writer
-
-
-def temporary_base(*preferred: str) -> str:
-    """Returns the first of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises Error.
-
-    Open MPI maps up to 16 MiB per rank there, and hangs if they do not fit. Its sockets need a short, plain path.
-    """
-    bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
-    free = {}
-    for base in bases:
-        if re.fullmatch(r"/[\w./-]{1,40}", base, re.ASCII) and os.access(f"{base}/.", os.W_OK):
-            free[base] = min(shutil.disk_usage(base).free, 1 << 30)
-    if max(free.values(), default=0) < 32 << 20:
-        tried = ", ".join(bases)
-        raise Error(f"none of {tried} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks")
-    return max(free, key=lambda base: free[base])
-
-
-def _lock_name() -> str:
-    """Returns the name of a process folder's lock file. It names this boot, since other hosts may not see the lock."""
-    return ".owner-" + Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-
-
-def _lock(folder: str) -> None:
-    """Marks a process folder as in use until this process ends. The file gets its name only once it is locked."""
-    descriptor, path = tempfile.mkstemp(dir=folder)
-    with contextlib.suppress(OSError):  # a file system without locks
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        os.rename(path, Path(folder, _lock_name()))
-
-
-def _remove_abandoned_folders(base: str) -> None:
-    """Removes this user's process folders whose process has ended."""
-    for folder in Path(base).glob("skewbench-*"):
-        with contextlib.suppress(OSError):  # it is in use, or no process folder
-            if folder.lstat().st_uid == os.geteuid():
-                with open(folder / _lock_name(), "r+b") as lock:
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    shutil.rmtree(folder)
-
-
-@functools.cache
-def process_folder(*preferred: str) -> str:
-    """Returns a folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed.
-
-    If the guard is killed too, as at the end of a container, the next process that makes a folder there removes it.
-    """
-    _, guard = _guard()
-    base = temporary_base(*preferred)
-    _remove_abandoned_folders(base)
-    folder = tempfile.mkdtemp(prefix="skewbench-", dir=base)
-    _lock(folder)
-    os.write(guard, f"{folder}\n".encode())
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return folder
-
-
-def _is_one_host() -> bool:
-    """Returns False if a scheduler or a host list could place ranks on other hosts."""
-    if "SLURM_JOB_ID" in os.environ:
-        host = os.uname().nodename
-        return os.environ.get("SLURM_NODELIST", "") in (host, host.partition(".")[0], os.environ.get("SLURMD_NODENAME"))
-    named = re.compile(r"(PBS_NODEFILE|LSB_JOBID|PE_HOSTFILE)$|(OMPI|PRTE)_MCA_\w*host")
-    return not any(map(named.match, os.environ)) and len(shlex.split(os.environ.get("MPIRUN", ""))) <= 1
-
 
 # Folders for the session files and shared memory of Open MPI 4 and 5. A killed launcher leaves these files behind.
 PLACES = (
@@ -270,10 +66,10 @@ def _several_hosts_settings() -> dict[str, str]:
 
 def environment(on_device: bool = False) -> dict[str, str]:
     """Returns an MPI environment that keeps the user's settings. Processes started with it never outlive this one."""
-    values = _one_host_settings(on_device) if _is_one_host() else _several_hosts_settings()
+    values = _one_host_settings(on_device) if is_one_host() else _several_hosts_settings()
     if os.geteuid() == 0:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
-    token, _ = _guard()
+    token, _ = guard()
     values.update(os.environ, SKEWBENCH_OWNER=token)
     # In the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four.
     # Without a launcher, Open MPI 4 would also try to join that job step, and abort.

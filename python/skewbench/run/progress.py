@@ -32,6 +32,11 @@ def say(text: str, stream: TextIO | None = None) -> None:
     write("\n".join(lines) + "\n", stream or sys.stdout)
 
 
+def note(message: str) -> None:
+    """Prints a notice to stderr."""
+    print(f"note: {message}", file=sys.stderr)
+
+
 def write(text: str, stream: TextIO) -> bool:
     """Writes and flushes. If that fails, it returns False and discards the stream's further output."""
     try:

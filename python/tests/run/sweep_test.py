@@ -11,7 +11,7 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.cases.expansion import expand
-from skewbench.run import launch
+from skewbench.run import launch, mpi_launcher
 from skewbench.run.runner import Runner, Settings, Task
 from skewbench.sweeps import sweep_file
 from tests.fixture import TIMEOUT, wait_for
@@ -211,7 +211,8 @@ def launch_lines(work, monkeypatch, capsys):
     monkeypatch.setattr(launch, "cores", lambda: 8)
     monkeypatch.setattr(launch, "gpus", lambda: 4)
     monkeypatch.setattr(launch, "default_ranks", lambda on_device, _threads: 4 if on_device else 8)
-    monkeypatch.setattr(launch, "owns_cpuset", lambda: True)
+    monkeypatch.setattr(mpi_launcher, "cores", lambda: 8)
+    monkeypatch.setattr(mpi_launcher, "owns_cpuset", lambda: True)
     work.write("[[grid]]\nseed = [1, 2, 3]\n")
 
     def lines(jobs, device="host"):
