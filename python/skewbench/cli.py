@@ -24,13 +24,12 @@ COMMANDS = {
     "report": "Make the table, figures and HTML page of results.",
     "paper": "Reproduce published tables and test the papers' claims.",
     "rerun": "Train a stored run again, and compare the two.",
-    "topology": "Describe and compare communication graphs.",
-    "graph": "Choose a graph for a network or for a split.",
+    "topology": "Describe, compare and build communication topologies.",
     "convert": "Convert a graph, latency matrix or partition from elsewhere.",
     "bench": "Measure communication, kernels and training speed.",
 }
 # {former name: current name}. The help does not list them.
-ALIASES = {"race": "leaderboard"}
+ALIASES = {"graph": "topology", "race": "leaderboard"}
 
 
 @contextlib.contextmanager

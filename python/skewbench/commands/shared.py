@@ -46,14 +46,19 @@ class ProgramCommand(click.Command):
         self.params.append(click.Argument(["options"], nargs=-1, type=click.UNPROCESSED, metavar=""))
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        try:
-            path = self.program if isinstance(self.program, Path) else paths.program(self.program)
-            _title, _, options = launch.output(path, "--help").partition("\n\n")
-        except Error as error:
-            formatter.write(f"\nThe other options are the program's, but {error}.\n")
-            return
-        options = re.sub(r"(?m)^(Options:|  (-h,--help|--version|--ranks) .*)\n", "", options)
-        formatter.write(f"\nOptions of {path.name}:\n{options.rstrip()}\n")
+        write_program_options(self.program, formatter)
+
+
+def write_program_options(program: str | Path, formatter: click.HelpFormatter) -> None:
+    """Appends a program's options to a help text. `program` is a name in build/bin, or a path."""
+    try:
+        path = program if isinstance(program, Path) else paths.program(program)
+        _title, _, options = launch.output(path, "--help").partition("\n\n")
+    except Error as error:
+        formatter.write(f"\nThe other options are the program's, but {error}.\n")
+        return
+    options = re.sub(r"(?m)^(Options:|  (-h,--help|--version|--ranks) .*)\n", "", options)
+    formatter.write(f"\nOptions of {path.name}:\n{options.rstrip()}\n")
 
 
 def error_text(message: str) -> str:

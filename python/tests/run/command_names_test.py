@@ -34,6 +34,11 @@ def test_only_a_near_name_is_a_hint(line, ending):
     assert skewbench(line).endswith(f"{ending}\n")
 
 
+def test_graph_is_a_hidden_alias_of_topology():
+    assert "minimum spanning tree" in skewbench("graph tree --help")
+    assert "\n  graph " not in skewbench("--help")
+
+
 def test_the_keys_of_a_sweep_work_in_any_letter_case():
     content = {"Name": "a", "reason": "b", "Defaults": {"LR": 0.1}, "grid": [{"Seed": [1]}]}
     assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from skewbench import Error, paths
 from skewbench.cases import driver
 from skewbench.cases.expansion import expand
-from skewbench.commands import graph, topology
+from skewbench.commands import topology
 from skewbench.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.results import results_file, stored
 from skewbench.results.outcome import Outcome
@@ -128,14 +128,14 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
 )
 def test_the_command_writes_a_graph_once(tmp_path, arguments, expected):
     arguments = [*arguments.split(), "--out", str(tmp_path / "graph.txt")]
-    printed = CliRunner().invoke(graph.command, arguments, catch_exceptions=False).output
+    printed = CliRunner().invoke(topology.command, arguments, catch_exceptions=False).output
     assert re.search(expected, printed, re.DOTALL)
     advice = printed.rpartition(":\n")[2].replace("\\\n", "")
     assert "file:graph.txt@" in programs.output("train", *shlex.split(advice)[2:], "--show-case")
 
     (tmp_path / "graph.txt").write_text("mine")
     with pytest.raises(Error, match="already exists"):
-        CliRunner().invoke(graph.command, arguments, catch_exceptions=False)
+        CliRunner().invoke(topology.command, arguments, catch_exceptions=False)
     assert (tmp_path / "graph.txt").read_text() == "mine"
 
 
