@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 from skewbench import Error
@@ -14,8 +15,8 @@ IN_CLONE = not (PACKAGE / "share").is_dir()
 ROOT = PACKAGE.parents[1] if IN_CLONE else PACKAGE / "share"
 # Holds the compiled programs, in bin/.
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
-# New results go to results/ below this folder.
-WORK = Path(os.environ.get("SKEWBENCH_WORK") or (ROOT if IN_CLONE else Path.cwd())).absolute()
+# The current folder at start-up. New results go to results/ below it.
+WORK = Path.cwd()
 
 
 def program(name: str) -> Path:
@@ -37,4 +38,5 @@ def find(path: str | os.PathLike) -> Path:
 
 def relative(text: object) -> str:
     """Makes the paths in a text relative to WORK, so that they are short and the same on every machine."""
-    return str(text).replace(f"{WORK}/", "")
+    start_of_path = r"(?<![\w./-])"  # in /tmp, /var/tmp/file must not change
+    return re.sub(start_of_path + re.escape(f"{WORK}/"), "", str(text))

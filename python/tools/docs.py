@@ -47,7 +47,7 @@ def link_repository(root: Path, view: Path) -> None:
 
 def output_of(command: str, view: Path) -> str:
     """Runs a command in the folder `view`. Raises Error if it fails or prints nothing."""
-    variables = {"SKEWBENCH_WORK": str(view), "COLUMNS": "120", "LC_ALL": "C", "PYTHONUTF8": "1", "FORCE_COLOR": ""}
+    variables = {"COLUMNS": "120", "LC_ALL": "C", "PYTHONUTF8": "1", "FORCE_COLOR": ""}
     done = subprocess.run(
         ["bash", "-c", SHELL_PREAMBLE + command],
         cwd=view,

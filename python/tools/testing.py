@@ -43,7 +43,6 @@ def cli(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess]:
     """Runs the command in tmp_path, where its results go too. Fails unless it exits with `code`."""
 
     def run(*arguments: object, code: int = 0, **variables: str) -> subprocess.CompletedProcess:
-        variables.setdefault("SKEWBENCH_WORK", str(tmp_path))
         done = run_skewbench(*arguments, cwd=tmp_path, **variables)
         assert done.returncode == code, done.stdout + done.stderr
         return done

@@ -39,7 +39,7 @@ def benchmark(function: Callable[..., int]) -> Callable[..., None]:
 def command() -> None:
     """Measure communication, kernels and training speed.
 
-    Each benchmark checks its results, and starts its own ranks. Files go to results/bench/.
+    Each benchmark checks its results, and starts its own ranks. Files go to ./results/bench/.
     """
 
 

@@ -116,7 +116,7 @@ overrides = click.option(
     callback=check_overrides,
     help="Override an option of `skewbench train` in every case.",
 )
-store = click.option("--store", is_flag=True, help="Add finished runs to results/stored, and skip stored cases.")
+store = click.option("--store", is_flag=True, help="Add finished runs to ./results/stored, and skip stored cases.")
 dry_run = click.option("--dry-run", is_flag=True, help="Print the launch lines, and start nothing.")
 figure = click.option(
     "--figure",

@@ -71,7 +71,7 @@ def run(
 ) -> None:
     """Run the cases that have no result yet.
 
-    Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
+    Results and logs go to ./results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
     sweep = sweeps.load(sweep_file.load(file, overrides), only)

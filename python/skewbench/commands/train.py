@@ -220,7 +220,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
         skewbench train --workers 8 --topology ring --skew dirichlet:0.1
 
     Defaults are in brackets, and `skewbench list` shows the names to choose from. Without --out, the result goes to
-    results/runs/train/. Ctrl-C, SIGTERM and SIGUSR1 save a checkpoint and stop the run; the same command then resumes.
+    ./results/runs/train/. Ctrl-C, SIGTERM and SIGUSR1 save a checkpoint and stop the run; the same command resumes it.
     """
     options = [_with_found_example(word) for word in options]
     if QUERIES.intersection(map(str.lower, options)):

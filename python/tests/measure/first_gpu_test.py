@@ -27,10 +27,10 @@ def check(tmp_path):
             "PATH": f"{tmp_path}:{os.environ['PATH']}",
             "CUDA_VISIBLE_DEVICES": "",
             "SKEWBENCH_BUILD": str(BUILD / "cuda_on_cpu"),
-            "SKEWBENCH_WORK": str(tmp_path),
             "SKEWBENCH_CUDA_CHECKS": "0",
         }
-        code, text = capture([sys.executable, "-m", first_run.__name__, *SMALL.split()], env=environment | variables)
+        command = [sys.executable, "-m", first_run.__name__, *SMALL.split()]
+        code, text = capture(command, cwd=tmp_path, env=environment | variables)
         assert code == 0, text
         return text
 

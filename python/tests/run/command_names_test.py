@@ -5,7 +5,7 @@ import shlex
 import pytest
 from click.testing import CliRunner
 
-from skewbench import Error, cli
+from skewbench import Error, cli, paths
 from skewbench.run import progress
 from skewbench.sweeps.sweep_file import SweepFile
 
@@ -44,6 +44,10 @@ def test_the_keys_of_a_sweep_work_in_any_letter_case():
     assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]
     with pytest.raises(Error, match="'name' is given twice"):
         SweepFile(content | {"name": "c"})
+
+
+def test_only_paths_below_the_current_folder_become_relative():
+    assert paths.relative(f"file:{paths.WORK}/a and /mnt{paths.WORK}/b") == f"file:a and /mnt{paths.WORK}/b"
 
 
 def test_long_advice_is_broken_as_a_shell_allows(capsys):

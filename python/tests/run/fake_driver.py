@@ -108,7 +108,6 @@ class Workplace:
             write_file(self.bin / name, text, executable=True)
         self.environment = os.environ | {
             "SKEWBENCH_BUILD": str(root / "build"),
-            "SKEWBENCH_WORK": str(root),
             "MPIRUN": str(self.bin / "mpirun"),
             "PYTHON": sys.executable,
         }
@@ -123,7 +122,7 @@ class Workplace:
 
     def sweep(self, verb: str, *options: str, code: int = 0, **how: object) -> str:
         """Runs `skewbench sweep VERB`, checks its exit code and returns its output."""
-        actual, output = capture(self.command(verb, *options), env=self.environment, **how)
+        actual, output = capture(self.command(verb, *options), cwd=self.root, env=self.environment, **how)
         assert actual == code, output
         return output
 
@@ -131,6 +130,7 @@ class Workplace:
         """Starts `skewbench sweep VERB` in the background."""
         return subprocess.Popen(
             self.command(verb, *options),
+            cwd=self.root,
             env=self.environment,
             text=True,
             start_new_session=True,

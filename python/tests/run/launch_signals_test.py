@@ -30,7 +30,7 @@ class Commands:
 
     def __init__(self, folder):
         self.folder = folder
-        self.environment = os.environ | {"SKEWBENCH_WORK": str(folder)}
+        self.environment = os.environ | {"TEST_FOLDER": str(folder)}
         self.started = []
 
     def states(self):
@@ -38,7 +38,7 @@ class Commands:
         found = {}
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
-                if f"SKEWBENCH_WORK={self.folder}\0".encode() in (process / "environ").read_bytes():
+                if f"TEST_FOLDER={self.folder}\0".encode() in (process / "environ").read_bytes():
                     found[int(process.name)] = (process / "stat").read_text().rpartition(") ")[2][0]
         return found
 

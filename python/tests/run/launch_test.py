@@ -156,7 +156,8 @@ class Machines(FolderTest):
             subprocess.run(
                 [sys.executable, "-m", "skewbench", *arguments],
                 capture_output=True,
-                env=environment | {"CUDA_VISIBLE_DEVICES": visible, "SKEWBENCH_WORK": str(self.folder)},
+                env=environment | {"CUDA_VISIBLE_DEVICES": visible},
+                cwd=self.folder,
                 timeout=SECONDS,
             )
             seen = (self.folder / "mpirun.seen").read_text().strip()

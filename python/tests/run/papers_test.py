@@ -1,6 +1,5 @@
 """Tests `skewbench paper run`, and the running of claims, with the real driver on quadratics."""
 
-import os
 import re
 import sys
 from unittest.mock import Mock
@@ -55,16 +54,15 @@ print(paper_runs.judged_claim(path).findings[0].effect.verdict, runner.finish())
 def test_a_claim_is_tuned_and_runs_only_what_its_findings_lack(tmp_path):
     path = write_file(tmp_path / "mine.toml", CLAIM)
     command = [sys.executable, "-c", RUN_CLAIM, path]
-    environment = os.environ | {"SKEWBENCH_WORK": str(tmp_path)}
-    _, output = capture(command, env=environment)
+    _, output = capture(command, cwd=tmp_path)
     assert output.endswith("\nsupported 0\n"), output
     assert list(sweep_file.load(path).tuned()) == ["workers=4"]
     assert len(list(tmp_path.glob("results/runs/mine/*.h5"))) == 3
-    assert capture(command, env=environment) == (0, "supported 0\n")
+    assert capture(command, cwd=tmp_path) == (0, "supported 0\n")
 
 
 def test_a_stored_claim_runs_nothing(cli, tmp_path):
-    assert "messages lost" in cli("paper", "claims", "lost_messages", "--run", SKEWBENCH_WORK=str(tmp_path)).stdout
+    assert "messages lost" in cli("paper", "claims", "lost_messages", "--run").stdout
     assert list(tmp_path.iterdir()) == []
 
 
@@ -76,7 +74,7 @@ def test_a_table_runs_the_matching_cases_of_its_variants_too(cli):
 
 def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_path):
     one_case = ["quagmire-norms", "--only", "group/.*/iid/fedavg/seed1", "--ranks", 1]
-    result = cli("paper", "run", *one_case, "--set", f"data={tmp_path}", code=1, SKEWBENCH_WORK=str(tmp_path))
+    result = cli("paper", "run", *one_case, "--set", f"data={tmp_path}", code=1)
     assert "with --set data=FOLDER" in " ".join((result.stdout + result.stderr).split())
 
 
@@ -92,8 +90,8 @@ def test_a_table_for_gpus_says_how_to_go_on_without_one(cli):
 
 def test_published_rates_need_no_tuning(cli, tmp_path):
     command = ["paper", "run", "quagmire-norms", "--dry-run", "--only", "/group/.*/iid/fedavg/seed1/"]
-    assert re.findall(r"--out results/(\w+)/", cli(*command, SKEWBENCH_WORK=str(tmp_path)).stdout) == ["runs"]
-    with_tuning = cli(*command, "--tune", SKEWBENCH_WORK=str(tmp_path)).stdout
+    assert re.findall(r"--out results/(\w+)/", cli(*command).stdout) == ["runs"]
+    with_tuning = cli(*command, "--tune").stdout
     assert re.findall(r"--out results/(\w+)/", with_tuning) == ["tuning", "runs"]
     assert list(tmp_path.iterdir()) == []
 

@@ -25,8 +25,8 @@ def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
     run = read_run(tmp_path / "mine.h5")
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
     stored.add("mine", run)
-    assert "SAME BITS" in cli("rerun", run.id, SKEWBENCH_WORK=str(tmp_path)).stdout
-    changed = cli("rerun", run.id, "--set", "lr=0.01", code=1, SKEWBENCH_WORK=str(tmp_path)).stdout
+    assert "SAME BITS" in cli("rerun", run.id).stdout
+    changed = cli("rerun", run.id, "--set", "lr=0.01", code=1).stdout
     assert "DIFFERENT BITS in loss." in changed
 
 

@@ -10,10 +10,11 @@ PREEMPTION = "PreemptType=preempt/partition_prio\nPreemptMode=REQUEUE\nPartition
 
 
 def skewbench(cluster, *arguments, work="submitted"):
-    """Runs the command with its results in a subfolder of the cluster's, and returns its output."""
+    """Runs the command in the subfolder `work` of the cluster's folder, and returns its output."""
     (cluster.folder / work).mkdir(exist_ok=True)
-    environment = cluster.environment | {"SKEWBENCH_WORK": str(cluster.folder / work)}
-    code, output = capture([sys.executable, "-m", "skewbench", *arguments], env=environment, cwd=cluster.folder)
+    words = [cluster.folder / word if str(word).endswith(".toml") else word for word in arguments]
+    command = [sys.executable, "-m", "skewbench", *words]
+    code, output = capture(command, env=cluster.environment, cwd=cluster.folder / work)
     assert code == 0, output
     return output
 

@@ -17,7 +17,7 @@ from tests.run.fake_driver import Workplace
 RECORDS_ITS_CALL = '#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >"$0.seen"\n'
 # A site that takes $JOB_LIMIT jobs. They are in a hidden partition, and visible only on the cluster that has them.
 SITE_SBATCH = r"""#!/bin/bash
-[[ $* =~ (--clusters=|-M )([a-z]+) ]]; queue=$SKEWBENCH_WORK/queue${BASH_REMATCH[2]}
+[[ $* =~ (--clusters=|-M )([a-z]+) ]]; queue=queue${BASH_REMATCH[2]}
 [[ $* =~ --array=1-([0-9]+) ]]; jobs=${BASH_REMATCH[1]}
 touch "$queue"
 if (($(wc -l <"$queue") + jobs > ${JOB_LIMIT:-99})); then
@@ -31,7 +31,7 @@ printf 'Welcome to the site\n%s;name\n' $$
 """
 SITE_SQUEUE = """#!/bin/bash
 [[ $* =~ --clusters=([a-z]+) ]] && echo "CLUSTER: ${BASH_REMATCH[1]}"
-[[ $* == *--all* ]] && cat "$SKEWBENCH_WORK/queue${BASH_REMATCH[1]}"
+[[ $* == *--all* ]] && cat "queue${BASH_REMATCH[1]}"
 exit 0
 """
 

@@ -38,7 +38,7 @@ class Workplace:
         self.root = root
         write_file(root / "build/bin/revision", f"{REVISION} no\n")
         (root / "build/bin/train").symlink_to(paths.program("train"))
-        self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build"), "SKEWBENCH_WORK": str(root)}
+        self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build")}
 
     def write(self, grid):
         write_file(self.root / "mine.toml", SWEEP.format(grid))

@@ -143,7 +143,9 @@ def test_a_write_error_fails_only_its_own_case(work):
     assert "1 FAILED, 2 PASSED" in output
     blocked_log.rmdir()
     with open("/dev/full", "w") as full:
-        assert subprocess.run(work.command("run"), env=work.environment, stdout=full, timeout=TIMEOUT).returncode == 0
+        subprocess.run(
+            work.command("run"), cwd=work.root, env=work.environment, stdout=full, timeout=TIMEOUT, check=True
+        )
     assert "3 COMPLETE" in work.sweep("status")
 
 
@@ -244,6 +246,7 @@ def test_a_terminal_shows_bars_within_its_width(work):
     spawn = "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))"
     done = subprocess.run(
         [sys.executable, "-c", spawn, *work.command("run", "--timeout", "3")],
+        cwd=work.root,
         env=work.environment | {"COLUMNS": "50", "LINES": "24", "TERM": "xterm", "PYTHONUTF8": "1"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,

@@ -143,13 +143,13 @@ def test_an_edited_helper_is_tuned_again_with_new_trials(cli, tmp_path):
         """,
     )
     write_file(tmp_path / "knobs.py", "GAIN = 1")
-    cli("sweep", "tune", path, SKEWBENCH_WORK=str(tmp_path))
+    cli("sweep", "tune", path)
     (before,) = sweep_file.load(path).tuned().values()
     assert "weight-decay" in sweep_file.load(path).recorded_rates()[0].defaults
     write_file(tmp_path / "knobs.py", "GAIN = 0.1")
-    refusal = cli("sweep", "run", path, code=1, SKEWBENCH_WORK=str(tmp_path)).stderr
+    refusal = cli("sweep", "run", path, code=1).stderr
     assert "knobs.py has changed" in " ".join(refusal.split())
-    cli("sweep", "tune", path, SKEWBENCH_WORK=str(tmp_path))
+    cli("sweep", "tune", path)
     assert list(sweep_file.load(path).tuned().values()) == [10 * before]
 
 

@@ -11,7 +11,7 @@ import pytest
 from skewbench.paths import ROOT
 
 NOT_INHERITED = re.compile(
-    r"MAKE|MFLAGS|SKEWBENCH_(BUILD|WORK|PYTHON)|(BUILD|ONLY|NVCC|CUDA_ARCH|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
+    r"MAKE|MFLAGS|SKEWBENCH_(BUILD|PYTHON)|(BUILD|ONLY|NVCC|CUDA_ARCH|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
 )
 DEFAULTS = {"NVCC": "", "CONDA": "no"}  # probing nvcc takes a second, and conda would download
 SOURCES = "analysis bench comm jobs kernels partitions results/published results/stored results/summaries"

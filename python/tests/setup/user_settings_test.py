@@ -18,7 +18,7 @@ def skewbench(tmp_path):
     """Runs the command in tmp_path, expects success without a warning, and returns the output as bytes."""
 
     def run(*arguments, **variables):
-        environment = {**os.environ, "SKEWBENCH_WORK": str(tmp_path), **variables}
+        environment = {**os.environ, **variables}
         command = [sys.executable, "-m", "skewbench", *arguments]
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, timeout=200)
         complaints = re.sub(r"(?m)^[A-Z][\w ]+: \d+ s\n", "", done.stderr.decode(errors="replace"))  # not progress

@@ -43,13 +43,9 @@ def test_train_oversubscribes_and_ends_with_the_drivers_output(tmp_path):
     assert re.match("train: .*exists", second.stderr.splitlines()[-1])
 
 
-def test_without_out_the_result_goes_to_a_default_folder(tmp_path):
-    script = (
-        "import pathlib; from skewbench import paths; paths.WORK = pathlib.Path.cwd(); "
-        "from skewbench.cli import main; main()"
-    )
+def test_without_out_the_result_goes_below_the_current_folder(tmp_path):
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "SKEWBENCH_BUILD": str(BUILD)}
-    command = [sys.executable, "-c", script, "train", "--ranks", "1", *small()]
+    command = [sys.executable, "-m", "skewbench", "train", "--ranks", "1", *small()]
     done = subprocess.run(command, cwd=tmp_path, env=environment, text=True, capture_output=True, timeout=SECONDS)
     assert done.returncode == 0, done.stderr
     assert len(list(tmp_path.glob("results/runs/train/ring-d_psgd-iid-*.h5"))) == 1
