@@ -18,6 +18,9 @@ BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
 # The current folder at start-up. New results go to results/ below it.
 WORK = Path.cwd()
 
+# Some examples name their former folder, bench/python/examples. They cannot be edited: stored runs have their hashes.
+_EXAMPLE = re.compile(r"(?:bench/)?(?P<path>python/examples/\w+\.py)")
+
 
 def program(name: str) -> Path:
     """Returns the path of a compiled program, such as "train". Raises Error if it is not built."""
@@ -31,9 +34,17 @@ def program(name: str) -> Path:
 
 def find(path: str | os.PathLike) -> Path:
     """Returns the path as it is if it exists, else the suite's own file of that name below ROOT, if there is one."""
-    if not Path(path).exists() and (ROOT / path).exists():
-        return ROOT / path
-    return Path(path)
+    if Path(path).exists():
+        return Path(path)
+    example = _EXAMPLE.fullmatch(str(path))
+    shipped = ROOT / (example["path"] if example else path)
+    return shipped if shipped.exists() else Path(path)
+
+
+def resolve_example(value: str) -> str:
+    """Applies find() to an option value such as python/examples/gpt.py:width=8. Other values are unchanged."""
+    example = _EXAMPLE.match(value)
+    return f"{find(example[0])}{value[example.end() :]}" if example else value
 
 
 def relative(text: object) -> str:

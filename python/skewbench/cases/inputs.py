@@ -12,7 +12,6 @@ from skewbench import Error, paths
 from skewbench.cases import driver
 from skewbench.sweeps import input_names
 from skewbench.sweeps.file_names import LAUNCH
-from skewbench.sweeps.sweep_file import EXAMPLES
 
 PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
 DATA_FILES = ("dataset", "topology", "skew", "init", "network", "absence")  # the options that take file:PATH
@@ -34,10 +33,10 @@ def driver_options(stated: dict) -> dict:
         if Path.cwd() != paths.WORK and os.path.isfile(file):  # cases start in WORK
             options[name] = f"{prefix}file:{os.path.abspath(file)}"
     for name in PYTHON_FILES:
-        is_example = str(options.get(name)).startswith(EXAMPLES)
-        if is_example and Path.cwd() != paths.ROOT:
-            options[name] = f"{paths.ROOT}/{options[name]}"
-        elif ".py" in str(options.get(name)) and Path.cwd() != paths.WORK:  # cases start in WORK
+        if ".py" not in str(options.get(name)):
+            continue
+        options[name] = paths.resolve_example(options[name])
+        if Path.cwd() != paths.WORK:  # cases start in WORK
             options[name] = os.path.join(Path.cwd(), options[name])
     return options
 

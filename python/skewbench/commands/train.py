@@ -196,13 +196,12 @@ class Training:
                 progress.write(error_text(line) if from_driver else line, sys.stderr)
 
 
-def _with_found_example(word: str) -> str:
+def _resolve_example(word: str) -> str:
     """Lets python/examples/FILE.py be the task or the algorithm from any folder."""
-    example = re.fullmatch(r"(--task=|--algorithm=)?(python/examples/\w+\.py)(.*)", word)
-    if not example:
-        return word
-    option, file, arguments = example.groups("")
-    return f"{option}{paths.find(file)}{arguments}"
+    option, equals, value = word.partition("=")
+    if option.startswith("--"):
+        return option + equals + paths.resolve_example(value)
+    return paths.resolve_example(word)
 
 
 @click.command(cls=ProgramCommand, program="train")
@@ -222,7 +221,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
     Defaults are in brackets, and `skewbench list` shows the names to choose from. Without --out, the result goes to
     ./results/runs/train/. Ctrl-C, SIGTERM and SIGUSR1 save a checkpoint and stop the run; the same command resumes it.
     """
-    options = [_with_found_example(word) for word in options]
+    options = [_resolve_example(word) for word in options]
     if QUERIES.intersection(map(str.lower, options)):
         os.execv(driver(), [driver(), *options])
 

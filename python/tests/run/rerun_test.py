@@ -1,8 +1,11 @@
 """Tests `skewbench rerun` on a stored run of quadratics."""
 
+import re
+
 import pytest
 
 from skewbench import Error
+from skewbench.cases import driver, inputs
 from skewbench.commands import rerun
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
@@ -40,6 +43,20 @@ def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
     stored.add("mine", run)
     assert "without its folder" in cli("rerun", run.id, code=1).stdout
     assert "SAME BITS" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
+
+
+def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    run_by_file = {}
+    for run in stored.runs():
+        for file in re.findall(r"\w+\.py@\w+", run.case):
+            run_by_file[file] = run
+    runs = list(run_by_file.values())
+    assert len(runs) >= 5
+    answers = driver.resolve([inputs.driver_options(run.sweep_options()) for run in runs])
+    for run, answer in zip(runs, answers):
+        assert not isinstance(answer, Error), answer
+        assert answer.case == run.case
 
 
 def test_an_id_must_name_one_run():

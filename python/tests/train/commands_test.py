@@ -139,7 +139,7 @@ def test_topology_passes_on_arguments_and_exit_code():
 
 
 def test_an_example_task_is_found_from_any_folder(cli):
-    for words in (["--task", "python/examples/gpt.py:width=8"], ["--task=python/examples/gpt.py:width=8"]):
+    for words in (["--task", "python/examples/gpt.py:width=8"], ["--task=bench/python/examples/gpt.py:width=8"]):
         assert re.search(r"/gpt\.py@\w{8}:width=8/", cli("train", *words, "--show-case").stdout)
 
 
