@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
 import importlib
 import importlib.util
 import os
 import sys
-from collections.abc import Iterator
 
 import click
 
-from skewbench import Error, __version__, names, paths
+from skewbench import Error, __version__, paths
 from skewbench.commands.shared import Group, error_text
 
 # In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
@@ -30,19 +28,6 @@ COMMANDS = {
 }
 # {former name: current name}. The help does not list them.
 ALIASES = {"graph": "topology", "race": "leaderboard"}
-
-
-@contextlib.contextmanager
-def _own_hints() -> Iterator[None]:
-    """Replaces Click's guesses at an unknown option, which may be far off."""
-    try:
-        yield
-    except click.NoSuchOption as error:
-        parameters = error.ctx.command.get_params(error.ctx) if error.ctx else []
-        options = [name for option in parameters for name in option.opts]
-        hint = names.nearest(error.option_name, [name for name in options if name.startswith("--")])
-        error.possibilities = [hint] if hint else None
-        raise
 
 
 class Commands(Group):
@@ -66,14 +51,6 @@ class Commands(Group):
                 spellings.setdefault(name, f"{group} {name}")
                 spellings[f"{group}-{name}"] = f"{group} {name}"
         return spellings
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        with _own_hints():
-            return super().parse_args(ctx, args)
-
-    def invoke(self, ctx: click.Context) -> object:
-        with _own_hints():
-            return super().invoke(ctx)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Commands"):

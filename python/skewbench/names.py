@@ -1,14 +1,15 @@
-"""Finds the name that a user means. The compiled programs follow the same rules."""
+"""Case-insensitive lookup of names, with suggestions for misspelt ones."""
 
 from __future__ import annotations
 
+import difflib
 import re
 from collections.abc import Collection
 
 from skewbench import Error
 
-MAX_EDITS = 2
-SHORTEST_PART = 3  # characters that a name must share with a text that it merely contains
+MIN_SIMILARITY = 0.7  # difflib's default of 0.6 would suggest running-stats for learning-rate
+MIN_SUBSTRING_LENGTH = 3
 
 
 def spelling(typed: str, known: Collection[str]) -> str:
@@ -25,14 +26,14 @@ def in_lower_case(value: str) -> str:
 
 
 def nearest(typed: str, known: Collection[str]) -> str | None:
-    """Returns the shortest known name that contains `typed`, else one that is a few edits away, else None."""
+    """Returns the shortest known name that contains `typed`, else the most similar one, else None."""
     text = plain(typed)
     containing = [name for name in known if text in plain(name)]
-    if containing and len(text) >= SHORTEST_PART:
+    if containing and len(text) >= MIN_SUBSTRING_LENGTH:
         return min(containing, key=len)
-    allowed_edits = min(len(text) // 3, MAX_EDITS)
-    edits = {name: _edit_distance(text, plain(name)) for name in known}
-    return min((name for name in known if edits[name] <= allowed_edits), key=lambda name: edits[name], default=None)
+    by_plain_name = {plain(name): name for name in known}
+    matches = difflib.get_close_matches(text, by_plain_name, n=1, cutoff=MIN_SIMILARITY)
+    return by_plain_name[matches[0]] if matches else None
 
 
 def unknown(what: str, typed: str, known: Collection[str]) -> Error:
@@ -55,15 +56,3 @@ def choose(what: str, typed: str, known: Collection[str]) -> str:
 def plain(name: str) -> str:
     """Returns the letters and digits of a name in lower case, so that "Local SGD" equals "local_sgd"."""
     return re.sub("[^a-z0-9]", "", name.lower())
-
-
-def _edit_distance(a: str, b: str) -> int:
-    """Counts the insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`."""
-    edits = [[max(i, j) for j in range(len(b) + 1)] for i in range(len(a) + 1)]  # of a[:i] and b[:j]
-    for i in range(1, len(a) + 1):
-        for j in range(1, len(b) + 1):
-            replaced = edits[i - 1][j - 1] + (a[i - 1] != b[j - 1])
-            edits[i][j] = min(replaced, edits[i - 1][j] + 1, edits[i][j - 1] + 1)
-            if i > 1 and j > 1 and a[i - 1] == b[j - 2] and a[i - 2] == b[j - 1]:
-                edits[i][j] = min(edits[i][j], edits[i - 2][j - 2] + 1)
-    return edits[-1][-1]

@@ -11,13 +11,13 @@ KNOWN = ["ring", "star", "social_network_tree", "social_network", "top_k", "lr",
     ("typed", "hint"),
     [
         ("rng", "ring"),
-        ("rnig", "ring"),  # a swap is one edit
+        ("rnig", "ring"),
         ("TopK", "top_k"),
         ("socal_netwrk", "social_network"),
         ("social", "social_network"),
         ("rang_", "ring"),
-        ("rung2", None),  # two edits in five characters
-        ("socl_netwrk", None),  # three edits
+        ("rung2", None),
+        ("socl_netwrk", "social_network"),
         ("st", None),
         ("alpha", None),
         ("learning-rate", None),

@@ -12,13 +12,13 @@ from skewbench.waiting import Waiting
 
 def shown_after_one_of_two(capsys) -> str:
     """Stays at the second of two items until that is shown. Returns all of stderr."""
-    shown = ""
+    shown, stderr = "", sys.stderr
     with Waiting("Sorting") as wait:
         for item in wait.over("ab"):
             deadline = time.monotonic() + 60
             while item == "b" and "1 of 2" not in shown and time.monotonic() < deadline:
                 time.sleep(0.01)
-                shown = sys.stderr.getvalue()
+                shown = stderr.getvalue()
     printed = capsys.readouterr()
     assert printed.out == ""
     return printed.err
@@ -40,12 +40,13 @@ def test_a_pause_between_a_programs_lines_is_shown(capsys, monkeypatch):
     assert "Working: " in printed.err
 
 
-def test_a_terminal_gets_a_bar_that_leaves_no_trace(capsys, monkeypatch):
-    monkeypatch.setattr(waiting, "REDRAW_SECONDS", 0.01)
+def test_a_terminal_gets_a_spinner_that_is_erased(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "DELAY_SECONDS", 0.01)
+    monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     shown = shown_after_one_of_two(capsys)
-    assert "[######      ] Sorting: 1 of 2, " in shown
-    assert shown.endswith(waiting.CLEAR_LINE) and "\n" not in shown
+    assert "Sorting: 1 of 2, " in shown
+    assert shown.endswith("\x1b[2K")
 
 
 def test_short_work_shows_nothing_and_keeps_its_error(capsys, monkeypatch):

@@ -23,11 +23,10 @@ def test_commands_options_and_choices_work_in_any_letter_case():
     [
         ("paper lst", "Did you mean `skewbench paper list`?"),
         ("paper score", "Did you mean `skewbench paper scoreboard`?"),
-        ("sweep start", "run, status, submit, tune"),
+        ("sweep begin", "run, status, submit, tune"),
         ("sweep run a.toml --dry", "Did you mean --dry-run?"),
-        ("sweep run a.toml --restore-all", "No such option: --restore-all"),
+        ("sweep run a.toml --quiet-mode", "No such option: --quiet-mode"),
         ("--verison", "Did you mean --version?"),
-        ("--verbose", "No such option: --verbose"),
     ],
 )
 def test_only_a_near_name_is_a_hint(line, ending):

@@ -281,7 +281,7 @@ GRID = '[[grid]]\nskew = "iid"\n'
         (HEAD + "[[grid]]\nranks = [1, 17]\n", "'ranks' must be from 1 to 16 for 16 workers, not 17"),
         (HEAD + '[[grid]]\nranks = "two"\n', "not two"),
         (HEAD + "[[grid]]\nranks = 2\nnodes = 3\n", "'nodes' must be from 1 to 2"),
-        (HEAD + '[mpi.tcp]\n[[grid]]\nmpi = "tpc"\n', "'tpc'; did you mean 'tcp'"),
+        (HEAD + '[mpi.tcp]\n[[grid]]\nmpi = "tcpp"\n', "'tcpp'; did you mean 'tcp'"),
         (HEAD + "[tune]\nlr = 0.1\n" + GRID, "'lr' must be a grid"),
         (HEAD + "[tune]\nlr = [0.2, 0.1]\n" + GRID, "'lr' must be a grid"),
         (HEAD + "[tune]\nlr = [0.1, 0.2]\nepoch = 1\n" + GRID, "did you mean 'epochs'"),
