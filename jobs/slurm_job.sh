@@ -1,6 +1,7 @@
-# The body of every job script. The script N.sh (python/skewbench/run/slurm.py) sets these variables, and sources a copy of this file:
+# The body of every job script. N.sh (python/skewbench/run/slurm.py) sets these variables
+# and sources a copy of this file:
 #   cases        a file with one command line per case
-#   per_job      the number of cases that a job runs side by side
+#   per_job      the number of cases that a job runs in parallel
 #   ranks, gpus  per case and node
 #   modules_failed  set if `module load` has failed
 # `sbatch N.sh` runs the cases as a job array. `bash N.sh [LINE...]` runs them here, one after the other.
@@ -34,7 +35,7 @@ forward_signals() {
   trap 'signalled=yes warned=yes terminated=yes; terminate_children 2>/dev/null' TERM INT
 }
 
-# Ranks get SIGTERM if they are in reach, because it also ends a hung run.
+# Ranks get SIGTERM if they are on this node, because it also ends a hung run.
 terminate_children() {
   if [ -n "$launcher" ]; then
     pkill -TERM -P $launcher -x train || kill -USR1 $launcher
@@ -120,7 +121,7 @@ own_cores() {
 commas() { local IFS=,; echo "$*"; }
 
 # Runs the cases of this job at the same time, each on its own cores and GPUs.
-run_side_by_side() {
+run_in_parallel() {
   read -d '' -ra cores < <(own_cores)
   IFS=, read -ra devices <<<"${CUDA_VISIBLE_DEVICES:-$(seq -s, 0 $((per_job * gpus - 1)))}"
   width=$((ranks * ${SLURM_CPUS_PER_TASK:-1})) children=()
@@ -152,7 +153,7 @@ run_side_by_side() {
 
 forward_signals
 if [ -n "$job" ] && [ $per_job != 1 ]; then
-  run_side_by_side
+  run_in_parallel
 else
   for line in ${SLURM_ARRAY_TASK_ID:-${*:-$(seq $count)}}; do
     ((line >= 1 && line <= count)) || { echo "$cases has lines 1 to $count, not $line" >&2; exit 1; }

@@ -75,7 +75,7 @@ END
 
 # Prints the seconds of each phase, from the log's timestamps.
 phases() {
-  awk '$2 ~ /^(HEADERS|CXX|LINK)$/ {if (!steps++) ready = $1; built = $1} /[0-9]\] PASSED/ && !row {row = $1}
+  awk '$2 ~ /^(HEADERS|CXX|LINK)$/ {if (!steps++) ready = $1; built = $1} /[0-9]\] finished/ && !row {row = $1}
     END {printf "set-up %d s, build %d s, the rest %d s%s", ready, built - ready, $1 - built, row ? "; first row after " row " s" : ""}' \
     "$log"
 }

@@ -9,7 +9,7 @@ __all__ = ["Error", *_MODULES]
 
 
 class Error(Exception):
-    """A fault that the user can mend. The message is one sentence."""
+    """An error caused by invalid input, reported without a traceback."""
 
 
 def _read_version() -> str:

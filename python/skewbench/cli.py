@@ -18,12 +18,12 @@ COMMANDS = {
     "race": "Show the leaderboard, on any network and with your entry.",
     "list": "List algorithms, topologies, skews, codecs and models.",
     "data": "Fetch, prepare or split a dataset.",
-    "sweep": "Run a grid of cases, here or through Slurm.",
-    "report": "Make the table, figures and HTML page of results.",
+    "sweep": "Run a grid of cases, locally or on Slurm.",
+    "report": "Create tables, figures and an HTML report from results.",
     "paper": "Reproduce published tables and test the papers' claims.",
-    "rerun": "Train a stored run again, and compare the two.",
+    "rerun": "Reproduce a stored run and compare the results.",
     "topology": "Describe, compare and build communication topologies.",
-    "convert": "Convert a graph, latency matrix or partition from elsewhere.",
+    "convert": "Import a graph, latency matrix or data partition.",
     "bench": "Measure communication, kernels and training speed.",
 }
 # {former name: current name}. The help does not list them.
@@ -43,14 +43,14 @@ class Commands(Group):
             return None
         return importlib.import_module(f"skewbench.commands.{name}").command
 
-    def spellings(self, ctx: click.Context) -> dict[str, str]:
+    def suggestions(self, ctx: click.Context) -> dict[str, str]:
         """Includes the commands of each group, which a user may type without the group."""
-        spellings = super().spellings(ctx)
+        suggestions = super().suggestions(ctx)
         for group in COMMANDS:
             for name in getattr(self.get_command(ctx, group), "commands", ()):
-                spellings.setdefault(name, f"{group} {name}")
-                spellings[f"{group}-{name}"] = f"{group} {name}"
-        return spellings
+                suggestions.setdefault(name, f"{group} {name}")
+                suggestions[f"{group}-{name}"] = f"{group} {name}"
+        return suggestions
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Commands"):
@@ -70,7 +70,7 @@ def skewbench() -> None:
 
 
 def main() -> None:
-    """Runs the command. A fault that the user can mend ends it with one sentence and exit code 1."""
+    """Runs the command. Invalid input ends it with an error message and exit code 1, without a traceback."""
     if importlib.util.find_spec("torch"):
         os.environ.setdefault("SKEWBENCH_PYTHON", sys.executable)  # the driver runs PyTorch tasks with it
     try:

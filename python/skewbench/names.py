@@ -46,7 +46,7 @@ def unknown(what: str, typed: str, known: Collection[str]) -> Error:
 
 
 def choose(what: str, typed: str, known: Collection[str]) -> str:
-    """Returns the known name that `typed` spells in any letter case. Raises Error if there is none."""
+    """Returns the known name that matches `typed` in any letter case. Raises Error if there is none."""
     name = spelling(typed, known)
     if name not in known:
         raise unknown(what, typed, known)

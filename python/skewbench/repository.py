@@ -1,4 +1,4 @@
-"""What git says about the clone: its files, its revision, and whether a driver was built from that revision.
+"""Git queries about the clone: its files, its revision, and whether a driver was built from that revision.
 
 It needs only the standard library, because the build step of pip imports it.
 """
@@ -50,7 +50,7 @@ def _sources(train: Path) -> dict[str, str]:
 
 
 def _is_built_from_head(train: Path) -> bool:
-    """Only the driver's sources count, so newly stored runs and rates leave it the driver of its revision."""
+    """Checks the driver's sources against HEAD. Other changes, such as newly stored runs, are ignored."""
     sources = _sources(train)
     for name, checksum in sources.items():
         path = ROOT / name
@@ -59,7 +59,7 @@ def _is_built_from_head(train: Path) -> bool:
     return not _git(ROOT, "status", "--porcelain", "--", *sources)
 
 
-def revision_of(train: Path) -> str:
+def driver_revision(train: Path) -> str:
     """Returns the driver's revision. Raises Error if it has none, or was built from other sources."""
     packed = BUILD / "bin/revision"  # of a bundle or an installed suite
     if packed.exists():
@@ -69,10 +69,10 @@ def revision_of(train: Path) -> str:
         revision, _ = state()
         is_clean = revision != "unknown" and _is_built_from_head(train)
     if revision == "unknown":
-        raise Error("a stored run names its revision, but the driver has none.\nBuild it in a git clone.")
+        raise Error("--store records the git revision, but the driver has none.\nBuild it in a git clone.")
     if not is_clean:
         raise Error(
-            f"a stored run names its revision, but the driver is not that of {revision[:7]}.\n"
+            f"--store records the git revision, but the driver was not built from {revision[:7]}.\n"
             "Commit your changes to its sources, and run `make build`."
         )
     return revision

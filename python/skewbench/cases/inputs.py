@@ -79,7 +79,7 @@ def _stl_fw_file(options: dict) -> Path:
         return path
     with_defaults = {name: resolved.config[name] for name in stl_fw.SPLIT_OPTIONS if name != "data"} | split
     try:
-        text = edge_list.of_weights(stl_fw.mixing_matrix(stl_fw.class_counts(with_defaults), int(degree)))
+        text = edge_list.format_weights(stl_fw.mixing_matrix(stl_fw.class_counts(with_defaults), int(degree)))
     except Error as error:
         raise Error(f"{topology} cannot be made for {' '.join(driver.arguments(split))}: {error}") from None
     folder.mkdir(parents=True, exist_ok=True)

@@ -17,15 +17,22 @@ from skewbench.measure import comm, compute
 from skewbench.measure.target import Target
 from skewbench.report import layout
 
-TRAIN_PARTS = ("networks", "training", "memory", "start-up")
+TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
+
+
+class TrainPart(click.Choice):
+    """Accepts `networks`, the former name of `models`."""
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        return super().convert("models" if value.lower() == "networks" else value, param, ctx)
 
 
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:
     """Adds --cluster and --dry-run. The function gets them as a Target, and returns the exit code."""
 
     @click.option("--cluster", metavar="FILE", help="Submit to Slurm; see jobs/clusters/cpu.toml.")
-    @click.option("--dry-run", is_flag=True, help="Print the launch lines, and write nothing.")
+    @click.option("--dry-run", is_flag=True, help="Print the commands without running them.")
     @functools.wraps(function)
     def with_target(cluster: str | None, dry_run: bool, **options: object) -> None:
         name = click.get_current_context().command.name
@@ -44,7 +51,7 @@ def command() -> None:
 
 
 @command.command("comm", cls=ProgramCommand, program="comm_bench")
-@click.option("--quick", is_flag=True, help="Only a few rows, in a few seconds.")
+@click.option("--quick", is_flag=True, help="Run a small subset, in a few seconds.")
 @click.option("--ranks", metavar="N[,N...]", help="MPI processes. [one per core or GPU, at least 2]")
 @click.option("--nodes", type=POSITIVE, metavar="N", help="With --cluster. [from the cluster file]")
 @benchmark
@@ -55,7 +62,7 @@ def bench_comm(target: Target, quick: bool, ranks: str | None, nodes: int | None
         skewbench bench comm --transports neighbours,mpi --sizes 4:16M:4
         skewbench bench comm --cluster jobs/clusters/cpu.toml --nodes 4
 
-    Without options that choose rows, it surveys sizes, operations, topologies and codecs. There are 16 workers, or one
+    Without options that select rows, it sweeps sizes, operations, topologies and codecs. There are 16 workers, or one
     per rank if that is more. If the cluster file reserves GPUs, it times MPI and NCCL on them. `skewbench report` opens
     the result again.
     """
@@ -70,10 +77,10 @@ def bench_comm(target: Target, quick: bool, ranks: str | None, nodes: int | None
 @command.command("kernels", cls=ProgramCommand, program="bench_kernels")
 @benchmark
 def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
-    """Time each kernel on the shapes of real networks.
+    """Time each kernel on the shapes of real models.
 
     \b
-        skewbench bench kernels --networks resnet20 --batches 32 --only conv2d
+        skewbench bench kernels --models resnet20 --batches 32 --only conv2d
 
     The kernels run on the host, or on a GPU that --cluster reserves. --place overrides that.
     """
@@ -81,9 +88,9 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
 
 
 @command.command("train")
-@click.option("--only", type=click.Choice(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
+@click.option("--only", type=TrainPart(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
 @click.option("--ranks", type=POSITIVE, default=2, metavar="N", help="MPI processes. [2]")
-@click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the usual one.")
+@click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the default.")
 @benchmark
 def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | None) -> int:
     """Time whole training steps, and measure memory and start-up.
@@ -100,21 +107,21 @@ def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | N
 @click.option("--repetitions", type=POSITIVE, default=15, metavar="N", help="Measurements per median. [15]")
 @benchmark
 def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, batch: int, repetitions: int) -> int:
-    """Time training steps by turns with PyTorch.
+    """Compare the training step time with PyTorch's.
 
     \b
         skewbench bench pytorch lenet resnet20
 
-    It uses the PyTorch of tasks: that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
+    The measurements are interleaved. PyTorch is that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
     """
-    networks = [model.lower() for model in models]
-    return compute.beside_pytorch(target, networks, DEVICES[device] if device else None, batch, repetitions)
+    names = [model.lower() for model in models]
+    return compute.compare_with_pytorch(target, names, DEVICES[device] if device else None, batch, repetitions)
 
 
 @command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")
 @benchmark
 def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
-    """Time kernels and steps on a GPU, beside cuDNN and PyTorch.
+    """Time kernels and steps on a GPU, against cuDNN and PyTorch.
 
     Starts gpu_day with --full --minutes 120 --phases kernels,steps,pytorch,ncu, and writes to results/bench/gpu/.
     """

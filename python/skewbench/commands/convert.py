@@ -19,7 +19,7 @@ from skewbench.waiting import Waiting
 
 file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 out_option = click.option(
-    "--out", type=click.Path(path_type=Path), help="A new file. [named after FILE, in this folder]"
+    "--out", type=click.Path(path_type=Path), help="Output file. [named after FILE, in this folder]"
 )
 
 
@@ -42,8 +42,8 @@ class Converter(click.Command):
             raise Error(message) from None
 
 
-def _new_path(out: Path | None, file: Path, ending: str) -> Path:
-    out = out or Path(reading.uncompressed(file).stem + ending)
+def _new_path(out: Path | None, file: Path, suffix: str) -> Path:
+    out = out or Path(reading.uncompressed(file).stem + suffix)
     if out.exists():
         raise Error(f"{out} already exists and will not be overwritten; choose another --out")
     return out
@@ -76,7 +76,7 @@ def _check_bandwidth(bandwidth: str) -> None:
 
 @click.group(cls=Group)
 def command() -> None:
-    """Convert a graph, latency matrix or partition from elsewhere.
+    """Import a graph, latency matrix or data partition.
 
     Each command reports what it drops, merges or renumbers.
     """
@@ -113,10 +113,10 @@ def convert_topology(
 @command.command("network", cls=Converter)
 @file_argument
 @out_option
-@click.option("--unit", type=click.Choice(["s", "ms", "us", "km"]), help="Of the values. 200 km take 1 ms. [required]")
+@click.option("--unit", type=click.Choice(["s", "ms", "us", "km"]), help="Latency unit; 200 km = 1 ms. [required]")
 @click.option("--round-trip/--one-way", default=None, help="Round-trip times are halved. [required]")
-@click.option("--bandwidth", metavar="RATE", help="Of every link, such as 1Gbit/s. [required]")
-@click.option("--column", metavar="NAME", help="The latency, in a list of links or a graph.")
+@click.option("--bandwidth", metavar="RATE", help="Link bandwidth, such as 1Gbit/s. [required]")
+@click.option("--column", metavar="NAME", help="Column or edge attribute with the latency.")
 @click.option("--header/--no-header", default=None, help="Whether a matrix starts with site IDs. [from the file]")
 @click.option("--shortest-paths", is_flag=True, help="Route over other sites where a link is missing.")
 def convert_network(
@@ -155,9 +155,9 @@ def convert_network(
 @out_option
 @click.option("--dataset", metavar="NAME", required=True, help="As in `skewbench train`; `own` for a task's data.")
 @click.option("--data", type=click.Path(path_type=Path), help="The folder of the dataset.")
-@click.option("--key", "keys", metavar="NAME", multiple=True, help="Where a nested file has the indices. Repeatable.")
+@click.option("--key", "keys", metavar="NAME", multiple=True, help="Key of the indices in a nested file. Repeatable.")
 @click.option("--clients", metavar="REGEX", help="The keys that are clients. Others are ignored.")
-@click.option("--columns", nargs=2, metavar="SAMPLE CLIENT", help="Of a table, by name or by number from 0.")
+@click.option("--columns", nargs=2, metavar="SAMPLE CLIENT", help="Table columns, by name or zero-based index.")
 @click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0]")
 @click.option("--zero-padded", is_flag=True, help="Drop the zeros at the end of each list.")
 @click.option("--allow-repeats", is_flag=True, help="Keep samples that are listed more than once.")

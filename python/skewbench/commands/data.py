@@ -17,11 +17,11 @@ from skewbench.run import launch
 from skewbench.waiting import Waiting
 
 PATH = click.Path(path_type=Path, readable=False)
-LARGEST = 4095  # side of an image, or number of threads
+MAX_OPTION_VALUE = 4095  # side of an image, or number of threads
 
 
-def _waiting(text: str, has_own_bar: bool) -> contextlib.AbstractContextManager:
-    """The bars of downloads and conversions show only on a terminal."""
+def _spinner(text: str, has_own_bar: bool) -> contextlib.AbstractContextManager:
+    """Returns a spinner, unless the work shows its own progress bar, which it does only on a terminal."""
     if has_own_bar and sys.stdout.isatty():
         return contextlib.nullcontext()
     return Waiting(text)
@@ -34,7 +34,7 @@ def command() -> None:
 
 @command.command()
 @click.argument("name", type=click.Choice(list(fetching.DATASETS)))
-@click.option("--from", "source", type=PATH, help="Take this archive or unpacked folder, and download nothing.")
+@click.option("--from", "source", type=PATH, help="Use this archive or folder instead of downloading.")
 @click.option("--mirror", metavar="URL", help="Download from this Debian mirror, or this folder of CIFAR archives.")
 @click.option("--into", type=PATH, help="The folder of your datasets.  [default: ~/.local/share/skewbench/datasets]")
 def fetch(name: str, source: Path | None, mirror: str | None, into: Path | None) -> None:
@@ -48,19 +48,19 @@ def fetch(name: str, source: Path | None, mirror: str | None, into: Path | None)
     if fetching.is_installed(dataset, target):
         click.echo(f"{name} is already in {target}")
     else:
-        with _waiting(f"Fetching {name}", has_own_bar=source is None):
+        with _spinner(f"Fetching {name}", has_own_bar=source is None):
             fetching.install(dataset, target, source and source.expanduser(), mirror)
         click.echo(f"{name} is in {target}")
     data_option = f" --data {into}" if into else ""
-    click.echo(f"Its checksums are right. Train on it with --dataset {name}{data_option}")
+    click.echo(f"Checksums verified. Train on it with --dataset {name}{data_option}")
 
 
 @command.command()
 @click.option("--from", "folder", type=PATH, required=True, help="The folder of the images.")
 @click.option("--out", type=PATH, required=True, help="The file to write. It must not exist.")
-@click.option("--size", type=int, metavar="N", required=True, help="Height and width of the network's input.")
+@click.option("--size", type=int, metavar="N", required=True, help="Height and width of the model's input.")
 @click.option("--resize", type=int, metavar="N", help="Height and width of the training images.  [default: --size]")
-@click.option("--threads", type=int, metavar="N", help="Images to decode at a time.  [default: all cores]")
+@click.option("--threads", type=int, metavar="N", help="Images to decode in parallel.  [default: all cores]")
 @click.option("--grey", is_flag=True, help="Replace unreadable images with grey ones.")
 def prepare(folder: Path, out: Path, size: int, resize: int | None, threads: int | None, grey: bool) -> None:
     """Convert a folder of images to one HDF5 file.
@@ -73,11 +73,11 @@ def prepare(folder: Path, out: Path, size: int, resize: int | None, threads: int
 
     resize = size if resize is None else resize
     threads = launch.cores() if threads is None else threads
-    for name, value, least in (("size", size, 1), ("resize", resize, size), ("threads", threads, 1)):
-        if not least <= value <= LARGEST:
-            raise Error(f"--{name} must be between {least} and {LARGEST}, not {value}")
+    for name, value, minimum in (("size", size, 1), ("resize", resize, size), ("threads", threads, 1)):
+        if not minimum <= value <= MAX_OPTION_VALUE:
+            raise Error(f"--{name} must be between {minimum} and {MAX_OPTION_VALUE}, not {value}")
     try:
-        with _waiting("Converting the images", has_own_bar=True):
+        with _spinner("Converting the images", has_own_bar=True):
             preparing.prepare(preparing.Conversion(folder, out, size, resize, threads, grey))
     except KeyboardInterrupt:
         click.echo("Interrupted. The same command resumes.", err=True)

@@ -1,4 +1,4 @@
-"""`skewbench list`: the names that the driver knows, as tables or one at a time."""
+"""`skewbench list`: the available algorithms, topologies, models and other components."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from skewbench.run import launch
 
 @dataclass
 class Kind:
-    """A kind of name."""
+    """A category of components, such as algorithms."""
 
     key: str  # the first column of `train --list`
     usage: str
@@ -59,7 +59,7 @@ class Entry:
 
 
 def read_entries() -> list[Entry]:
-    """Asks the driver for all names."""
+    """Parses the output of `train --list`."""
     listing = launch.output(paths.program("train"), "--list")
     entries: list[Entry] = []
     for line in listing.splitlines():
@@ -106,7 +106,7 @@ def parameters(entry: Entry) -> Table:
 
 
 def find(typed: str, entries: list[Entry], what: str) -> list[Entry]:
-    """Returns the entries of a name in any spelling. Kinds may share a name. Raises Error if there is none."""
+    """Returns the entries that match a name, ignoring case and punctuation. Raises Error if there is none."""
     wanted = names.plain(typed.partition(":")[0])
     found = [entry for entry in entries if names.plain(entry.bare_name) == wanted]
     if found:
@@ -148,8 +148,8 @@ def command(first: str | None, second: str | None) -> None:
     """List the names that `skewbench train` and sweep files accept.
 
     \b
-        skewbench list               the names alone
-        skewbench list algorithms    a sentence on each name of a kind
+        skewbench list               all names
+        skewbench list algorithms    each name of a kind, with a description
         skewbench list relaysgd      one name, with its paper and parameters
     """
     console = Console(markup=False, highlight=False, emoji=False)
@@ -162,13 +162,13 @@ def command(first: str | None, second: str | None) -> None:
         found = find(first, entries, "a known name")
     else:
         title = titles[names.choose("kind", first, titles)]
-        of_kind = [entry for entry in entries if entry.key == KINDS[title].key]
+        members = [entry for entry in entries if entry.key == KINDS[title].key]
         if second is None:
             console.print(f"{title.capitalize()}: {KINDS[title].usage}\n")
-            console.print(summaries(of_kind))
-            console.print(f"\nMore on one name: skewbench list {shlex.quote(of_kind[0].bare_name)}")
+            console.print(summaries(members))
+            console.print(f"\nMore on one name: skewbench list {shlex.quote(members[0].bare_name)}")
             return
-        found = find(second, of_kind, f"among the {title}")
+        found = find(second, members, f"among the {title}")
     for number, entry in enumerate(found):
         if number > 0:
             console.print()

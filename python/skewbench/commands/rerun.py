@@ -1,4 +1,4 @@
-"""`skewbench rerun`: a stored run, trained again."""
+"""`skewbench rerun`: reproduces a stored run."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ RESULTS = {
     "payload_bytes": "bytes sent",
 }
 ORIGIN = {"revision": "revision", "instruction_set": "instruction set", "compiler": "compiler", "onednn": "oneDNN"}
-SAME_BITS = "SAME BITS: every result of every worker is exactly the stored one."
-SAME_VALUES = "SAME VALUES: every stored result came out again. Times were not compared."
-LONG_RUN = 10  # core-seconds from which the user is told what to expect
+BIT_IDENTICAL = "Bit-identical: all results of all workers match the stored run."
+VALUES_MATCH = "All stored values match. Simulated times were not compared."
+LONG_RUN_SECONDS = 10  # of CPU time; longer runs print a time estimate
 
 
 def find(prefix: str) -> StoredRun:
-    """Returns the stored run whose ID begins like this. Raises Error unless there is exactly one."""
+    """Returns the stored run whose ID starts with `prefix`. Raises Error unless there is exactly one."""
     ids = sorted({run.id for run in stored.runs() if run.id.startswith(prefix.lower())})
     if len(ids) > 1:
         raise Error(f"{len(ids)} IDs begin with '{prefix}', such as {ids[0]} and {ids[1]}; give more digits")
@@ -87,16 +87,16 @@ def differences_text(columns: list[str]) -> str:
 @shared.ranks
 @shared.overrides
 def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
-    """Train a stored run again, and compare the two.
+    """Reproduce a stored run and compare the results.
 
-    ID is the run's 8 hex digits, or enough of the first ones. `skewbench paper show NAME --cell ROW/COLUMN` lists
+    ID is the run's 8 hex digits, or a unique prefix. `skewbench paper show NAME --cell ROW/COLUMN` lists
     them. The exit code is 1 if a result differs.
     """
     with Waiting("Reading the stored runs"):
         original = find(run_id)
     say(f"Training the stored run {original.id} again:")
     click.echo(case_lines(original.case))
-    if original.core_seconds >= LONG_RUN:
+    if original.core_seconds >= LONG_RUN_SECONDS:
         say(f"Expect about {duration(original.core_seconds)} on one core.")
     runner = Runner(Settings(ranks=ranks))
     again = train_again(runner, original, overrides)
@@ -109,11 +109,11 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     click.echo()
     differences = stored.differences(original, again)
     if not differences:
-        say(SAME_VALUES if original.has_old_clock else SAME_BITS)
+        say(VALUES_MATCH if original.has_old_clock else BIT_IDENTICAL)
         return
-    say(f"DIFFERENT BITS in {differences_text(differences)}.")
+    say(f"Mismatch in {differences_text(differences)}.")
     if original.diverged and again.diverged:
-        say("Both runs diverged. Version 1.0 ended such a run some steps sooner, so the last evaluation may differ.")
+        say("Both runs diverged. Version 1.0 ended such a run some steps earlier, so the last evaluation may differ.")
     say("Another revision, instruction set, compiler or oneDNN may round differently.")
     say("If one of them differs, compare the change with the spread over seeds.")
     sys.exit(1)

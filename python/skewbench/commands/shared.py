@@ -1,4 +1,4 @@
-"""What several commands share: the options of the runner, and the passing of options to a program."""
+"""Options and click classes that several commands share."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ POSITIVE = click.IntRange(min=1)
 
 
 class Group(click.Group):
-    """Answers an unknown command with the one that was probably meant, or else with all commands."""
+    """Suggests the closest command for an unknown one, or else lists all commands."""
 
-    def spellings(self, ctx: click.Context) -> dict[str, str]:
-        """Returns the name of each command, by what a user might type for it."""
+    def suggestions(self, ctx: click.Context) -> dict[str, str]:
+        """Returns {possible input: the command to suggest for it}."""
         return {name: name for name in self.list_commands(ctx)}
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
         typed, known = args[0], self.list_commands(ctx)
         if self.get_command(ctx, typed.lower()) or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
-        spellings = self.spellings(ctx)
-        hint = names.nearest(typed, spellings)
+        suggestions = self.suggestions(ctx)
+        hint = names.nearest(typed, suggestions)
         if hint:
-            ctx.fail(f"No such command '{typed}'. Did you mean `{ctx.command_path} {spellings[hint]}`?")
+            ctx.fail(f"No such command '{typed}'. Did you mean `{ctx.command_path} {suggestions[hint]}`?")
         ctx.fail(f"No such command '{typed}'. Choose from:\n  {', '.join(known)}")
 
 
@@ -71,7 +71,7 @@ def error_text(message: str) -> str:
 
 
 def check_pattern(_context: click.Context, _option: click.Parameter, pattern: str | None) -> str | None:
-    """Rejects a text that is no regular expression."""
+    """Rejects an invalid regular expression."""
     try:
         re.compile(pattern or "")
     except re.error as error:
@@ -80,14 +80,14 @@ def check_pattern(_context: click.Context, _option: click.Parameter, pattern: st
 
 
 def check_figure(_context: click.Context, _option: click.Parameter, path: Path | None) -> Path | None:
-    """Rejects a file that is no figure, before the work that it would show."""
+    """Rejects an unsupported figure format before any work is done."""
     if path and path.suffix not in (".svg", ".pdf", ".png"):
         raise Error(f"--figure must end in .svg, .pdf or .png, not {path}")
     return path
 
 
 def check_overrides(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> list[str]:
-    """Rejects a text without an equals sign. Returns the texts with their options in lower case."""
+    """Rejects an override without an equals sign. Returns the overrides with option names in lower case."""
     overrides = []
     for text in texts:
         option, equals, value = text.partition("=")
@@ -97,16 +97,18 @@ def check_overrides(_context: click.Context, _option: click.Parameter, texts: tu
     return overrides
 
 
-jobs = click.option("--jobs", type=POSITIVE, default=1, metavar="N", help="Cases side by side. [1]")
-jobs_on_all_cores = click.option("--jobs", type=POSITIVE, metavar="N", help="Cases side by side. [one per core]")
+jobs = click.option("--jobs", type=POSITIVE, default=1, metavar="N", help="Number of runs to execute in parallel. [1]")
+jobs_on_all_cores = click.option(
+    "--jobs", type=POSITIVE, metavar="N", help="Number of runs to execute in parallel. [one per core]"
+)
 ranks = click.option(
     "--ranks",
     type=POSITIVE,
     metavar="N",
-    help="MPI processes per case, at most its workers. [from the file, else cores / jobs, or one GPU]",
+    help="MPI processes per case, at most one per worker. [from the file, else cores / jobs, or one GPU]",
 )
 only = click.option(
-    "--only", default="", metavar="REGEX", callback=check_pattern, help="Take the cases whose case string matches."
+    "--only", default="", metavar="REGEX", callback=check_pattern, help="Select the cases whose case string matches."
 )
 overrides = click.option(
     "--set",
@@ -117,10 +119,10 @@ overrides = click.option(
     help="Override an option of `skewbench train` in every case.",
 )
 store = click.option("--store", is_flag=True, help="Add finished runs to ./results/stored, and skip stored cases.")
-dry_run = click.option("--dry-run", is_flag=True, help="Print the launch lines, and start nothing.")
+dry_run = click.option("--dry-run", is_flag=True, help="Print the commands without running them.")
 figure = click.option(
     "--figure",
     type=click.Path(dir_okay=False, path_type=Path),
     callback=check_figure,
-    help="An SVG, PDF or PNG file to draw.",
+    help="Write a figure to this SVG, PDF or PNG file.",
 )

@@ -19,17 +19,17 @@ from skewbench.sweeps import sweep_file
 
 
 class SweepCommands(shared.Group):
-    """Reminds of the verb if a file comes first."""
+    """Reports the missing subcommand if a file comes first."""
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
         if args[0].endswith(".toml"):
-            ctx.fail(f"The verb is missing, as in `skewbench sweep run {args[0]}`.")
+            ctx.fail(f"The subcommand is missing, as in `skewbench sweep run {args[0]}`.")
         return super().resolve_command(ctx, args)
 
 
 @click.group(cls=SweepCommands)
 def command() -> None:
-    """Run a grid of cases, here or through Slurm.
+    """Run a grid of cases, locally or on Slurm.
 
     \b
         skewbench sweep run jobs/sweeps/first.toml --jobs 2
@@ -87,7 +87,7 @@ def run(
 @shared.only
 @shared.overrides
 def status(file: str, only: str, overrides: list[str]) -> None:
-    """Count the cases by state, and say why some have failed."""
+    """Count the cases by state, and show the errors of failed ones."""
     sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), only))
 
 
@@ -96,7 +96,7 @@ def status(file: str, only: str, overrides: list[str]) -> None:
 @shared.jobs
 @shared.ranks
 @click.option(
-    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take the rates whose key matches."
+    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Tune only the keys that match."
 )
 @shared.overrides
 @click.option(
@@ -106,10 +106,10 @@ def status(file: str, only: str, overrides: list[str]) -> None:
     help="Append a [tune] table to a file without one. Its trials validate on N held-out training samples.",
 )
 def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
-    """Search a learning rate for each case of a sweep.
+    """Tune the learning rate of each case of a sweep.
 
-    The file's [tune] table describes the search. The rates go to NAME.rates.toml beside the file, and `sweep run`
-    then uses them. They do not depend on --jobs.
+    The file's [tune] table describes the search. The learning rates go to NAME.rates.toml beside the file, and
+    `sweep run` then uses them. They do not depend on --jobs.
     """
     if holdout is not None:
         add_tune_table(file, holdout, overrides)

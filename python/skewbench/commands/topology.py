@@ -131,7 +131,7 @@ def tree(out: Path, workers: int, network: str, model: str, compute: str) -> Non
     """Write the minimum spanning tree of a network, by delay."""
     with Waiting("Computing the spanning tree"):
         edges = by_delay.spanning_tree(by_delay.delays(network, workers, size_in_bytes(model)))
-    write(edge_list.of_edges(edges), {"algorithm": "relaysgd"}, out, workers, network, model, compute)
+    write(edge_list.format_edges(edges), {"algorithm": "relaysgd"}, out, workers, network, model, compute)
 
 
 @command.command()
@@ -141,7 +141,7 @@ def tour(directed: bool, out: Path, workers: int, network: str, model: str, comp
     """Write a low-delay ring for a network (Christofides, 2-opt)."""
     with Waiting("Computing the tour"):
         order = by_delay.tour(by_delay.delays(network, workers, size_in_bytes(model)))
-    text = edge_list.of_edges(by_delay.ring(order, directed), directed)
+    text = edge_list.format_edges(by_delay.ring(order, directed), directed)
     write(text, {"algorithm": "d_psgd"}, out, workers, network, model, compute)
 
 
@@ -164,5 +164,5 @@ def learn_topology(
     split = {name.replace("_", "-"): value for name, value in split.items() if value is not None}
     split["workers"] = workers
     with Waiting("Learning the topology"):
-        text = edge_list.of_weights(stl_fw.mixing_matrix(stl_fw.class_counts(split), degree))
+        text = edge_list.format_weights(stl_fw.mixing_matrix(stl_fw.class_counts(split), degree))
     write(text, {"algorithm": "d_psgd", **split}, out, workers, network, model, compute)

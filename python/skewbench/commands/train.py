@@ -1,4 +1,4 @@
-"""`skewbench train`: starts the driver (bench/train/train_main.cc) under MPI, and sees that no rank outlives it."""
+"""`skewbench train`: starts the driver (bench/train/train_main.cc) under MPI, and cleans up its ranks on exit."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def driver() -> str:
     return str(path)
 
 
-def case_of(options: Sequence[str]) -> str:
-    """Has the driver check its options, and returns their case string. Exits with the driver's code if it refuses."""
+def resolve_case(options: Sequence[str]) -> str:
+    """Validates the options and returns their case string. Exits with the driver's code if it rejects them."""
     program = driver()
     check = subprocess.run([program, *options, "--show-case"], capture_output=True, text=True, errors="replace")
     sys.stderr.write(error_text(check.stderr))
@@ -57,7 +57,7 @@ def case_of(options: Sequence[str]) -> str:
     return check.stdout.strip()
 
 
-def free_folder(run_name: str) -> Path:
+def unused_folder(run_name: str) -> Path:
     """Returns DEFAULT_FOLDER, or the first of FOLDER-2, FOLDER-3 and so on that has no result of this run yet."""
     folder = DEFAULT_FOLDER
     number = 1
@@ -67,7 +67,7 @@ def free_folder(run_name: str) -> Path:
     return folder
 
 
-def note_other_lengths(case: str, folder: Path) -> None:
+def suggest_extending_runs(case: str, folder: Path) -> None:
     """Says how to extend the runs in `folder` that have a checkpoint, and differ from `case` only in --epochs."""
     length = re.compile(r"/epochs=[^/]*")
     stems = {path.name.rpartition(".step-")[0] for path in folder.glob("*.step-*.checkpoint")}
@@ -81,18 +81,18 @@ def note_other_lengths(case: str, folder: Path) -> None:
                 click.echo(f"NOTE: to extend the unfinished run with these options instead, pass --out {out}")
 
 
-def workers_of(case: str) -> int:
+def worker_count(case: str) -> int:
     """Returns the number of workers in a case string."""
     return int(re.findall(r"/n(\d+)/", case)[0])
 
 
 def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
-    """Chooses the launch line."""
+    """Builds the launch command."""
     program = driver()
     threads = int(launch.option_value(options, "--threads") or 1)
     on_device = "device=cuda" in case.split("/")
     if ranks is None:
-        ranks = min(launch.default_ranks(on_device, threads), workers_of(case))
+        ranks = min(launch.default_ranks(on_device, threads), worker_count(case))
     fills_machine = ranks * threads >= launch.cores()
     command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
     return Launch(command, on_device)
@@ -209,9 +209,9 @@ def _resolve_example(word: str) -> str:
     "--ranks",
     type=POSITIVE,
     metavar="N",
-    help="MPI processes. A case gives the same result on any number. [one per core or GPU, at most one per worker]",
+    help="MPI processes. Results do not depend on their number. [one per core or GPU, at most one per worker]",
 )
-@click.option("--dry-run", is_flag=True, help="Check the options and print the launch line.")
+@click.option("--dry-run", is_flag=True, help="Check the options and print the launch command.")
 def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
     """Train one case and write its result file.
 
@@ -226,17 +226,17 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
         os.execv(driver(), [driver(), *options])
 
     training = None if dry_run else Training()
-    case = case_of(options)
-    names_workers = launch.option_value(options, "--workers") or launch.option_value(options, "--case")
-    if ranks and ranks > workers_of(case) and not names_workers:
+    case = resolve_case(options)
+    sets_workers = launch.option_value(options, "--workers") or launch.option_value(options, "--case")
+    if ranks and ranks > worker_count(case) and not sets_workers:
         click.echo(f"Chosen: --workers {ranks}, one for each rank.", err=True)
         options = [*options, "--workers", str(ranks)]
-        case = case_of(options)
+        case = resolve_case(options)
     folder = None
     if launch.option_value(options, "--time-on"):
         ranks = ranks or 1
     elif not launch.option_value(options, "--out"):
-        folder = free_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
+        folder = unused_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
         options = ["--out", f"{os.path.relpath(folder)}/", *options]
     planned = plan(case, options, ranks)
     if training is None:
@@ -249,5 +249,5 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
             progress.say(f"Chosen: --out {os.path.relpath(folder)}/, because this case has run before.")
     out = launch.option_value(options, "--out")
     if out.endswith("/") and not launch.option_value(options, "--variant"):
-        note_other_lengths(case, Path(out))
+        suggest_extending_runs(case, Path(out))
     sys.exit(training.run(planned))

@@ -95,10 +95,10 @@ def _read_entries(
     path: Path, column: str | None, has_header: bool | None, notes: list[str]
 ) -> tuple[list[str], list[Entry]]:
     if reading.uncompressed(path).suffix in (".json", *reading.ARRAY_SUFFIXES):
-        return _entries_of_object(path, has_header, notes)
+        return _object_entries(path, has_header, notes)
     graph = topology.read_graph_format(path)
     if graph is not None:
-        return _entries_of_links(list(graph), list(graph.edges(data=True)), column, notes)
+        return _link_entries(list(graph), list(graph.edges(data=True)), column, notes)
     rows = reading.table_rows(reading.read_text(path))
     if _starts_with_count(rows):
         if has_header is None:
@@ -107,12 +107,12 @@ def _read_entries(
     rows = reading.with_endpoints_first(rows)
     header, *body = rows
     if column is None and not _lists_links(rows):
-        return _entries_of_matrix(rows, has_header, notes)
+        return _matrix_entries(rows, has_header, notes)
     if is_number(header[-1]) or len(header) < 3 or any(not 2 <= len(row) <= len(header) for row in body):
         raise Error("it is neither a square matrix nor a list of links below a header such as from,to,latency")
     links = [(row[0], row[1], dict(zip(header[2:], row[2:]))) for row in body]
     sites = list(dict.fromkeys(site for row in body for site in row[:2]))
-    return _entries_of_links(sites, links, column, notes)
+    return _link_entries(sites, links, column, notes)
 
 
 def _starts_with_count(rows: list[list[str]]) -> bool:
@@ -133,7 +133,7 @@ def _lists_links(rows: list[list[str]]) -> bool:
     return not is_square or [cell.lower() for cell in header[:2]] in reading.ENDPOINT_COLUMNS
 
 
-def _entries_of_links(
+def _link_entries(
     sites: list[str], links: list[tuple[str, str, dict]], column: str | None, notes: list[str]
 ) -> tuple[list[str], list[Entry]]:
     numeric = sorted({name for _, _, data in links for name, value in data.items() if re.match(r"\.?\d", str(value))})
@@ -146,7 +146,7 @@ def _entries_of_links(
     return reading.in_worker_order(sites), [(sender, receiver, data.get(column)) for sender, receiver, data in links]
 
 
-def _entries_of_object(path: Path, has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
+def _object_entries(path: Path, has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
     try:
         content = reading.read_object(path)
     except Ambiguous:
@@ -154,16 +154,14 @@ def _entries_of_object(path: Path, has_header: bool | None, notes: list[str]) ->
     while isinstance(content, dict) and len(content) == 1:
         (content,) = content.values()
     if content and isinstance(content, list) and all(row and isinstance(row, list) for row in content):
-        return _entries_of_matrix([[str(cell) for cell in row] for row in content], has_header, notes)
+        return _matrix_entries([[str(cell) for cell in row] for row in content], has_header, notes)
     if not isinstance(content, dict) or not all(isinstance(row, dict) for row in content.values()):
         raise Error("it is neither a list of rows nor {sender: {receiver: latency}}")
     entries = [(sender, receiver, cell) for sender, row in content.items() for receiver, cell in row.items()]
     return list(dict.fromkeys(itertools.chain(content, *content.values()))), entries
 
 
-def _entries_of_matrix(
-    rows: list[list[str]], has_header: bool | None, notes: list[str]
-) -> tuple[list[str], list[Entry]]:
+def _matrix_entries(rows: list[list[str]], has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
     senders, receivers, cells = _split_off_names(rows, has_header, notes)
     if reading.repeated(senders):
         raise Error(f"it has several rows for {examples(reading.repeated(senders))}; {HEADER_HINT}")

@@ -26,7 +26,7 @@ NOT_A_CLIENT = re.compile(
 
 @dataclass(frozen=True)
 class Options:
-    """The options of `skewbench convert partition` that say how to read a file. None leaves a choice to the file."""
+    """The options of `skewbench convert partition` that say how to read a file. None means auto-detect."""
 
     clients: str | None
     columns: tuple[str, str] | None
@@ -108,7 +108,7 @@ def _is_padding(value: Any) -> bool:
 def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: list[str]) -> dict[str, list]:
     """Returns the list of each client, by its name."""
     if _is_flat_list(content):
-        return _clients_of_assignment(content, labels, notes)
+        return _clients_from_assignment(content, labels, notes)
     entries = _by_name(content)
     metadata = [name for name, value in entries.items() if np.isscalar(value) and not re.search(r"\d", name)]
     if 0 < len(metadata) < len(entries):
@@ -120,7 +120,7 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
     if len(values) == 1 and (not _is_flat_list(values[0]) or reading.repeated(values[0])):
         return _clients(values[0], labels, options, notes)  # a wrapper, as in an .npz file of one array
     if options.columns:
-        return _clients_of_columns(_columns(entries), *options.columns)
+        return _clients_from_columns(_columns(entries), *options.columns)
     if options.clients is None:
         _check_not_a_table(entries, options)
         _check_names(entries)
@@ -196,13 +196,13 @@ def _check_not_a_table(entries: dict, options: Options) -> None:
         raise Ambiguous(message, *choices, ["--clients", ".*", "--allow-repeats"])
 
 
-def _clients_of_columns(columns: dict[str, list], samples: str, owners: str) -> dict[str, list]:
+def _clients_from_columns(columns: dict[str, list], samples: str, owners: str) -> dict[str, list]:
     if samples == owners or not {samples, owners} <= set(columns):
         raise Error(f"--columns must name two columns of equal length, and it has {examples(columns) or 'none'}")
     return _grouped(columns[samples], columns[owners])
 
 
-def _clients_of_assignment(owners: list, labels: np.ndarray | None, notes: list[str]) -> dict[str, list]:
+def _clients_from_assignment(owners: list, labels: np.ndarray | None, notes: list[str]) -> dict[str, list]:
     if not reading.repeated(owners) or (labels is not None and len(owners) != len(labels)):
         raise Error(f"it is one list of {len(owners)} values; expected a list per client, or a client for every sample")
     notes.append("Read one list as the client of each sample.")
@@ -263,7 +263,7 @@ def _indices(client: str, values: list, one_based: bool) -> np.ndarray:
 
 
 def _check_repeats(shards: list[np.ndarray], options: Options, notes: list[str]) -> None:
-    """Repeats need consent, because most arrays that are not sample indices have some."""
+    """Duplicates need --allow-repeats, because most arrays that are not sample indices have some."""
     used, counts = np.unique(np.concatenate(shards), return_counts=True)
     repeats = used[counts > 1] + bool(options.one_based)
     if not len(repeats):

@@ -27,7 +27,7 @@ ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge 
 
 
 class Ambiguous(Error):
-    """A file that needs a decision. Each of `choices` is a list of options that makes it."""
+    """A file with several possible interpretations. Each of `choices` lists the options that select one."""
 
     def __init__(self, message: str, *choices: list[str]):
         super().__init__(message)

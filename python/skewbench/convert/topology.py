@@ -26,7 +26,7 @@ def convert(
     largest_component: bool,
     notes: list[str],
 ) -> str:
-    """Returns the edge list, and adds every change to `notes`. None leaves a choice to the file. Raises Error."""
+    """Returns the edge list, and adds every change to `notes`. None means auto-detect. Raises Error."""
     graph = read_graph_format(path)
     if graph is None:
         text = reading.read_text(path)
@@ -47,12 +47,12 @@ def convert(
     names = reading.in_worker_order(graph)
     reading.report_renumbering(names, "nodes", notes)
     notes.append(f"Workers: {len(names)}. {'Directed' if directed else 'Undirected'} edges: {graph.number_of_edges()}.")
-    worker_of = {name: worker for worker, name in enumerate(names)}
-    edges = [(worker_of[sender], worker_of[receiver]) for sender, receiver in graph.edges]
+    worker_ids = {name: worker for worker, name in enumerate(names)}
+    edges = [(worker_ids[sender], worker_ids[receiver]) for sender, receiver in graph.edges]
     if not directed:
         edges = [(min(edge), max(edge)) for edge in edges]
-    legend = "".join(f"# worker {worker}: {name!r}\n" for name, worker in worker_of.items())
-    return legend + edge_list.of_edges(sorted(edges), directed)
+    legend = "".join(f"# worker {worker}: {name!r}\n" for name, worker in worker_ids.items())
+    return legend + edge_list.format_edges(sorted(edges), directed)
 
 
 def read_graph_format(path: Path) -> networkx.Graph | None:

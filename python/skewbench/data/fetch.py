@@ -18,7 +18,7 @@ from pathlib import Path
 import rich.progress
 
 from skewbench import Error
-from skewbench.data import wrapping
+from skewbench.data import archives
 
 CIFAR_AUTHORS = "https://www.cs.toronto.edu/~kriz"
 ALGORITHMS = {32: "md5", 40: "sha1", 64: "sha256"}  # by the length of a checksum
@@ -133,9 +133,9 @@ def install(dataset: Dataset, target: Path, source: Path | None = None, mirror: 
     if source is None:
         files = _downloaded_files(dataset, f"{(mirror or dataset.mirror).rstrip('/')}/{dataset.archive}")
     elif source.is_dir():
-        files = _verified_files(dataset, source, wrapping.files_in_folder(source, dataset.installed_name))
+        files = _verified_files(dataset, source, archives.files_in_folder(source, dataset.installed_name))
     else:
-        files = _verified_files(dataset, source, wrapping.files_in(source, source.read_bytes(), dataset.installed_name))
+        files = _verified_files(dataset, source, archives.files_in(source, source.read_bytes(), dataset.installed_name))
     with tempfile.TemporaryDirectory(prefix=".partial-", dir=target.parent) as private:
         staged = Path(private) / target.name  # gets the user's usual permissions
         staged.mkdir()
@@ -161,32 +161,32 @@ def _download(url: str) -> bytes:
     return content
 
 
-def _verified_files(dataset: Dataset, source: Path | str, candidates: wrapping.Files) -> dict[str, bytes]:
-    """Returns {name: content} of all files. A wrong file is passed over if a right one exists, as MNIST's are."""
+def _verified_files(dataset: Dataset, source: Path | str, candidates: archives.Files) -> dict[str, bytes]:
+    """Returns {name: content} of all files. Skips others of the same name, such as MNIST's, by their checksums."""
     verified = {}
-    faults: dict[str | None, Error] = {}  # under None: a broken archive
+    errors: dict[str | None, Error] = {}  # under None: a broken archive
     for path, content in candidates:
         name = dataset.installed_name(path)
         if isinstance(content, Error):
-            faults.setdefault(name, content)
+            errors.setdefault(name, content)
         elif name and name not in verified:
             try:
                 verified[name] = _verified_content(dataset, path, content)
             except Error as error:
-                faults.setdefault(name, error)
+                errors.setdefault(name, error)
         if len(verified) == len(dataset.files):
             return verified
     missing = next(name for name in dataset.files if name not in verified)
-    absence = Error(f"{source} has no {missing}; --from takes an archive or a folder with all files of the dataset")
-    raise faults.get(missing) or faults.get(None) or absence
+    not_found = Error(f"{source} has no {missing}; --from takes an archive or a folder with all files of the dataset")
+    raise errors.get(missing) or errors.get(None) or not_found
 
 
 def _downloaded_files(dataset: Dataset, url: str) -> dict[str, bytes]:
     content = _download(url)
     try:
-        return _verified_files(dataset, url, wrapping.files_in(Path(dataset.archive), content, dataset.installed_name))
+        return _verified_files(dataset, url, archives.files_in(Path(dataset.archive), content, dataset.installed_name))
     except Error:
-        _verify(url, content, *dataset.archive_checksums)  # says best that the server sent something else
+        _verify(url, content, *dataset.archive_checksums)  # a wrong download gets the clearer error
         raise
 
 

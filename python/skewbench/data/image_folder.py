@@ -63,8 +63,8 @@ class ImageFolder:
         self.test: list[LabelledImage] = []
         self.left_out: dict[str, list[str]] = collections.defaultdict(list)  # {reason: paths}
         # The pickled version has the same names without .npz, and gets a message of its own.
-        telltales = (TRAIN_ARCHIVES[0], TEST_ARCHIVE)
-        if any(self._find(name) or self._find(name.removesuffix(".npz")) for name in telltales):
+        marker_files = (TRAIN_ARCHIVES[0], TEST_ARCHIVE)
+        if any(self._find(name) or self._find(name.removesuffix(".npz")) for name in marker_files):
             self._add_archives(archive_side)
         else:
             self._add_images()
@@ -150,10 +150,10 @@ class ImageFolder:
         self.classes = list(by_class)
         self.groups = sorted(set(group_names.values()))
         numbers = {name: number for number, name in enumerate(self.groups)}
-        group_of = {path: numbers[name] for path, name in group_names.items()}
+        group_ids = {path: numbers[name] for path, name in group_names.items()}
         samples = []
         for label, paths in enumerate(by_class.values()):
-            samples.append([LabelledImage(path, label, group_of.get(path, -1)) for path in paths])
+            samples.append([LabelledImage(path, label, group_ids.get(path, -1)) for path in paths])
         return samples
 
     def _walk(self, prefix: str, ancestors: list[Path]) -> list[str]:

@@ -44,9 +44,9 @@ def read_image(path: Path) -> tuple[Image.Image, list[str]]:
 def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
     image.load()
     changes = []
-    turn = None
+    transposition = None
     with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
-        turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation, 1))
+        transposition = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation, 1))
     if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
         changes.append("read without their transparency")
     if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
@@ -58,8 +58,8 @@ def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
         if 0 < pixels.max() < 16:
             changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
     image = image.convert("RGB")
-    if turn is not None:
-        image = image.transpose(turn)
+    if transposition is not None:
+        image = image.transpose(transposition)
         changes.append("turned upright by their EXIF orientation")
     return image, changes
 

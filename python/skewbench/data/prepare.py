@@ -84,11 +84,11 @@ def _require_absent(path: Path) -> None:
 
 def _source_keys(folder: ImageFolder, conversion: Conversion) -> list[int]:
     """Returns a key for each image, which changes with its file and with the requested sizes."""
-    status_of = functools.lru_cache(1)(lambda path: os.stat(folder.root / path))  # an archive holds many images
+    cached_stat = functools.lru_cache(1)(lambda path: os.stat(folder.root / path))  # an archive holds many images
     keys = []
     for samples, side in ((folder.train, conversion.resize), (folder.test, conversion.size)):
         for sample in samples:
-            status = status_of(sample.path)
+            status = cached_stat(sample.path)
             keys.append(digest(sample.path, sample.index, status.st_size, status.st_mtime_ns, conversion.resize, side))
     return keys
 
@@ -165,7 +165,7 @@ def _convert_archives(
     descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
 ) -> Generator[Converted, None, None]:
     """Converts in order, with one archive in memory at a time."""
-    for (path, side), items in itertools.groupby(work, key=_archive_of):
+    for (path, side), items in itertools.groupby(work, key=_archive_key):
         images = archive_images(conversion.folder / path, conversion.resize, side)
         for sample, slot in items:
             write_at(descriptor, images[sample.index].tobytes(), slot.offset)
@@ -173,7 +173,7 @@ def _convert_archives(
         del images  # before the next archive is read
 
 
-def _archive_of(item: tuple[LabelledImage, Slot]) -> tuple[str, int]:
+def _archive_key(item: tuple[LabelledImage, Slot]) -> tuple[str, int]:
     sample, slot = item
     return sample.path, slot.side
 

@@ -1,1 +1,1 @@
-"""Graphs that are chosen for a network or for a split. docs/networks.md shows their use."""
+"""Topologies optimised for a network or a data partition. See docs/networks.md."""

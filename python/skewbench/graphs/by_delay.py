@@ -15,7 +15,7 @@ from skewbench.graphs import programs
 
 
 def delays(network: str, workers: int, message_bytes: float) -> np.ndarray:
-    """Returns the seconds [sender, receiver] of a message that travels alone. The diagonal is 0.
+    """Returns the seconds [sender, receiver] of a message without contention. The diagonal is 0.
 
     `network` is a name or a file, as in `--network`. Raises Error if it is invalid.
     """
@@ -23,7 +23,7 @@ def delays(network: str, workers: int, message_bytes: float) -> np.ndarray:
     latency = np.zeros((workers, workers))
     bandwidth = np.full((workers, workers), np.inf)
     for row in csv.DictReader(links.splitlines()):
-        pairs = _workers_of(row["from"]), _workers_of(row["to"])
+        pairs = _worker_index(row["from"]), _worker_index(row["to"])
         bandwidth[pairs] = np.minimum(bandwidth[pairs], float(row["bandwidth"].removesuffix("B/s")))
         if row["latency"]:
             latency[pairs] = float(row["latency"].removesuffix("s"))
@@ -41,7 +41,7 @@ def spanning_tree(seconds: np.ndarray) -> list[tuple[int, int]]:
 
 
 def tour(seconds: np.ndarray) -> list[int]:
-    """Returns the workers in the order of a short round trip through delays(), from worker 0.
+    """Returns the workers in the order of a short tour through delays(), from worker 0.
 
     It is Christofides's tour, improved by 2-opt, in the faster of its two directions.
     """
@@ -50,15 +50,15 @@ def tour(seconds: np.ndarray) -> list[int]:
     if len(seconds) < 3:
         return list(range(len(seconds)))
     order = networkx.approximation.christofides(_complete_graph(seconds))[:-1]
-    order = _two_opt(order, _both_ways(seconds))
+    order = _two_opt(order, _symmetrized(seconds))
     start = order.index(0)
-    onward = order[start:] + order[:start]
-    backward = [0, *reversed(onward[1:])]
-    return min(onward, backward, key=lambda each: (tour_seconds(each, seconds), each))
+    forward = order[start:] + order[:start]
+    backward = [0, *reversed(forward[1:])]
+    return min(forward, backward, key=lambda each: (tour_seconds(each, seconds), each))
 
 
 def tour_seconds(order: list[int], seconds: np.ndarray) -> float:
-    """Returns the sum of the delays along a round trip."""
+    """Returns the sum of the delays along a tour."""
     return math.fsum(seconds[edge] for edge in ring(order, directed=True))
 
 
@@ -70,28 +70,28 @@ def ring(order: list[int], directed: bool) -> list[tuple[int, int]]:
     return edges
 
 
-def _workers_of(site: str) -> int | slice:
+def _worker_index(site: str) -> int | slice:
     """Returns the index of a site of `topology --links`: "tokyo/3" is worker 3, and "*" all of them."""
     return slice(None) if site == "*" else int(site.rpartition("/")[2])
 
 
-def _both_ways(seconds: np.ndarray) -> np.ndarray:
+def _symmetrized(seconds: np.ndarray) -> np.ndarray:
     return (seconds + seconds.T) / 2
 
 
 def _complete_graph(seconds: np.ndarray):
     import networkx
 
-    lengths = _both_ways(seconds)
+    lengths = _symmetrized(seconds)
     graph = networkx.empty_graph(len(lengths))
     graph.add_weighted_edges_from((i, j, float(lengths[i, j])) for i, j in itertools.combinations(graph, 2))
     return graph
 
 
 def _two_opt(order: list[int], lengths: np.ndarray) -> list[int]:
-    """Reverses stretches of a tour while that shortens it (Croes 1958)."""
+    """Reverses segments of a tour while that shortens it (Croes 1958)."""
     order = list(order)
-    rounding = 1e-12 * lengths.max()
+    tolerance = 1e-12 * lengths.max()
     has_improved = True
     while has_improved:
         has_improved = False
@@ -99,7 +99,7 @@ def _two_opt(order: list[int], lengths: np.ndarray) -> list[int]:
             before, after = order[first - 1], order[(last + 1) % len(order)]
             removed = lengths[before, order[first]] + lengths[order[last], after]
             added = lengths[before, order[last]] + lengths[order[first], after]
-            if added < removed - rounding:
+            if added < removed - tolerance:
                 order[first : last + 1] = reversed(order[first : last + 1])
                 has_improved = True
     return order

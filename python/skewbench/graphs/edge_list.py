@@ -7,14 +7,14 @@ from collections.abc import Iterable
 import numpy as np
 
 
-def of_edges(edges: Iterable[tuple[int, int]], directed: bool = False) -> str:
+def format_edges(edges: Iterable[tuple[int, int]], directed: bool = False) -> str:
     """Returns a graph without weights, so that `--weights` sets them. An edge is (sender, receiver)."""
     lines = ["directed\n"] if directed else []
     lines += [f"{sender} {receiver}\n" for sender, receiver in edges]
     return "".join(lines)
 
 
-def of_weights(matrix: np.ndarray) -> str:
+def format_weights(matrix: np.ndarray) -> str:
     """Returns a directed graph with its weights. Worker i gives the weight matrix[i, j] to the vector of j."""
     lines = ["directed\n", "weighted\n"]
     for sender, receiver in np.argwhere(matrix.T > 0):

@@ -1,4 +1,4 @@
-"""Asks the compiled programs, which alone know the networks and the splits."""
+"""Queries the compiled programs, which define the networks and the data partitions."""
 
 from __future__ import annotations
 

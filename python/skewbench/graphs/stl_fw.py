@@ -3,7 +3,7 @@
 Source: Le Bars et al., "Refined convergence and topology learning for decentralized SGD with heterogeneous data",
 AISTATS 2023, Algorithm 2.
 
-A case names its graph by the file's hash, so the weights must have the same bits on every machine. That is why
+A case names its graph by the file's hash, so the weights must be bit-identical on every machine. That is why
 there is no matrix product here, whose rounding depends on the BLAS.
 """
 
@@ -33,7 +33,7 @@ def mixing_matrix(counts: np.ndarray, degree: int) -> np.ndarray:
     """Returns doubly stochastic weights W [receiver, sender] with at most `degree` senders and receivers a worker.
 
     With the class proportions P of class_counts() and the matrix U of all 1/n, it takes `degree` Frank-Wolfe steps
-    from the identity towards the least |(W - U) P|^2 + LAMBDA |W - U|^2. Each step mixes in one permutation.
+    from the identity to minimise |(W - U) P|^2 + LAMBDA |W - U|^2. Each step mixes in one permutation.
 
     Raises:
         Error: if a worker has no samples, or if the graph does not connect all workers.
@@ -47,19 +47,19 @@ def mixing_matrix(counts: np.ndarray, degree: int) -> np.ndarray:
     proportions = counts / sizes
     surplus = proportions - [math.fsum(column) / workers for column in proportions.T]  # (I - U) P
     identity = np.eye(workers)
-    # Equal workers make many assignments equally good. Fixed noise decides, so that SciPy's version does not.
+    # Workers with equal label distributions cause ties. Fixed noise breaks them alike in every SciPy version.
     noise = TIE_BREAK * np.random.RandomState(0).random_sample((workers, workers))
 
     matrix, bias = identity, surplus  # W and (W - U) P
     for _ in range(degree):
         spread = matrix - 1 / workers
         gradient = LAMBDA * spread
-        for of_bias, of_proportions in zip(bias.T, proportions.T):
-            gradient += np.outer(of_bias, of_proportions)
+        for class_bias, class_proportions in zip(bias.T, proportions.T):
+            gradient += np.outer(class_bias, class_proportions)
         _, senders = linear_sum_assignment(gradient + noise)
         matrix_change, bias_change = identity[senders] - matrix, surplus[senders] - bias
         descent = -(_inner(bias, bias_change) + LAMBDA * _inner(spread, matrix_change))
-        if descent <= TIE_BREAK * workers:  # the least is reached, and a further edge would get no weight
+        if descent <= TIE_BREAK * workers:  # the minimum is reached, and a further edge would get no weight
             break
         curvature = _inner(bias_change, bias_change) + LAMBDA * _inner(matrix_change, matrix_change)
         gamma = min(1.0, descent / curvature)
@@ -79,5 +79,5 @@ def _require_connected(matrix: np.ndarray, degree: int) -> None:
     if groups > 1:
         raise Error(
             f"STL-FW of degree {degree} leaves the {len(matrix)} workers in {groups} groups "
-            "that never hear of each other; take a higher degree"
+            "that are not connected; use a higher degree"
         )

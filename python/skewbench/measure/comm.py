@@ -28,7 +28,7 @@ QUICK_ROWS = {  # (topology, transport, operation): its name in the table
     ("ring", "neighbours", "gossip"): "gossip on a ring, MPI neighbour collectives",
     ("ring", "mpi", "gossip"): "gossip on a ring, MPI point-to-point",
     ("ring", "shared", "gossip"): "gossip on a ring, shared memory",
-    ("complete", "auto", "all_reduce"): "all-reduce, the same bits on any ranks",
+    ("complete", "auto", "all_reduce"): "all-reduce, deterministic",
     ("complete", "auto", "all_reduce_library"): "all-reduce, MPI_Allreduce",
 }
 
@@ -105,8 +105,8 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
 
 
 def _uses_gpus(options: list[str]) -> bool:
-    places = set(option_value(options, "--memory").lower().split(","))
-    return bool(places & {"device", "gpu", "cuda"} or re.search(r"/r\d+/device/", " ".join(options)))
+    memory_kinds = set(option_value(options, "--memory").lower().split(","))
+    return bool(memory_kinds & {"device", "gpu", "cuda"} or re.search(r"/r\d+/device/", " ".join(options)))
 
 
 def _with_gpu_defaults(options: list[str], has_axes: bool) -> list[str]:
@@ -114,10 +114,10 @@ def _with_gpu_defaults(options: list[str], has_axes: bool) -> list[str]:
     transports = option_value(options, "--transports").lower()
     if not option_value(options, "--memory"):
         named = set(transports.split(","))
-        places = ["host"] if named & HOST_ONLY_TRANSPORTS else []
+        memory_kinds = ["host"] if named & HOST_ONLY_TRANSPORTS else []
         if named - HOST_ONLY_TRANSPORTS:
-            places.append("device")
-        options = [*options, "--memory=" + ",".join(places)]
+            memory_kinds.append("device")
+        options = [*options, "--memory=" + ",".join(memory_kinds)]
     if has_axes and not transports and _uses_gpus(options):
         options = [*options, "--transports=" + ",".join(GPU_TRANSPORTS)]
     return options
@@ -166,16 +166,16 @@ def report(result: comm_results.CommResult, folder: Path | None = None) -> None:
 
 def show_network(result: comm_results.CommResult) -> None:
     """Prints a command that uses the network file of a result, or why it should not be used."""
-    facts = result.facts
+    attributes = result.facts
     if result.network_file is None or not result.network_file.is_file():
-        if facts["ranks"] == "1":
+        if attributes["ranks"] == "1":
             print("no network file: a link needs two ranks")
         return
     if result.is_noisy:
-        print("\nThis run was disturbed, so do not predict times from its network file.")
+        print("\nThis run was noisy, so do not predict times from its network file.")
         print("Repeat it on idle hosts, with a core for each rank.")
         return
     path = os.path.relpath(result.network_file)
-    workers = max(WORKERS, len(facts["placement"].split(", ")))  # among a few workers, all graphs are alike
+    workers = max(WORKERS, len(attributes["placement"].split(", ")))  # among a few workers, all graphs are alike
     purpose = f"\nTo compare graphs for {workers} workers that each have a link like the measured ones"
     advise(purpose, ["topology", "--compare", "--workers", str(workers), "--model", "40MB", "--network", path])

@@ -1,4 +1,4 @@
-"""The benchmarks of computation: kernels, whole training steps, the same steps beside PyTorch, and a GPU's day."""
+"""The compute benchmarks: kernels, training steps, the comparison with PyTorch, and the script gpu_day."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from skewbench.run import launch
 from skewbench.run.launch import option_value
 from tools import gtest_programs
 
-GB_ALLOWED = {16: 1, 1024: 4}  # by workers
+MEMORY_LIMIT_GB = {16: 1, 1024: 4}  # by workers
 MEMORY_CASES = {"d_psgd": "ring", "relaysgd": "binary_tree", "all_reduce_sgd": "complete"}
 MEMORY_HEADING = """\
 # Peak memory of lenet/group on Fashion-MNIST, summed over {ranks} ranks, in GB
@@ -30,7 +30,7 @@ START_UP_HEADING = """\
 # Start-up of train: Fashion-MNIST, 16 workers on {ranks} ranks, from before mpirun
 # through loading, first evaluation and first step to the end of a one-step run,
 # excluding the final evaluation"""
-START_UPS = 5
+START_UP_REPETITIONS = 5
 START_UP_SECONDS = 2.0  # required
 GPU_TIMING_PHASES = "kernels,steps,pytorch,ncu"
 
@@ -53,7 +53,7 @@ def training(target: Target, parts: list[str], ranks: int, data: str | None) -> 
     bench = target.program("bench_train")
     data_options = ["--data", os.path.abspath(data)] if data else []
     steps = []
-    if "networks" in parts:
+    if "models" in parts:
         steps.append(Step([bench]))
     if "training" in parts:
         steps.append(Step([bench, "--training"], ranks))
@@ -71,7 +71,7 @@ def training(target: Target, parts: list[str], ranks: int, data: str | None) -> 
 def _memory_steps(bench: Path, ranks: int, data_options: list[str]) -> list[Step]:
     """Each case gets fresh processes, because peak memory cannot be reset."""
     steps = []
-    for workers, limit in GB_ALLOWED.items():
+    for workers, limit in MEMORY_LIMIT_GB.items():
         for algorithm, topology in MEMORY_CASES.items():
             case = ["--memory", workers, "--limit", limit, "--algorithm", algorithm, "--topology", topology]
             steps.append(Step([bench, *case, *data_options], ranks))
@@ -82,7 +82,7 @@ def _memory_steps(bench: Path, ranks: int, data_options: list[str]) -> list[Step
 def _time_start_up(line: list[str]) -> int:
     """Times a one-step run, minus its final evaluation. This includes all of mpirun, so it is an upper bound."""
     seconds = []
-    for _ in range(START_UPS):
+    for _ in range(START_UP_REPETITIONS):
         with tempfile.TemporaryDirectory() as folder:
             result = Path(folder) / "one_step.h5"
             begin = time.monotonic()
@@ -95,7 +95,7 @@ def _time_start_up(line: list[str]) -> int:
         seconds.append(wall - float((evaluation[-1] - evaluation[0]).min()))
     median = statistics.median(seconds)
     verdict = "reached" if median < START_UP_SECONDS else "MISSED"
-    figures = f"PASSED    {median:.2f} s, the median of {START_UPS} from {min(seconds):.2f} to {max(seconds):.2f} s"
+    figures = f"PASSED    {median:.2f} s, the median of {len(seconds)} from {min(seconds):.2f} to {max(seconds):.2f} s"
     print(f"{figures:<63}< {START_UP_SECONDS:g} s: {verdict}")
     return 0
 
@@ -108,7 +108,7 @@ def task_python() -> str:
     return shutil.which(str(BUILD / "bin/python")) or sys.executable
 
 
-def beside_pytorch(target: Target, models: list[str], device: str | None, batch: int, repetitions: int) -> int:
+def compare_with_pytorch(target: Target, models: list[str], device: str | None, batch: int, repetitions: int) -> int:
     """Starts pytorch.py in the interpreter of tasks, by default on a GPU if there is one. Returns the exit code."""
     if not device:
         has_gpu = target.cluster.reserves_gpus if target.cluster else launch.gpus()
@@ -128,7 +128,7 @@ def gpu_day(target: Target, options: list[str]) -> int:
     if re.search("tests|sanitizer", phases) and not target.dry_run:
         gtest_programs.write_gpu_list(target.build)
 
-    # Tests run side by side, so there are more ranks than cores. gpu_day adds -np.
+    # Tests run in parallel, so there are more ranks than cores. gpu_day adds -np.
     mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
     commit, changed = repository.state()
     command = [

@@ -1,10 +1,10 @@
-"""Makes several hosts on this machine and runs an MPI program on them. Needs root, iproute2 and Open MPI.
+"""Emulates several hosts on this machine and runs an MPI program on them. Needs root, iproute2 and Open MPI.
 
     build/venv/bin/python -m skewbench.measure.hosts --hosts 4 --rate 1gbit -- build/bin/comm_bench
 
 A host has its own name, network and /dev/shm, and shares the machine's files and cores. A switch connects the hosts:
-the kernel's bridge, or switch.cc if they play a network with latencies.
-Their namespaces have no names, and nothing is added to the machine's network, so several clusters can run side by side.
+the kernel's bridge, or switch.cc if they emulate a network with latencies.
+Their namespaces have no names, and nothing is added to the machine's network, so several clusters can run in parallel.
 The kernel removes a namespace with its last process, and no process outlives this one, even if it is killed.
 """
 
@@ -30,9 +30,9 @@ PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where ip and tc are
 MAX_HOSTS = 254
 SUBNET = "10.0.0"
 QUEUE = "burst 16kb latency 400ms"  # a message that fits into the burst is not slowed down
-# The queue would cut a packet above its burst into frames, which takes more processor time than all else.
-LARGEST_PACKET = 15000  # bytes
-UNREAD_PACKETS = 10000  # may wait for switch.cc, so that a burst is not lost before its queues
+# The queue would cut a packet above its burst into frames, which takes more CPU time than anything else.
+MAX_PACKET_SIZE = 15000  # bytes
+TX_QUEUE_LENGTH = 10000  # packets; large enough that no burst is dropped before switch.cc reads it
 PACKAGES = {"unshare": "util-linux", "nsenter": "util-linux", "ip": "iproute2", "tc": "iproute2"}  # by tool
 
 # enter HOST COMMAND...: runs a command on a host, in the current folder. The file HOST names a process there.
@@ -69,8 +69,8 @@ class Hosts:
     """A context in which the hosts host1, host2, ... exist. Leaving it kills whatever still runs on them.
 
     `rate` limits each direction of each host's link, in the units of tc: 500kbit, 1gbit.
-    Or the hosts play the first workers of a --network, and lose the share `loss` of their packets. Their `switch` then
-    reports how late it was.
+    Alternatively, the hosts emulate the first workers of a --network, with the packet loss rate `loss`.
+    Their `switch` then reports its scheduling delay.
     Entering raises Error if the hosts cannot be made.
     """
 
@@ -86,7 +86,7 @@ class Hosts:
         self.addresses = {f"host{number}": f"{SUBNET}.{number}" for number in range(1, count + 1)}
         self.names = list(self.addresses)
         self.switch: Switch | None = None
-        self._first_rate = rate
+        self._initial_rate = rate
         self._network = network
         self._loss = loss
         self._keepers: dict[str, subprocess.Popen] = {}  # {name: the process that keeps its namespaces alive}
@@ -107,8 +107,8 @@ class Hosts:
                 self._run("switch", "ip link add switch up type bridge")
             for name in self.names:
                 self._add_host(name)
-            if self._first_rate:
-                self.limit(self._first_rate)
+            if self._initial_rate:
+                self.limit(self._initial_rate)
         except BaseException:
             self.__exit__()
             raise
@@ -150,12 +150,12 @@ class Hosts:
 
     def processes(self, name: str) -> list[int]:
         """Returns the ids of the processes on a host."""
-        network_of = networks()
-        own = network_of.get(self._keepers[name].pid)
-        return [process for process, network in network_of.items() if network == own]
+        namespaces = networks()
+        own = namespaces.get(self._keepers[name].pid)
+        return [process for process, network in namespaces.items() if network == own]
 
     def limit(self, rate: str) -> None:
-        """Sets the rate of all links, also during a run. Not for hosts that play a network."""
+        """Sets the rate of all links, also during a run. Not for hosts that emulate a network."""
         bucket = f"root tbf rate {shlex.quote(rate)} {QUEUE}"
         for name in self.names:
             self._run(name, f"tc qdisc replace dev eth0 {bucket}")
@@ -172,7 +172,7 @@ class Hosts:
             self._run(host, f"echo {shlex.quote(value)} >/proc/sys/net/ipv4/tcp_{name}")
 
     def cut_off(self, name: str) -> None:
-        """Takes a host off the kernel's bridge. Its processes go on, and nobody is told: packets just vanish."""
+        """Takes a host off the kernel's bridge. Its processes keep running, and packets are silently dropped."""
         self._run("switch", f"ip link set {name} nomaster")
 
     def _write_files(self) -> None:
@@ -202,12 +202,12 @@ class Hosts:
 
     def _add_host(self, name: str) -> None:
         self._add_namespaces(name)
-        card = f"name eth0 netns {self._keepers[name].pid}"
+        interface = f"name eth0 netns {self._keepers[name].pid}"
         if self.switch:
-            self._run("switch", f"ip link set dev {name} txqueuelen {UNREAD_PACKETS} {card}")
+            self._run("switch", f"ip link set dev {name} txqueuelen {TX_QUEUE_LENGTH} {interface}")
         else:
-            self._run("switch", f"ip link add {name} up master switch type veth peer {card}")
-            self._run(name, f"ip link set eth0 gso_max_size {LARGEST_PACKET}")
+            self._run("switch", f"ip link add {name} up master switch type veth peer {interface}")
+            self._run(name, f"ip link set eth0 gso_max_size {MAX_PACKET_SIZE}")
         self._run(
             name,
             f"hostname {name}",
@@ -232,14 +232,16 @@ class Hosts:
 @click.command()
 @click.option("--hosts", "count", type=int, required=True, metavar="N")
 @click.option("--ranks-per-host", type=click.IntRange(min=1), default=1, metavar="N", help="[1]")
-@click.option("--rate", help="Of each link in each direction, as 500kbit or 1gbit. [no limit]")
-@click.option("--network", metavar="NAME", help="Latencies and bandwidths to play, as for train: regions, links.csv.")
-@click.option("--loss", type=float, default=0, metavar="SHARE", help="Of the packets on that network, as 0.01. [0]")
+@click.option("--rate", help="Link bandwidth in each direction, such as 500kbit or 1gbit. [no limit]")
+@click.option(
+    "--network", metavar="NAME", help="Latencies and bandwidths to emulate, as for train: regions, links.csv."
+)
+@click.option("--loss", type=float, default=0, metavar="FRACTION", help="Packet loss rate, such as 0.01. [0]")
 @click.argument("program", nargs=-1, required=True)
 def main(
     count: int, ranks_per_host: int, rate: str | None, network: str | None, loss: float, program: tuple[str, ...]
 ) -> None:
-    """Run an MPI program, named after --, on several hosts that are made on this machine."""
+    """Run an MPI program, named after --, on several hosts emulated on this machine."""
     launch.catch_signals()  # exits through run(), which ends the ranks
     try:
         with Hosts(count, rate, network, loss) as hosts:

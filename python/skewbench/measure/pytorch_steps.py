@@ -54,7 +54,7 @@ class Layer(nn.Module):
         return torch.relu_(y) if self.relu else y
 
 
-class Network(nn.Module):
+class Model(nn.Module):
     """Activation 0 is the images, and layer i writes activation i + 1."""
 
     def __init__(self, layers: list[dict]):
@@ -64,11 +64,11 @@ class Network(nn.Module):
         self.last_reader = {source: i for i, layer in enumerate(self.layers) for source in layer.sources}
 
     def forward(self, images: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
-        """Returns the loss. Activations are freed after their last use, as in a network written by hand."""
+        """Returns the loss. Activations are freed after their last use, as in a model written by hand."""
         activations = {0: images}
         loss = 0
         for i, layer in enumerate(self.layers):
-            # forward() skips the hooks of a call, which a network written by hand would not have for this wrapper.
+            # forward() skips the hooks of a call, which a model written by hand would not have for this wrapper.
             activations[i + 1] = layer.forward(*(activations.get(source) for source in layer.sources))
             for source in layer.sources:
                 if self.last_reader[source] == i:
@@ -88,7 +88,7 @@ def _captured(step: Callable) -> Callable:
     graph = torch.cuda.CUDAGraph()
     with torch.cuda.graph(graph):
         step()
-    return lambda tensors_of=step: graph.replay()  # the graph does not keep its tensors alive
+    return lambda keep_alive=step: graph.replay()  # the graph does not keep its tensors alive
 
 
 def _set_precision(precision: str) -> None:
@@ -102,18 +102,18 @@ def make_step(description: dict, batch: int, device: str, layout: str, mode: str
     torch.manual_seed(1)
     torch.backends.cudnn.benchmark = True
     _set_precision(precision)  # a graph keeps the precision of its capture
-    place = "cuda" if device == "cuda" else "cpu"
+    torch_device = "cuda" if device == "cuda" else "cpu"
     memory_format = getattr(torch, layout)
-    network = Network(description["layers"]).to(place, memory_format=memory_format)
-    parameters = sum(parameter.numel() for parameter in network.parameters())
+    model = Model(description["layers"]).to(torch_device, memory_format=memory_format)
+    parameters = sum(parameter.numel() for parameter in model.parameters())
     if parameters != description["parameters"]:
-        sys.exit(f"the network has {description['parameters']} parameters here and {parameters} in PyTorch")
-    images = torch.randn(batch, *description["image"]).to(place, memory_format=memory_format)
-    labels = torch.randint(10, (batch,), device=place)
-    optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
+        sys.exit(f"the model has {description['parameters']} parameters here and {parameters} in PyTorch")
+    images = torch.randn(batch, *description["image"]).to(torch_device, memory_format=memory_format)
+    labels = torch.randint(10, (batch,), device=torch_device)
+    optimizer = torch.optim.SGD(model.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
 
     def step() -> None:
-        network(images, labels).backward()
+        model(images, labels).backward()
         optimizer.step()
         optimizer.zero_grad(set_to_none=True)  # a capture must start without gradients
 

@@ -1,7 +1,7 @@
-// A switch in user space, which plays a network with latencies and losses. The kernel's netem is often missing.
+// A switch in user space, which emulates a network with latencies and losses. The kernel's netem is often missing.
 // switch.py compiles and starts it, and is the other end of its standard input and output.
 //
-// Input:   the number of hosts, and the share of packets to lose; "uplink downlink" for each host; "latency bandwidth"
+// Input:   the number of hosts, and the packet loss rate; "uplink downlink" for each host; "latency bandwidth"
 //          for each ordered pair. The units are seconds and bytes of TCP's payload per second.
 // Output:  "ready", once the devices host1, host2, ... exist. The last byte of a host's address must be its number.
 // Each further line of input gets a line "packets lost mean_lateness worst_lateness", which counts from the last one.
@@ -28,7 +28,7 @@ constexpr int kDeviceHeader = 10;                  // virtio_net_hdr, which lets
 constexpr int kHeaders = kDeviceHeader + 20 + 32;  // with IP's and TCP's
 constexpr int kLastAddressByte = kDeviceHeader + 19;
 constexpr double kQueueSeconds = 0.4;    // a packet that would wait longer is lost
-constexpr double kShortestSleep = 1e-4;  // packets are delivered in batches, which saves processor time
+constexpr double kShortestSleep = 1e-4;  // packets are delivered in batches, which saves CPU time
 
 void require(bool is_true, const char* what) {
   if (is_true) return;
@@ -75,7 +75,7 @@ struct Counts {
   double total_lateness = 0, worst_lateness = 0;
 };
 
-/// Large segments save most of the processor time. With losses they are not allowed, as they would be lost whole.
+/// Large segments save most of the CPU time. With losses they are not allowed, as they would be lost whole.
 int open_device(std::size_t number, bool has_large_segments) {
   const int device = open("/dev/net/tun", O_RDWR | O_NONBLOCK);
   require(device >= 0, "/dev/net/tun");

@@ -1,4 +1,4 @@
-"""Compiles and starts switch.cc, which plays a --network between the hosts of hosts.py."""
+"""Compiles and starts switch.cc, which emulates a --network between the hosts of hosts.py."""
 
 from __future__ import annotations
 
@@ -49,25 +49,30 @@ def _describe(network: str, count: int) -> list[str]:
     sites = [row["from"] for row in rows if row["to"] == "*"]
     latency = {(row["from"], row["to"]): row["latency"].removesuffix("s") for row in rows}
     bandwidth = {(row["from"], row["to"]): row["bandwidth"].removesuffix("B/s") for row in rows}
-    hosts = [f"{bandwidth[site, '*']} {bandwidth['*', site]}" for site in sites]
-    # No packet of a host to itself reaches the switch.
-    return hosts + ["0 inf" if a == b else f"{latency[a, b]} {bandwidth[a, b]}" for a in sites for b in sites]
+    lines = [f"{bandwidth[site, '*']} {bandwidth['*', site]}" for site in sites]
+    for sender in sites:
+        for receiver in sites:
+            if sender == receiver:  # loopback packets never reach the switch
+                lines.append("0 inf")
+            else:
+                lines.append(f"{latency[sender, receiver]} {bandwidth[sender, receiver]}")
+    return lines
 
 
 class Switch:
     """The running switch, with a device for each host: host1, host2, ... It ends at the latest with this process.
 
-    `enter` is the command prefix that runs a program in the switch's namespace. `loss` is a share of the packets.
+    `enter` is the command prefix that runs a program in the switch's namespace. `loss` is the packet loss rate.
     `folder` gets the compiled files. Ranks should preload the library `sleeping_yield`. Raises Error.
     """
 
     def __init__(self, network: str, count: int, loss: float, enter: list[str], folder: Path):
         if not SOURCE.exists():
-            raise Error("only a clone of skewbench can play a network; an installed package lacks the switch")
+            raise Error("only a clone of skewbench can emulate a network; an installed package lacks the switch")
         lines = [f"{count} {loss}", *_describe(network, count)]
         self.sleeping_yield = _compile(SLEEPING_YIELD, folder / "sleeping_yield.so", "-shared", "-fPIC")
         self._process = subprocess.Popen(
-            [*enter, str(_compile(SOURCE.read_text(), folder / "play_network"))],
+            [*enter, str(_compile(SOURCE.read_text(), folder / "emulate_network"))],
             text=True,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -1,4 +1,4 @@
-"""What all benchmarks share: their steps are run here, submitted to Slurm, or only printed."""
+"""Runs the steps of a benchmark locally, submits them to Slurm, or prints them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Step:
 
 
 def _unused_stem(name: str) -> Path:
-    """Returns the path of a new measurement's files, without their suffix. It names the time."""
+    """Returns the path of a new measurement's files, without their suffix. It contains a timestamp."""
     while True:
         stem = time.strftime(f"{name}-%Y%m%d-%H%M%S")
         if not any(RESULTS.glob(f"{stem}*")):

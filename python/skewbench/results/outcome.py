@@ -35,6 +35,11 @@ STATES = (
 )
 
 
+def state_text(state: str) -> str:
+    """Returns how the state of a training run is shown. PASSED in a file only means that the run finished."""
+    return "finished" if state in ("PASSED", "COMPLETE") else state.lower()
+
+
 @dataclass
 class Outcome:
     """The outcome of one case, with its run if a file is readable."""

@@ -1,4 +1,4 @@
-"""One start of a case: its processes, its log and the processor time that it takes."""
+"""One attempt to run a case: its processes, its log and its CPU time."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Attempt:
         self._started = time.monotonic()
         self._log = open(log, "ab", buffering=0)
 
-        # Launchers that start side by side would race for a shared session folder.
+        # Concurrent launchers would race for a shared session folder.
         own_folder = launch.process_folder("/dev/shm")
         self._session_folder = tempfile.mkdtemp(dir=own_folder)
         places = {name: self._session_folder for name in launch.PLACES if environment.get(name) == own_folder}
@@ -60,7 +60,7 @@ class Attempt:
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
     def core_seconds(self) -> float:
-        """Returns the processor time of the launcher and its ranks. Valid until end()."""
+        """Returns the CPU time of the launcher and its ranks. Valid until end()."""
         ticks = 0
         for member in {self.process.pid, *launch.session_members(self.process.pid)}:
             with contextlib.suppress(OSError):
@@ -75,7 +75,7 @@ class Attempt:
         shutil.rmtree(self._session_folder, ignore_errors=True)
 
     def failure(self) -> str:
-        """Says why an ended attempt left no result."""
+        """Returns the error of an attempt that exited without a result."""
         return driver.with_sweep_options(driver.failure_reason(self._output.copy(), self.process.returncode))
 
     def close_log(self, mark: str) -> None:

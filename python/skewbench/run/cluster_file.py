@@ -18,16 +18,16 @@ from skewbench.run import launch
 from skewbench.run.progress import note
 from skewbench.sweeps.toml_file import read_toml, with_lower_keys
 
-KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
+TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of strings"}
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
 FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
-LONGEST_WARNING = 65535  # seconds; the most that sbatch's --signal takes
+MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
 SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
 
 
 @dataclass(frozen=True)
 class Allocation:
-    """What one job requests: room for `cases` runs side by side, each with `ranks_per_node` ranks on `nodes` nodes."""
+    """The resources of one job: `cases` parallel runs, each with `ranks_per_node` ranks on `nodes` nodes."""
 
     nodes: int
     ranks_per_node: int
@@ -154,7 +154,7 @@ class Cluster:
         return words + options
 
     def require(self, program: Path, dry_run: bool) -> None:
-        """Raises Error if a program is not built. A dry run only says so."""
+        """Raises Error if a program is not built. A dry run only prints a note."""
         if program.exists():
             return
         build = program.parents[1]
@@ -176,16 +176,16 @@ def read_cluster(path: str | Path) -> Cluster:
     for name, value in table.items():
         if name not in kinds:
             raise unknown(f"option in {path}", name, list(kinds))
-        if not _is_of_kind(value, kinds[name]):
-            raise Error(f"{path}: '{name}' must be {KINDS[kinds[name]]}, not {value!r}")
+        if not _has_type(value, kinds[name]):
+            raise Error(f"{path}: '{name}' must be {TYPE_NAMES[kinds[name]]}, not {value!r}")
         if name in ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-case") and value == 0:
             raise Error(f"{path}: '{name}' must be at least 1, not 0")
     cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
     if not cluster.time:
         raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
-    needed, present = cluster.gb_per_case, cluster.gb_per_node
-    if (needed or present) and not 0 < needed <= present:
-        raise Error(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({present})")
+    needed, available = cluster.gb_per_case, cluster.gb_per_node
+    if (needed or available) and not 0 < needed <= available:
+        raise Error(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({available})")
     memory_option = cluster.sbatch_option(r"--mem(?!-bind)\S*")
     if needed and memory_option:
         raise Error(f"{path}: 'gb-per-case' and {memory_option} both set a job's memory; remove one")
@@ -198,8 +198,8 @@ def check_warning(cluster: Cluster, path: str | Path) -> None:
     if signal_option:
         raise Error(f"{path}: {signal_option} would replace the request for a checkpoint; set 'warning-seconds'")
     warning = cluster.warning_seconds
-    if not 1 <= warning <= LONGEST_WARNING:
-        raise Error(f"{path}: 'warning-seconds' must be from 1 to {LONGEST_WARNING}, not {warning}")
+    if not 1 <= warning <= MAX_WARNING_SECONDS:
+        raise Error(f"{path}: 'warning-seconds' must be from 1 to {MAX_WARNING_SECONDS}, not {warning}")
     limit = _limit_seconds(cluster.time)
     if limit and warning >= limit:
         raise Error(f"{path}: 'warning-seconds' ({warning}) must be less than 'time' ({cluster.time}, or {limit} s)")
@@ -216,7 +216,7 @@ def _limit_seconds(time: str) -> int:
     return 86400 * int(days or 0) + sum(int(number) * unit for number, unit in zip(fields, units))
 
 
-def _is_of_kind(value: object, kind: type) -> bool:
+def _has_type(value: object, kind: type) -> bool:
     if type(value) is not kind:
         return False
     if isinstance(value, list):

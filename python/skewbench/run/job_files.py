@@ -29,7 +29,10 @@ class JobFiles:
         self._builds = {train: self._build_folder(train) for train in self._revisions}
         self.body = self._add("job", ".bash", (paths.ROOT / "jobs/slurm_job.sh").read_text())
         self._variables = {}
-        searched = {path for case in cases for of_role in case.search_folders.values() for path in of_role}
+        searched: set[str] = set()
+        for case in cases:
+            for folders in case.search_folders.values():
+                searched.update(folders)
         if searched:
             versions = json.dumps(user_sources.snapshot(searched), indent=0, sort_keys=True)
             # Each submission has its own file, whose modification time the jobs need.
@@ -41,7 +44,7 @@ class JobFiles:
         return dataclasses.replace(case, build=self._builds[case.train], environment=case.environment | self._variables)
 
     def write(self) -> None:
-        """Writes those that are missing. A file gets its name only once it is complete. Raises OSError."""
+        """Writes the missing files, each atomically. Raises OSError."""
         self._folder.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=self._folder) as scratch:
             partial = Path(scratch, "partial")
@@ -64,14 +67,14 @@ class JobFiles:
         build = train.parents[1]
         if not train.exists():  # only in a dry run
             return build
-        if not _allows_programs(self._folder):
+        if not _allows_exec(self._folder):
             say(f"note: {self._folder} is mounted with noexec, so do not rebuild {train} while jobs wait", sys.stderr)
             return build
         content = train.read_bytes() + os.fsencode(f"{build} {self._revisions[train]}")
         return self._folder / f"{build.name}-{_digest(content)}"
 
 
-def _allows_programs(folder: Path) -> bool:
+def _allows_exec(folder: Path) -> bool:
     existing = next(path for path in folder.parents if path.exists())
     return not os.statvfs(existing).f_flag & os.ST_NOEXEC
 

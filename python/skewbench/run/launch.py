@@ -23,11 +23,11 @@ from typing import Any, NamedTuple
 from skewbench import Error, waiting
 from skewbench.run.cleanup import guard, process_folder, temporary_base
 from skewbench.run.mpi_launcher import MPICH, OPENMPI, Launcher, find_launcher, is_one_host, mpi_library  # noqa: F401
-from skewbench.run.processors import cores, cpu_quota, default_ranks, gpus, output_of  # noqa: F401
+from skewbench.run.processors import cached_output, cores, cpu_quota, default_ranks, gpus  # noqa: F401
 
-GRACE = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
-QUIET_WAIT = 5  # seconds after which a command says that it waits for checkpoints
-WAIT_NOTICE = f"waiting up to {GRACE / 60:g} min for checkpoints; press Ctrl-C to stop without them"
+CHECKPOINT_TIMEOUT = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
+NOTICE_DELAY = 5  # seconds after which a command reports that it is waiting for checkpoints
+WAIT_NOTICE = f"waiting up to {CHECKPOINT_TIMEOUT / 60:g} min for checkpoints; press Ctrl-C to stop without them"
 _SECONDS_TO_START = 10  # until a launcher has started its ranks
 
 # Folders for the session files and shared memory of Open MPI 4 and 5. A killed launcher leaves these files behind.
@@ -57,7 +57,7 @@ def _one_host_settings(on_device: bool) -> dict[str, str]:
     return settings
 
 
-def _several_hosts_settings() -> dict[str, str]:
+def _multi_host_settings() -> dict[str, str]:
     base = temporary_base("/dev/shm", "/tmp")  # other hosts lack this process's folder
     if base == "/dev/shm":
         return {}
@@ -66,7 +66,7 @@ def _several_hosts_settings() -> dict[str, str]:
 
 def environment(on_device: bool = False) -> dict[str, str]:
     """Returns an MPI environment that keeps the user's settings. Processes started with it never outlive this one."""
-    values = _one_host_settings(on_device) if is_one_host() else _several_hosts_settings()
+    values = _one_host_settings(on_device) if is_one_host() else _multi_host_settings()
     if os.geteuid() == 0:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
     token, _ = guard()
@@ -83,7 +83,7 @@ def _daemon_settings(launcher: str) -> dict[str, str]:
     path = shutil.which(launcher) or ""
     if "SLURM_JOB_ID" not in os.environ or not Path(path).name.startswith("mpi") or " " in path:
         return {}
-    if "--block-signal" not in output_of("env", "--help"):  # before coreutils 8.31
+    if "--block-signal" not in cached_output("env", "--help"):  # before coreutils 8.31
         return {}
     settings = {}
     for name, variable in (("orted", "OMPI_MCA_orte_launch_agent"), ("prted", "PRTE_MCA_prte_launch_agent")):
@@ -108,7 +108,7 @@ def start_training(command: Sequence[str], env: dict[str, str], **options: Any) 
 
 
 class ProcessEntry(NamedTuple):
-    """What /proc says of a process."""
+    """The fields of /proc/PID/stat that identify a process tree."""
 
     name: str
     parent: int
@@ -172,13 +172,13 @@ def _mask_has(pid: int, mask: str, number: int) -> bool:
     return any(int(digits, 16) & bit for digits in re.findall(rf"{mask}:\s*(\w+)", status))
 
 
-def _is_rank_that_can_save(pid: int) -> bool:
+def _can_checkpoint(pid: int) -> bool:
     """Checks that a process is the driver, and that it blocks or catches SIGUSR1. Raises OSError."""
     is_driver = Path(f"/proc/{pid}/comm").read_bytes() == b"train\n"
     return is_driver and any(_mask_has(pid, mask, signal.SIGUSR1) for mask in ("SigBlk", "SigCgt"))
 
 
-def _age(pid: int) -> float:
+def _age_seconds(pid: int) -> float:
     """Returns the seconds since a process started, or 0 if it is gone."""
     try:
         start_ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
@@ -192,11 +192,11 @@ def request_checkpoint(process: subprocess.Popen) -> None:
 
     A launcher that has none after _SECONDS_TO_START is taken to have remote ranks, and forwards the signal to them.
     """
-    deadline = time.monotonic() + _SECONDS_TO_START - _age(process.pid)
+    deadline = time.monotonic() + _SECONDS_TO_START - _age_seconds(process.pid)
     while process.poll() is None:
         for member in sorted(session_members(process.pid)):
             with contextlib.suppress(OSError):
-                if _is_rank_that_can_save(member):
+                if _can_checkpoint(member):
                     os.kill(member, signal.SIGUSR1)
                     return
         if time.monotonic() > deadline:
@@ -281,7 +281,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
 
 
 def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:
-    """Drops the boxes in which Open MPI says that a rank's exit code is not 0. The rank has said why."""
+    """Drops the boxes in which Open MPI says that a rank's exit code is not 0. The rank has printed the error."""
     box: list[str] = []
     for line in lines:
         is_rule = line.startswith("-" * 20)
@@ -350,21 +350,21 @@ def _has_ended(process: subprocess.Popen, seconds: float) -> bool:
 
 
 def stop_with_checkpoint(process: subprocess.Popen) -> None:
-    """Terminates the ranks and waits for them, but not beyond GRACE or a Ctrl-C that follows the notice."""
+    """Terminates the ranks and waits for them, until CHECKPOINT_TIMEOUT or a Ctrl-C that follows the notice."""
     if not local_ranks(process.pid):  # they are remote, or have yet to start
         request_checkpoint(process)
     ranks = terminate_ranks(process)
-    if _has_ended(process, QUIET_WAIT):
+    if _has_ended(process, NOTICE_DELAY):
         return
     send_signal(signal.SIGCONT, ranks)  # a suspended rank can neither save nor report
-    deadline = time.monotonic() + GRACE
+    deadline = time.monotonic() + CHECKPOINT_TIMEOUT
     handler = signal.signal(signal.SIGINT, signal.default_int_handler)
     with contextlib.suppress(KeyboardInterrupt):
         with contextlib.suppress(OSError):  # the first Ctrl-C may have ended a `tee`
             print(WAIT_NOTICE, file=sys.stderr)
         while not _has_ended(process, 1) and time.monotonic() < deadline:
             if ranks and not local_ranks(process.pid):
-                break  # the launcher may wait for a host that is cut off
+                break  # the launcher may wait for an unreachable host
     signal.signal(signal.SIGINT, handler)
     send_signal(signal.SIGKILL, local_ranks(process.pid))
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.run.processors import cores, output_of, owns_cpuset
+from skewbench.run.processors import cached_output, cores, owns_cpuset
 
 OPENMPI, MPICH, SRUN = "Open MPI", "MPICH", "srun"
 
@@ -35,7 +35,7 @@ def _kind(patterns: dict[str, str], text: str) -> str | None:
 
 def mpi_library(program: str | Path) -> str | None:
     """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
-    return _kind(_LIBRARIES, output_of("ldd", str(program)))
+    return _kind(_LIBRARIES, cached_output("ldd", str(program)))
 
 
 def _site_forbids_oversubscription() -> bool:
@@ -57,7 +57,7 @@ class Launcher:
     def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
 
-        bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
+        bind=False leaves the ranks to the scheduler: two concurrent launchers would both bind to the first cores.
         """
         count = "--ntasks" if self.kind == SRUN else "-np"
         return [*self.command, count, str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
@@ -87,7 +87,7 @@ class Launcher:
 def _candidates(program: str | Path) -> list[str]:
     """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
     names = _LAUNCHERS[mpi_library(program)]
-    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", output_of("ldd", str(program)))
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", cached_output("ldd", str(program)))
     prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
     candidates = []
     for prefix in prefixes:
@@ -110,7 +110,7 @@ def find_launcher(program: str | Path) -> Launcher:
             continue
         if Path(command[0]).name == SRUN:
             return Launcher(command, SRUN)
-        kind = _kind(_BANNERS, output_of(command[0], "--version"))
+        kind = _kind(_BANNERS, cached_output(command[0], "--version"))
         if not library or not kind or kind == library:
             return Launcher(command, kind or library)
         if wanted:

@@ -27,7 +27,7 @@ def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_
     if wants_gpu and needs_gpu_here and not launch.gpus():
         raise Error(
             f"{name} is set up for a GPU, and this machine has none.\n"
-            "  --smoke            runs a small twin of the table\n"
+            "  --smoke            runs a smoke test of the table\n"
             "  --set device=cpu   runs it on CPUs; `skewbench paper list` has the cost\n"
             "  --cluster FILE     submits it to Slurm"
         )
@@ -79,18 +79,18 @@ def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
     for file in files.values():
         check_tasks(file)
     runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
-    lacking = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
-    sweeps.run_missing(runner, [file for file in lacking if file.choices])
+    missing = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
+    sweeps.run_missing(runner, [file for file in missing if file.choices])
 
 
 def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
-    """Cuts a claim's sweep down to the cases that a finding compares and that have no run."""
-    lacking = [
-        case.options for finding in paper_runs.judged_claim(path).findings for case in finding.cases if not case.run
-    ]
+    """Restricts a claim's sweep to the cases that a finding compares and that have no run."""
+    missing = []
+    for finding in paper_runs.judged_claim(path).findings:
+        missing += [case.options for case in finding.cases if not case.run]
     choices = []
     for choice, options in zip(file.choices, claims.sweep_of(path).stated_cases()):
-        if {name: str(value) for name, value in options.items()} in lacking:
+        if {name: str(value) for name, value in options.items()} in missing:
             choices.append(choice)
     file.choices = choices
     return file

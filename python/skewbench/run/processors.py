@@ -1,4 +1,4 @@
-"""Counts the cores and GPUs that this process may use. Others take these functions from launch.py."""
+"""Counts the cores and GPUs that this process may use. Import these functions from launch.py."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ def gpus() -> int:
 
     A subprocess does this, because CUDA would keep its threads and device files for the life of this one.
     """
-    found = re.search(r"^GPUs: (\d+)$", output_of(sys.executable, "-IS", "-c", _COUNT_GPUS), re.M)
+    found = re.search(r"^GPUs: (\d+)$", cached_output(sys.executable, "-IS", "-c", _COUNT_GPUS), re.M)
     return int(found[1]) if found else 0
 
 
 def query_gpus(field: str) -> list[float]:
     """Returns major.minor of nvidia-smi's compute_cap or driver_version for each GPU of this machine."""
-    answer = output_of("nvidia-smi", f"--query-gpu={field}", "--format=csv,noheader")
+    answer = cached_output("nvidia-smi", f"--query-gpu={field}", "--format=csv,noheader")
     return [float(number) for number in re.findall(r"^\d+\.\d+", answer, re.M)]
 
 
@@ -67,11 +67,11 @@ def cpu_quota(groups: str = "/proc/self/cgroup", mounted: str = "/sys/fs/cgroup"
         return math.inf
     quota = math.inf
     for line in os.fsdecode(Path(groups).read_bytes()).splitlines():
-        _, controllers, place = line.split(":", 2)
+        _, controllers, group_path = line.split(":", 2)
         if controllers and "cpu" not in controllers.split(","):
             continue
-        group = Path(mounted) / controllers / place.lstrip("/")
-        # In a container, `place` may be a path of the host that is only partly mounted.
+        group = Path(mounted) / controllers / group_path.lstrip("/")
+        # In a container, `group_path` may be a path of the host that is only partly mounted.
         quota = min(quota, *map(_group_quota, [group, *group.parents]))
     return quota
 
@@ -100,7 +100,7 @@ def owns_cpuset() -> bool:
 
 
 @functools.cache
-def output_of(*command: str) -> str:
+def cached_output(*command: str) -> str:
     """Returns what a program prints, or an empty string if it cannot be started."""
     try:
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20)

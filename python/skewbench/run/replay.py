@@ -1,4 +1,4 @@
-"""Times finished runs on any network, by replaying their timetables (comm/topology/comm_trace.h)."""
+"""Simulates finished runs on any network by replaying their communication traces (comm/topology/comm_trace.h)."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from skewbench import Error
 from skewbench.graphs import by_delay, programs
 from skewbench.results.results_file import Run
 
-ROUTES = ("best", "direct", "hub")  # of all-reduces; see comm/topology/timing.h
-ALONG_A_TOUR = ("ring", "chain", "spanning_tree:ring")
+ROUTES = ("best", "direct", "hub")  # all-reduce algorithms; see comm/topology/timing.h
+TOUR_TOPOLOGIES = ("ring", "chain", "spanning_tree:ring")
 TOUR_BYTES = 407_080  # of the MLP; one size for all, so that all entries get the same tour
 SCALED = re.compile(r"(?P<network>.+):(?P<factor>\d+(\.\d+)?)x")
 
@@ -25,7 +25,7 @@ def seconds_to_averaged_model(
     """Returns for each (run, step) the simulated seconds up to that step, plus one all-reduce of the models.
 
     Args:
-        network: a value of --network. With an ending such as ":100x", messages are that many times as large.
+        network: a value of --network. With a suffix such as ":100x", messages are that many times as large.
         route: one of ROUTES.
         placements: a time is the geometric mean over this many placements, or `workers` if that is less.
             Placement p puts worker k on site (k + p) % workers. For a ring or a chain, the sites are numbered along a
@@ -41,11 +41,11 @@ def seconds_to_averaged_model(
         in_order = tour = tuple(range(workers))
         if _is_uniform(text):
             placements = 1
-        elif any(run.config["topology"] in ALONG_A_TOUR for run, _ in runs):
+        elif any(run.config["topology"] in TOUR_TOPOLOGIES for run, _ in runs):
             tour = tuple(by_delay.tour(by_delay.delays(str(links), workers, TOUR_BYTES)))
         requests = []
         for run, step in runs:
-            sites = tour if run.config["topology"] in ALONG_A_TOUR else in_order
+            sites = tour if run.config["topology"] in TOUR_TOPOLOGIES else in_order
             requests.append((run.timetable, sites, step))
         arguments = ["--network", links, "--workers", workers, "--mean-route", route]
         return _replay(requests, min(placements, workers), arguments)
@@ -75,20 +75,22 @@ def _is_uniform(links: str) -> bool:
 
 
 def _replay(requests: list[tuple[str, tuple[int, ...], int]], placements: int, arguments: list) -> list[float]:
-    """Returns the seconds of each (timetable, sites, step). Those that differ only in the step share one replay."""
-    steps_of = collections.defaultdict(list)
-    for timetable, sites, step in requests:
-        steps_of[timetable, sites].append(step)
+    """Returns the seconds of each (trace, sites, step). Those that differ only in the step share one replay."""
+    steps_by_trace = collections.defaultdict(list)
+    for trace, sites, step in requests:
+        steps_by_trace[trace, sites].append(step)
     text = ""
-    for (timetable, sites), steps in steps_of.items():
+    for (trace, sites), steps in steps_by_trace.items():
         rotations = [sites[shift:] + sites[:shift] for shift in range(placements)]
-        text += timetable + "".join(" ".join(map(str, numbers)) + "\n" for numbers in [steps, *rotations])
+        text += trace
+        for numbers in [steps, *rotations]:
+            text += " ".join(map(str, numbers)) + "\n"
     lines = iter(programs.output("topology", "--replay", *arguments, given=text).splitlines())
     seconds = {}
-    for (timetable, sites), steps in steps_of.items():
+    for (trace, sites), steps in steps_by_trace.items():
         rows = np.array([next(lines).split() for _ in range(placements)], dtype=float)
         all_reduce, training = rows[:, :1], rows[:, 1:]
         geometric_means = np.prod((training + all_reduce) ** (1 / placements), axis=0)
         for step, mean in zip(steps, geometric_means):
-            seconds[timetable, sites, step] = float(mean)
+            seconds[trace, sites, step] = float(mean)
     return [seconds[request] for request in requests]

@@ -1,4 +1,4 @@
-"""The one runner. It starts cases on this machine, side by side, for sweeps, tuning, tables, claims and races.
+"""Runs cases in parallel on this machine, for sweeps, tuning, published tables, claims and the leaderboard.
 
 A case that has a result is not started again, so the same command resumes. A failed case does not stop the others.
 Runners that work on the same folder share its cases.
@@ -24,25 +24,25 @@ from pathlib import Path
 from skewbench import Error, paths, repository
 from skewbench.cases import case_state, sweep_cases
 from skewbench.cases.case import Case
-from skewbench.results.outcome import Outcome
+from skewbench.results.outcome import Outcome, state_text
 from skewbench.run import launch
 from skewbench.run.attempt import Attempt
 from skewbench.run.progress import Bars, duration, say
 
 FAILURES = ("FAILED", "UNREADABLE")
-LONG_CASE = 60  # seconds after which a log names a case that is still running
-SILENCE = 10  # seconds without a line after which a log gets the progress
+LONG_CASE_SECONDS = 60  # a case that runs longer is announced in the log
+LOG_INTERVAL_SECONDS = 10  # minimum time between progress lines in a log
 
 
 @dataclass
 class Settings:
     """How the runner starts cases. `ranks` and `timeout` override those of a sweep file."""
 
-    jobs: int = 1  # cases side by side
+    jobs: int = 1  # runs to execute in parallel
     ranks: int | None = None
     timeout: float | None = None  # seconds per case
     again: str | None = None  # outdated results are replaced if their case matches this pattern
-    store: bool = False  # run a copy of the driver that knows its revision, and record processor time
+    store: bool = False  # run a copy of the driver that knows its revision, and record CPU time
 
 
 @dataclass
@@ -62,7 +62,7 @@ class Task:
         return self.folder / f"{self.case.stem}.{suffix}"
 
     def core_seconds(self) -> float | None:
-        """Returns the processor time of all attempts that led to the result, or None if it is unknown."""
+        """Returns the CPU time of all attempts that led to the result, or None if it is unknown."""
         try:
             return float(self.file("cost").read_text())
         except (OSError, ValueError):
@@ -84,7 +84,7 @@ class RunningTask:
     is_announced: bool = False
 
     def save_cost(self) -> None:
-        """Writes the processor time so far beside the log. A resumed run adds that of the attempts before it."""
+        """Writes the CPU time so far beside the log. A resumed run adds that of the attempts before it."""
         if self.attempt.process.returncode is not None:
             return  # the launcher was reaped, and its times are gone
         seconds = self.attempt.core_seconds()
@@ -123,7 +123,7 @@ class Runner:
         say(message)
 
     def finish(self) -> int:
-        """Says why the runner stopped early, if it did, and returns the command's exit code."""
+        """Prints why the runner stopped early, if it did, and returns the command's exit code."""
         if self.signal:
             say(f"interrupted by {signal.Signals(self.signal).name}; run the same command to resume")
             return case_state.CHECKPOINT if self.signal == signal.SIGUSR1 else 128 + self.signal
@@ -136,13 +136,13 @@ class Runner:
         return outcome.state in case_state.DUE
 
     def print_commands(self, tasks: list[Task]) -> None:
-        """Prints the launch line of each task, and starts nothing."""
+        """Prints the launch command of each task, and starts nothing."""
         self._check_gpus(tasks)
         for number, task in enumerate(tasks):
             print(shlex.join(self._command(task, slot=number % self.settings.jobs)))
 
     def run(self, tasks: list[Task]) -> list[Outcome]:
-        """Runs the tasks, and those that follow from them. Returns the outcomes in the order in which they came."""
+        """Runs the tasks, and those that follow from them. Returns the outcomes in completion order."""
         self._check_gpus(tasks)
         if self.settings.store and tasks and not self._driver_copy:
             self._driver_copy = copy_driver()
@@ -172,26 +172,26 @@ class Runner:
             raise Error(f"--jobs {jobs} needs a GPU for each job, but only {launch.gpus()} can be seen")
 
     def _command(self, task: Task, slot: int) -> list[str]:
-        """Returns the launch line. Only a case that has all cores to itself is pinned to them."""
+        """Returns the launch command. Only a case that has all cores to itself is pinned to them."""
         case = replace(task.case)
         if case.build == paths.BUILD and self._driver_copy:
             case.build = self._driver_copy
         if self._may_replace(case.name) or (task.again and case.runs_user_code):
             case.options = {"if-changed": "restart"} | case.options
-        sharers = 1 if task.is_timed else self.settings.jobs
+        parallel_jobs = 1 if task.is_timed else self.settings.jobs
         threads = int(case.options.get("threads", 1))
         available = launch.default_ranks(case.on_device, threads)
-        share = max(1, available // sharers)
-        default = task.ranks or (1 if case.on_device else share)
-        if sharers > 1:
-            default = min(default, share)
+        ranks_per_job = max(1, available // parallel_jobs)
+        default = task.ranks or (1 if case.on_device else ranks_per_job)
+        if parallel_jobs > 1:
+            default = min(default, ranks_per_job)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
-        bind = sharers == 1 and ranks * threads >= launch.cores()
+        bind = parallel_jobs == 1 and ranks * threads >= launch.cores()
         command = launch.find_launcher(case.train).start(case.program(task.folder), ranks, bind, threads)
-        if case.on_device and sharers > 1:
+        if case.on_device and parallel_jobs > 1:
             visible = os.environ.get("CUDA_VISIBLE_DEVICES")
             devices = visible.split(",") if visible else list(map(str, range(available)))
-            own_devices = ",".join(devices[slot * share : (slot + 1) * share])
+            own_devices = ",".join(devices[slot * ranks_per_job : (slot + 1) * ranks_per_job])
             return ["env", f"CUDA_VISIBLE_DEVICES={own_devices}", *command]
         return command
 
@@ -227,7 +227,7 @@ class Runner:
             self._collect(self._jobs.popitem()[1])
 
     def _wait_for_checkpoints(self, jobs: list[RunningTask]) -> None:
-        """Waits until the jobs are over, but not beyond launch.GRACE or a Ctrl-C that follows the notice.
+        """Waits until the jobs are over, but not beyond launch.CHECKPOINT_TIMEOUT or a Ctrl-C that follows the notice.
 
         An earlier Ctrl-C does not count, because a wrapper such as `timeout` may pass on the first one twice.
         """
@@ -235,9 +235,9 @@ class Runner:
         is_announced = False
         while not all(map(self._is_over, jobs)):
             waited = time.monotonic() - began
-            if waited > launch.GRACE or (is_announced and self._has_seen_ctrl_c):
+            if waited > launch.CHECKPOINT_TIMEOUT or (is_announced and self._has_seen_ctrl_c):
                 break
-            if waited > launch.QUIET_WAIT and not is_announced:
+            if waited > launch.NOTICE_DELAY and not is_announced:
                 is_announced = True
                 self._has_seen_ctrl_c = False
                 # Not to stdout: the first Ctrl-C has also ended a `tee` that reads it.
@@ -307,7 +307,7 @@ class Runner:
         self._last_line = time.monotonic()
         total = str(self._total())
         count = f"[{len(self._outcomes):{len(total)}}/{total}]"
-        say(f"{count} {outcome.state} {duration(seconds):>5} {_accuracy(outcome):>7}  {task.case.label}")
+        say(f"{count} {state_text(outcome.state)} {duration(seconds):>5} {_accuracy(outcome):>7}  {task.case.label}")
         if outcome.state in FAILURES:
             self.fail(f"  {outcome.reason}")
         elif outcome.state == "RUNNING":
@@ -326,11 +326,13 @@ class Runner:
             bars.show(self._progress())
             return
         for job in self._jobs.values():
-            if job.attempt.seconds > LONG_CASE and not job.is_announced:
+            if job.attempt.seconds > LONG_CASE_SECONDS and not job.is_announced:
                 job.is_announced = True
                 say(f"running: {job.task.case.label}; log: {job.task.file('log')}")
         now = time.monotonic()
-        if now - self._last_line > max(SILENCE, (now - self._began) / 10):  # a run of hours must not flood its log
+        if now - self._last_line > max(
+            LOG_INTERVAL_SECONDS, (now - self._began) / 10
+        ):  # a run of hours must not flood its log
             self._last_line = now
             _, text = self._progress()[-1]
             with contextlib.suppress(OSError):
@@ -355,16 +357,16 @@ class Runner:
 
 
 def tally(states: list[str]) -> str:
-    """Counts states, as in "2 FAILED, 12 PASSED"."""
-    return ", ".join(f"{count} {state}" for state, count in sorted(Counter(states).items()))
+    """Counts states, as in "2 failed, 12 finished"."""
+    return ", ".join(f"{count} {state}" for state, count in sorted(Counter(map(state_text, states)).items()))
 
 
 def _note_checkpoints(tasks: list[Task]) -> None:
     """Sets each task's `fraction_saved`. Its case takes the name of the files that it already has."""
     snapshots = {folder: case_state.Folder(folder) for folder in {task.folder for task in tasks}}
     for task in tasks:
-        now = snapshots[task.folder]
-        task.fraction_saved = now.fraction_saved(now.find(task.case))
+        snapshot = snapshots[task.folder]
+        task.fraction_saved = snapshot.fraction_saved(snapshot.find(task.case))
 
 
 def _without_run(task: Task, state: str, reason: str = "") -> Outcome:
@@ -379,18 +381,18 @@ def _accuracy(outcome: Outcome) -> str:
 def archive(result: Path) -> Path:
     """Moves a result file to the first folder older-N beside it that has no such file. Tables ignore these folders."""
     for number in itertools.count(1):
-        place = result.parent / f"older-{number}" / result.name
-        if not place.exists():
+        target = result.parent / f"older-{number}" / result.name
+        if not target.exists():
             break
-    place.parent.mkdir(exist_ok=True)
+    target.parent.mkdir(exist_ok=True)
     with contextlib.suppress(FileNotFoundError):  # a concurrent runner has moved it
-        result.rename(place)
-    return place
+        result.rename(target)
+    return target
 
 
 def copy_driver() -> Path:
     """Returns a build folder that lasts as long as this process, and that neither a rebuild nor a commit changes."""
     build = Path(tempfile.mkdtemp(dir=launch.process_folder()))
-    revision = repository.revision_of(repository.copy_build(paths.program("train"), build))
+    revision = repository.driver_revision(repository.copy_build(paths.program("train"), build))
     (build / "bin/revision").write_text(f"{revision} no\n")  # the driver reads this instead of asking git
     return build

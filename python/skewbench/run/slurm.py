@@ -1,6 +1,6 @@
 """Submits sweeps to Slurm. docs/slurm.md is the guide.
 
-The N-th submission of a sweep is the job array results/runs/NAME/slurm/N.sh. N.txt has one launch line per case.
+The N-th submission of a sweep is the job array results/runs/NAME/slurm/N.sh. N.txt has one command per case.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from skewbench.run.progress import WIDTH, note, say
 DEFAULT_ARRAY_SIZE = 1001  # Slurm's MaxArraySize; the highest task index is one less
 # sbatch prints this at the site's MaxJobCount, and would then try for two minutes.
 QUEUE_IS_FULL = re.compile("job queue full|temporarily unable to accept job")
-# Refusals that an array of fewer jobs may avoid. "job submit limit" counts only if no line before it is more exact.
+# Errors that an array of fewer jobs may avoid. "job submit limit" counts only if no line before it is more exact.
 TOO_MANY_JOBS = re.compile(rf"{QUEUE_IS_FULL.pattern}|(Max|Grp)Submit|^[^;]*job submit limit|Invalid job array spec")
 # Variables of an enclosing allocation or of the shell that would override the job's own, or make sbatch block.
 NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
 
 
 class TooManyJobs(Error):
-    """Slurm has refused a job array because of a limit of the site."""
+    """Slurm has rejected a job array because of a limit of the site."""
 
 
 def require_slurm() -> None:
@@ -74,7 +74,7 @@ def sbatch(script: Path, after: Sequence[str] = ()) -> str:
         reason = "; ".join(lines)
         if TOO_MANY_JOBS.search(reason):
             raise TooManyJobs(f"Slurm accepts no more jobs: {reason}")
-        raise Error(f"sbatch refused {relative(script)}: {reason}")
+        raise Error(f"sbatch rejected {relative(script)}: {reason}")
     jobs = [line.partition(";")[0] for line in lines if re.fullmatch(r"\d+(;\S+)?", line)]  # a site may print more
     return jobs[-1] if jobs else ""
 
@@ -92,7 +92,7 @@ def _read_sbatch(process: subprocess.Popen) -> list[str]:
     return lines
 
 
-def _longest_array(cluster: Cluster) -> int:
+def _max_array_size(cluster: Cluster) -> int:
     """Returns how many jobs an array may have at this site, or 0 if it has no arrays. Falls back to Slurm's default."""
     config = case_state.ask_slurm("scontrol", cluster.clusters, "show", "config") or ""
     stated = re.search(r"^MaxArraySize\s*= (\d+)", config, re.MULTILINE)
@@ -105,7 +105,7 @@ def _longest_array(cluster: Cluster) -> int:
 
 @dataclass
 class JobArray:
-    """Jobs of one size, and the launch lines of their cases."""
+    """Jobs of one size, and the launch commands of their cases."""
 
     allocation: Allocation
     lines: list[str]
@@ -118,7 +118,7 @@ class JobArray:
         return math.ceil(len(self.lines) / self.allocation.cases)
 
     def split(self, jobs: int) -> list[JobArray]:
-        """Returns the same cases in arrays of at most so many jobs."""
+        """Returns the same cases in arrays of at most `jobs` jobs."""
         length = jobs * self.allocation.cases
         starts = range(0, len(self.lines), length)
         return [dataclasses.replace(self, lines=self.lines[start : start + length]) for start in starts]
@@ -142,10 +142,10 @@ class JobArray:
         )
 
     def size_text(self) -> str:
-        """Returns a text such as "24 cases, 8 side by side"."""
+        """Returns a text such as "24 cases, 8 in parallel"."""
         text = _count(len(self.lines), "case")
         if self.allocation.cases > 1:
-            text += f", {self.allocation.cases} side by side"
+            text += f", {self.allocation.cases} in parallel"
         return text
 
 
@@ -154,7 +154,7 @@ def _count(number: int, noun: str) -> str:
 
 
 def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
-    """Returns how many cases like this one a job can run side by side."""
+    """Returns how many cases like this one a job can run in parallel."""
     measures_time = case.variant
     unknown_gpus = case.on_device and not cluster.gpus_per_rank
     if allocation.nodes > 1 or measures_time or unknown_gpus or cluster.fixed_amount():
@@ -177,32 +177,32 @@ def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], s
 
 
 def _job_arrays(
-    cases: list[Case], cluster: Cluster, folder: Path, most_ranks: int | None, files: JobFiles
+    cases: list[Case], cluster: Cluster, folder: Path, max_ranks: int | None, files: JobFiles
 ) -> list[JobArray]:
     """Puts the cases that need the same resources into one array, or several if the site limits their size."""
     groups: dict[Allocation, list[tuple[Case, int]]] = {}
     for case in cases:
-        available = most_ranks or cluster.default_ranks(case)
+        available = max_ranks or cluster.default_ranks(case)
         ranks = case.ranks or min(available, int(case.config["workers"]))
         alone = cluster.allocation(ranks, case.nodes)
         full = dataclasses.replace(alone, cases=_capacity(case, cluster, alone))
         groups.setdefault(full, []).append((case, ranks))
 
     arrays = []
-    longest = _longest_array(cluster)
+    max_jobs = _max_array_size(cluster)
     for full, group in groups.items():
         jobs = math.ceil(len(group) / full.cases)
         per_job = math.ceil(len(group) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
         lines = []
         for case, ranks in group:
             lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1))
-        array = JobArray(dataclasses.replace(full, cases=per_job), lines, files.body, is_plain_job=longest == 0)
-        arrays += array.split(max(longest, 1))
+        array = JobArray(dataclasses.replace(full, cases=per_job), lines, files.body, is_plain_job=max_jobs == 0)
+        arrays += array.split(max(max_jobs, 1))
     return arrays
 
 
 def _use_cluster_build(case: Case, cluster: Cluster) -> None:
-    """This node's driver has named the case. The one built for the cluster's nodes runs it."""
+    """Switches a case from the login node's build to that for the compute nodes."""
     if case.build != BUILD or cluster.build == BUILD:
         return
     case.build = cluster.build
@@ -218,9 +218,9 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
     """
     cluster = read_cluster(cluster_path)
     check_warning(cluster, cluster_path)
-    of_shell = os.environ.get("SLURM_CLUSTERS") or os.environ.get("SBATCH_CLUSTERS")
-    if of_shell and not cluster.clusters:  # the job script tells later commands where its jobs are
-        cluster.sbatch.append(f"--clusters={of_shell}")
+    shell_clusters = os.environ.get("SLURM_CLUSTERS") or os.environ.get("SBATCH_CLUSTERS")
+    if shell_clusters and not cluster.clusters:  # the job script tells later commands where its jobs are
+        cluster.sbatch.append(f"--clusters={shell_clusters}")
     folder = Path(folder or sweep_cases.RUNS / sweep.name).resolve()
     if dry_run:
         _submit_due(sweep, cluster, folder, dry_run)
@@ -236,9 +236,9 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
         raise Error(f"the jobs cannot be written to {relative(folder)}: {error.strerror}") from None
 
 
-def _due_cases(sweep: Sweep, now: case_state.Folder) -> list[Case]:
+def _due_cases(sweep: Sweep, snapshot: case_state.Folder) -> list[Case]:
     """Returns the cases to submit, and reports on the others."""
-    outcomes = sweeps.read_outcomes(sweep, now)
+    outcomes = sweeps.read_outcomes(sweep, snapshot)
     due = [case for case, outcome in zip(sweep.cases, outcomes) if outcome.state in case_state.DUE]
     skipped = [outcome for outcome in outcomes if outcome.state not in case_state.DUE]
     sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
@@ -246,21 +246,21 @@ def _due_cases(sweep: Sweep, now: case_state.Folder) -> list[Case]:
         action = "skipping" if due else "nothing to submit;"
         say(f"{sweep.name}: {action} {sweeps.count_states(skipped)}")
     sweeps.explain_kept_results(outcomes)
-    for sentence in sweep_cases.missing_models(now.folder, sweep.cases):
-        note(sentence)
+    for message in sweep_cases.missing_models(snapshot.folder, sweep.cases):
+        note(message)
     return due
 
 
 def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> None:
-    now = case_state.Folder(folder)
-    due = _due_cases(sweep, now)
+    snapshot = case_state.Folder(folder)
+    due = _due_cases(sweep, snapshot)
     if not due:
         return
     for case in due:
         _use_cluster_build(case, cluster)
     for program in sorted({case.train for case in due}):
         cluster.require(program, dry_run)
-    if not now.knows_jobs and not dry_run:
+    if not snapshot.knows_jobs and not dry_run:
         raise Error(
             "squeue does not answer, so cases might be submitted twice. Is this a login node? If a script in "
             f"{relative(folder)}/slurm names a cluster that no longer exists, delete that script."
@@ -278,7 +278,7 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
         _print_summary(sweep.name, arrays)
     else:
         files.write()
-        _submit_arrays(sweep.name, cluster, arrays, now)
+        _submit_arrays(sweep.name, cluster, arrays, snapshot)
 
 
 def _next_script(folder: Path) -> Path:
@@ -286,29 +286,29 @@ def _next_script(folder: Path) -> Path:
     return folder / f"slurm/{max(earlier, default=0) + 1}.sh"
 
 
-def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], now: case_state.Folder) -> None:
+def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], snapshot: case_state.Folder) -> None:
     """Submits as many jobs as the site accepts. An array that exceeds a limit is tried again in halves."""
     # A wave of jobs runs at most at-once cases at a time, and waits for the wave before or for earlier submissions.
-    wave = sorted({queued.id.partition("_")[0] for queued in now.queue.values()}, key=int)
+    wave = sorted({queued.id.partition("_")[0] for queued in snapshot.queue.values()}, key=int)
     previous_wave: list[str] = []
-    room = 0
+    free_slots = 0
     waiting = list(arrays)
     while waiting:
         array = waiting.pop(0)
         concurrent_cases = min(len(array.lines), cluster.at_once)  # 0 without a limit
-        if concurrent_cases > room:
+        if concurrent_cases > free_slots:
             previous_wave = wave[-cluster.at_once :]
             wave = []
-            room = cluster.at_once
+            free_slots = cluster.at_once
         try:
-            wave.append(_submit_array(name, cluster, array, _next_script(now.folder), after=previous_wave))
-            room -= concurrent_cases
-        except TooManyJobs as refusal:
+            wave.append(_submit_array(name, cluster, array, _next_script(snapshot.folder), after=previous_wave))
+            free_slots -= concurrent_cases
+        except TooManyJobs as error:
             if array.jobs > 1:
                 waiting[:0] = array.split(math.ceil(array.jobs / 2))
                 continue
             left = _count(sum(len(each.lines) for each in [array, *waiting]), "case")
-            message = f"{refusal}. Not submitted: {left}. Repeat this command when some jobs have ended."
+            message = f"{error}. Not submitted: {left}. Repeat this command when some jobs have ended."
             if not wave and not previous_wave:  # none of this sweep is in the queue
                 raise Error(message) from None
             say(f"{name}: {message}")
@@ -341,9 +341,9 @@ def _print_summary(name: str, arrays: list[JobArray]) -> None:
     kind = "job" if arrays[0].is_plain_job else "job array"
     print(f"\n# {name}: {_count(len(arrays), kind)}. The first script is shown above.")
     for size in dict.fromkeys(array.allocation for array in arrays):
-        alike = [array for array in arrays if array.allocation == size]
-        cases = _count(sum(len(array.lines) for array in alike), "case")
-        jobs = _count(sum(array.jobs for array in alike), "job")
+        same_size = [array for array in arrays if array.allocation == size]
+        cases = _count(sum(len(array.lines) for array in same_size), "case")
+        jobs = _count(sum(array.jobs for array in same_size), "job")
         ranks = _count(size.ranks_per_node * size.cases, "rank")
         print(f"#   {cases} in {jobs} of {_count(size.nodes, 'node')} x {ranks}")
     print("# Nothing was written or submitted.")

@@ -1,4 +1,4 @@
-"""Turns sweeps into tasks for the runner, and says how far a sweep has come."""
+"""Turns sweeps into tasks for the runner, and reports the status of a sweep."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from skewbench.cases.case import Case
 from skewbench.cases.expansion import Sweep, cases_of, expand
 from skewbench.cases.sweep_cases import RUNS
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import Outcome
+from skewbench.results.outcome import Outcome, state_text
 from skewbench.run.progress import duration, say
 from skewbench.run.runner import Runner, Task, tally
 from skewbench.sweeps.sweep_file import SweepFile
@@ -34,7 +34,7 @@ class Part:
         return sweep
 
     def searches(self) -> dict[str, dict]:
-        """Returns those of SweepFile.untuned() that the cases need. A stand-in for the rate gives them their names."""
+        """Returns those of SweepFile.untuned() that the cases need. Their names use a placeholder for `lr`."""
         untuned = self.file.untuned()
         choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
         cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
@@ -46,7 +46,7 @@ class Part:
 
 
 def load(file: SweepFile, only: str) -> Sweep:
-    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or a rate is missing."""
+    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned."""
     with Waiting("Preparing the cases"):
         sweep = Part(file, only).sweep(untuned="refuse")
     if not sweep.cases:
@@ -76,20 +76,20 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     folder = RUNS / sweep.name
     snapshot = case_state.Folder(folder)
     known = stored.outcomes() if runner.settings.store else {}
-    tasks, too_large = [], 0
+    tasks, multi_node = [], 0
     for case in sweep.cases:
         if case.name in known:
             continue
         outcome = known[case.name] = sweep_cases.find_case(folder, case, snapshot)
         if (case.nodes or 1) > 1 and not outcome.complete:
-            too_large += 1
+            multi_node += 1
         elif runner.settings.store or runner.is_due(outcome) or not outcome.complete:
             tasks.append(_task(runner, sweep, case))  # if it is not due, the runner stores or explains it
     due = [task for task in tasks if runner.is_due(known[task.case.name])]
     if sweep.merged:
         say(f"{sweep.name}: merged {sweep.merged} repeated combinations")
-    if too_large:
-        say(f"{too_large} cases need several nodes; run them with `skewbench sweep submit`")
+    if multi_node:
+        say(f"{multi_node} cases need several nodes; run them with `skewbench sweep submit`")
     if dry_run:
         runner.print_commands(due)
         return
@@ -102,8 +102,8 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
     explain_kept_results(outcomes)
-    for sentence in sweep_cases.missing_models(folder, sweep.cases):
-        runner.fail(sentence)
+    for message in sweep_cases.missing_models(folder, sweep.cases):
+        runner.fail(message)
 
 
 def _explain_chosen_batches(cases: list[Case]) -> None:
@@ -115,18 +115,18 @@ def _explain_chosen_batches(cases: list[Case]) -> None:
 def explain_kept_results(outcomes: list[Outcome]) -> None:
     """Says how to replace unreadable and outdated results, which no command overwrites by itself."""
     if any(outcome.state == "UNREADABLE" for outcome in outcomes):
-        say("To run an UNREADABLE case again, move its .h5 file away.")
+        say("To run an unreadable case again, move its .h5 file away.")
     outdated = sum(outcome.outdated for outcome in outcomes)
     if outdated:
         edits = user_code.edits_text(outcomes)
-        say(f"OUTDATED: {outdated} came from other sources{edits}")
+        say(f"Outdated: {outdated} came from other sources{edits}")
         say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
 
 
 def run_missing(runner: Runner, files: list[SweepFile]) -> None:
     """Runs the cases that are not stored, in the order of the files.
 
-    They form one list, so that no core waits for the last case of a file. A faulty file does not stop the others.
+    They form one list, so that no core waits for the last case of a file. An invalid file does not stop the others.
     """
     taken = set(stored.outcomes())
     tasks = []
@@ -152,14 +152,14 @@ def print_cases(sweep: Sweep, outcomes: list[Outcome], states: tuple[str, ...]) 
     """Prints the cases that are in one of these states, each with its reason."""
     for case, outcome in zip(sweep.cases, outcomes):
         if outcome.state in states:
-            say(f"{outcome.state:<11}  {case.label}")
+            say(f"{state_text(outcome.state):<11}  {case.label}")
             if outcome.reason:
                 say(f"  {outcome.reason}")
 
 
 def count_states(outcomes: list[Outcome]) -> str:
-    """Returns a text such as "12 COMPLETE, 2 QUEUED"."""
-    return tally(["COMPLETE" if outcome.state == "PASSED" else outcome.state for outcome in outcomes])
+    """Returns a text such as "12 finished, 2 queued"."""
+    return tally([outcome.state for outcome in outcomes])
 
 
 def status(sweep: Sweep) -> None:

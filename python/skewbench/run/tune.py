@@ -1,6 +1,6 @@
 """Searches the learning rates of a sweep with a [tune] table, and writes them to FILE.rates.toml (docs/sweeps.md).
 
-The best rate gives the highest final accuracy of the mean worker or, on quadratics, the fewest steps to the target.
+The best one gives the highest final mean worker accuracy or, on quadratics, the fewest steps to the target.
 Other tasks without an accuracy compare the averaged model's loss. A diverged run ranks last.
 """
 
@@ -40,7 +40,7 @@ class NotTried(Exception):
 
 
 def rate_at(rates: list[float], index: int) -> float:
-    """Returns the rate at a grid index. The grid extends beyond both ends by its outermost ratio."""
+    """Returns the learning rate at a grid index. The grid extends beyond both ends by its outermost ratio."""
     if 0 <= index < len(rates):
         return rates[index]
     if index < 0:
@@ -70,7 +70,7 @@ def climb(score: Callable[[int], object], start: int) -> int:
     )
 
 
-def score_of(outcome: Outcome) -> TrialScore:
+def trial_score(outcome: Outcome) -> TrialScore:
     """Returns the score of a finished trial."""
     if outcome.state == "DIVERGED":
         return TrialScore((-math.inf,), "diverged")
@@ -88,7 +88,7 @@ def score_of(outcome: Outcome) -> TrialScore:
 
 
 def add_tune_table(path: str, holdout: int, overrides: list[str]) -> None:
-    """Appends a [tune] table to a sweep file, with a grid around its present learning rate.
+    """Appends a [tune] table to a sweep file, with a grid around its current learning rate.
 
     The trials validate on `holdout` training samples. A file that has such a table is left alone, so the same command
     resumes. Raises Error, without changing the file, if it has another table or no case to tune.
@@ -120,31 +120,31 @@ def _check_writable(file: SweepFile) -> None:
 
 
 class Search:
-    """The search for one rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
+    """The search for one learning rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
 
     def __init__(self, file: SweepFile, key: str, choice: dict):
         _check_writable(file)
         self.file = file
         self.key = key
         self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
-        self.followers: list[Search] = []  # the searches that start from this one's result
+        self.dependents: list[Search] = []  # the searches that start from this one's result
         self.start = len(file.rates) // 2
         self.scores: dict[int, TrialScore] = {}
         self.sources: set[user_sources.Source] = set()  # those that the trials have read
 
     def start_at(self, rate: float) -> None:
-        """Makes the search start at the grid index that is closest to a rate."""
+        """Makes the search start at the grid index that is closest to a learning rate."""
         indices = range(-MAX_MOVES, len(self.file.rates) + MAX_MOVES)
         self.start = min(indices, key=lambda index: abs(math.log(self._rate(index) / rate)))
 
     def next_tasks(self) -> list[Task]:
-        """Climbs as far as the known scores allow. Returns the next trial or, at the top, those of the followers."""
+        """Climbs as far as the known scores allow. Returns the next trial or, at the top, those of the dependents."""
         try:
             best = climb(self._known_score, self.start)
         except NotTried as missing:
             return [self._trial(missing.args[0])]
         self._save(best)
-        return self._start_followers(best)
+        return self._start_dependents(best)
 
     def _rate(self, index: int) -> float:
         return rate_at(self.file.rates, index)
@@ -157,25 +157,25 @@ class Search:
     def _trial(self, index: int) -> Task:
         def record(_task: Task, outcome: Outcome) -> list[Task]:
             if not outcome.finished:
-                return self._start_followers(self.start)
+                return self._start_dependents(self.start)
             if outcome.edited:
                 raise Error(f"the sources of {self.key} were edited during a trial{user_code.edits_text([outcome])}")
             self.sources.update(outcome.required_run.user_sources)
-            self.scores[index] = score_of(outcome)
+            self.scores[index] = trial_score(outcome)
             return self.next_tasks()
 
         (case,) = cases_of(self.file.for_trials(), [self.options | self.file.tune | {"lr": self._rate(index)}])
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
-        short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values speak for themselves
+        short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values are unambiguous
         case.label = f"{short_key} lr={self._rate(index):g}"
         table = self.file.content
         return Task(case, FOLDER / table["name"], table.get("ranks"), table.get("timeout"), record, again=True)
 
-    def _start_followers(self, index: int) -> list[Task]:
+    def _start_dependents(self, index: int) -> list[Task]:
         tasks = []
-        for follower in self.followers:
-            follower.start = index
-            tasks += follower.next_tasks()
+        for dependent in self.dependents:
+            dependent.start = index
+            tasks += dependent.next_tasks()
         return tasks
 
     def _save(self, best: int) -> None:
@@ -194,11 +194,11 @@ def most_similar(key: str, others: list[str]) -> str:
 
 
 def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
-    """Returns the tasks from which the searches for {key: choice} unfold. Raises Error if the rates cannot be saved.
+    """Returns the first trials of the searches for {key: choice}. Raises Error if the rates file is not writable.
 
-    A search starts at the rate of the most similar case before it, and waits for that rate. So the rates do not depend
-    on how many searches run side by side. Those of a claim all start in the middle of the grid, because two claims
-    that share a case must find the same rate.
+    A search waits for the most similar earlier case and starts at its learning rate, so the results do not depend on
+    --jobs. The searches of a claim all start in the middle of the grid, because two claims that share a case must
+    find the same learning rate.
     """
     recorded = {rate.key: rate.value for rate in file.recorded_rates()}
     tuned = {key: rate for key, rate in recorded.items() if key not in choices} | file.tuned()
@@ -209,11 +209,11 @@ def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
             say(file.why_untuned(key))
         search = Search(file, key, choice)
         earlier = [] if "finding" in file.content else [*tuned, *searches]
-        guide = most_similar(key, earlier) if earlier else None
-        if guide in tuned:
-            search.start_at(tuned[guide])
-        if guide in searches:
-            searches[guide].followers.append(search)
+        predecessor = most_similar(key, earlier) if earlier else None
+        if predecessor in tuned:
+            search.start_at(tuned[predecessor])
+        if predecessor in searches:
+            searches[predecessor].dependents.append(search)
         else:
             ready.append(search)
         searches[key] = search

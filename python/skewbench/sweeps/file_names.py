@@ -12,12 +12,12 @@ from collections.abc import Collection
 
 LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not options of the driver
 # With the ID and any suffix, a name stays below the 143 characters that eCryptfs allows.
-LONGEST_WORD = 24
-LONGEST_WORDS = 64
-FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", *LAUNCH)
-STANDARD = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
+MAX_WORD_LENGTH = 24
+MAX_PREFIX_LENGTH = 64
+WORD_ORDER = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", *LAUNCH)
+DEFAULT_WORDS = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
 # The value of any other option follows the option's name.
-PREFIXES = dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), "") | {"workers": "n"}
+PREFIXES = dict.fromkeys(("dataset", "model", "norm", "mpi", *DEFAULT_WORDS), "") | {"workers": "n"}
 FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|running\.txt|interrupted-\d+\.txt|step-\d+\.checkpoint)")
 
 
@@ -38,13 +38,13 @@ def run_id(name: str) -> str:
 
 def stem(name: str, config: dict, options: Collection[str] = ()) -> str:
     """Returns a run's file name without its suffix. The words are the values of `options`, as many as fit."""
-    options = options or STANDARD
+    options = options or DEFAULT_WORDS
     words = ""
-    for option in (*FIRST, *re.findall(r"/([\w-]+)=", name)):
+    for option in (*WORD_ORDER, *re.findall(r"/([\w-]+)=", name)):
         if option not in options or option not in config:
             continue
         word = _word(option, config[option])
-        if word and len(words + word) <= LONGEST_WORDS:
+        if word and len(words + word) <= MAX_PREFIX_LENGTH:
             words += f"{word}-"
     return words + run_id(name)
 
@@ -53,4 +53,4 @@ def _word(option: str, value: str) -> str:
     word = f"{PREFIXES.get(option, option)}:{value}"
     word = re.sub(r"(?<=[a-z])[:=](?=\d)", "", word)  # label:100 -> label100
     word = re.sub(r"[^A-Za-z0-9.]+", "_", word)
-    return word.lstrip("_.")[:LONGEST_WORD].rstrip("_.")
+    return word.lstrip("_.")[:MAX_WORD_LENGTH].rstrip("_.")

@@ -14,25 +14,25 @@ from skewbench import Error, paths, user_sources
 from skewbench.sweeps.option_values import same_value
 from skewbench.sweeps.toml_file import read_toml
 
-HEADER = """# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.
-# A rate holds for the options in its key, with the `case`, the `trials` and the driver's `defaults` above it.
+HEADER = """# Chosen by `skewbench sweep tune`. Each comment lists the learning rates that were tried.
+# Each is valid for the options in its key, with the `case`, the `trials` and the driver's `defaults` above it.
 """
 FILE_IN_OPTION = re.compile(r"(?:spanning_tree:)?file:(.+)|(.+\.csv)$|(.+?\.py)(?=:|$)")
 
 
 class Rate(NamedTuple):
-    """A tuned learning rate, and all that it was made from."""
+    """A tuned learning rate, and the configuration that it was tuned for."""
 
     key: str
     value: float
     case: dict[str, str]  # the options that the key does not state
     trials: dict[str, str]  # the [tune] table; empty if the file does not say what the rate is for
     defaults: dict[str, str]  # the driver's values of the options and parameters that the case does not state
-    sources: list[user_sources.Source]  # of the user's, as the trials have read them
+    sources: list[user_sources.Source]  # the user's files, as the trials read them
 
 
 def read(path: Path | None) -> list[Rate]:
-    """Returns the rates in a file, which need not exist. Raises Error."""
+    """Returns the learning rates in a file, which need not exist. Raises Error."""
     if not path or not path.exists():
         return []
     content = read_toml(path)
@@ -50,7 +50,7 @@ def read(path: Path | None) -> list[Rate]:
 
 
 def append(path: Path, rate: Rate, comment: str) -> None:
-    """Adds a rate. It joins the last section of the file if that was made from the same."""
+    """Appends a learning rate, to the last section of the file if that has the same configuration."""
     heading = _heading(rate)
     line = f"{_quoted(rate.key)} = "
     with open(path, "a+", encoding="utf-8", errors="replace") as file:
@@ -84,12 +84,12 @@ def option_text(value: object, data: str = "") -> str:
     return f"{before}{os.path.basename(file)}@{checksum}{text[found.end() :]}"
 
 
-def differences(then: dict[str, str], now: dict[str, str]) -> dict[str, str]:
+def differences(old: dict[str, str], new: dict[str, str]) -> dict[str, str]:
     """Returns {option: a phrase with both values} for the options that differ."""
     return {
-        name: f"{name} was {then.get(name, 'not set')} and is {now.get(name, 'not set')}"
-        for name in then | now
-        if not same_value(then.get(name), now.get(name))
+        name: f"{name} was {old.get(name, 'not set')} and is {new.get(name, 'not set')}"
+        for name in old | new
+        if not same_value(old.get(name), new.get(name))
     }
 
 

@@ -49,7 +49,7 @@ class SweepFile:
     Args:
         content: the keys and tables of docs/sweeps.md.
         rates_path: the file of its tuned learning rates, which need not exist yet.
-        overrides: texts "OPTION=VALUE", which override everything else.
+        overrides: strings "OPTION=VALUE", which override everything else.
         path: the file that messages name; by default they name the sweep.
 
     Raises:
@@ -79,7 +79,7 @@ class SweepFile:
             self._check_tune()
 
     def with_overrides(self, overrides: Iterable[str]) -> SweepFile:
-        """Returns a copy with more texts "OPTION=VALUE"."""
+        """Returns a copy with more strings "OPTION=VALUE"."""
         copy = SweepFile(self.content, self.rates_path, overrides, self.path)
         copy.overrides = self.overrides | copy.overrides
         return copy
@@ -106,17 +106,17 @@ class SweepFile:
         return {key: choice for key, choice in choices.items() if key is not None}
 
     def recorded_rates(self) -> list[rates_file.Rate]:
-        """Returns all rates of the sweep, whatever case they were tuned for."""
+        """Returns all learning rates of the sweep, whatever case they were tuned for."""
         return rates_file.read(self.rates_path)
 
     def tuned(self) -> dict[str, float]:
-        """Returns {key: learning rate} for the rates that were tuned for the present cases."""
+        """Returns {key: learning rate} for the rates that were tuned for the current cases."""
         choices = self.rate_keys()
         own = [rate for rate in self.recorded_rates() if rate.key in choices]
         return {rate.key: rate.value for rate in own if not self._changes(rate, choices[rate.key])}
 
     def why_untuned(self, key: str) -> str:
-        """Says why one of untuned() has no rate, and names the differences from the closest case that has one."""
+        """Explains why a key of untuned() has no learning rate, by its differences from the closest tuned case."""
         choice = self.rate_keys()[key]
         changes = [self._changes(rate, choice) for rate in reversed(self.recorded_rates()) if rate.key == key]
         if not changes:
@@ -125,7 +125,7 @@ class SweepFile:
         return f"the learning rate of {key} was not tuned for this case ({', '.join(fewest)})"
 
     def save_rate(self, key: str, value: float, comment: str = "", sources: Iterable[user_sources.Source] = ()) -> None:
-        """Adds the rate of one of rate_keys() to the rates file, with its present case."""
+        """Adds the learning rate of one of rate_keys() to the rates file, with its current case."""
         assert self.rates_path, "a sweep that is tuned has a rates file"
         choice = self.rate_keys()[key]
         self.present_tasks.pop(key, None)  # the trials have built it since
@@ -142,21 +142,21 @@ class SweepFile:
         return copy
 
     def untuned(self) -> dict[str, dict]:
-        """Returns those of rate_keys() that have no rate for their present case."""
+        """Returns those of rate_keys() that have no learning rate for their current case."""
         tuned = self.tuned()
         return {key: choice for key, choice in self.rate_keys().items() if key not in tuned}
 
     def stated_cases(self) -> list[dict]:
-        """Returns the options that the file states for each case, with the rates that are tuned so far."""
+        """Returns the options that the file states for each case, with the learning rates tuned so far."""
         return [self.defaults | choice | self.overrides for choice in self.tuned_choices()]
 
     def settled_cases(self) -> list[dict]:
-        """Returns those of stated_cases() that do not wait for a rate. Only these can have a run."""
+        """Returns those of stated_cases() that need no more tuning. Only these can have a run."""
         settled = [choice for choice in self.tuned_choices() if self.rate_key(choice) is None]
         return [self.defaults | choice | self.overrides for choice in settled]
 
     def tuned_choices(self) -> Iterable[dict]:
-        """Yields the choices, with the rates that are tuned so far."""
+        """Yields the choices, with the learning rates tuned so far."""
         tuned = self.tuned()
         for choice in self.choices:
             key = self.rate_key(choice)
@@ -188,9 +188,9 @@ class SweepFile:
         """Returns a phrase for each difference between a choice and the case that a rate was tuned for."""
         if not rate.trials:
             return ["the rates file does not name its case"]
-        of_case = rates_file.differences(self._options_in_key(choice) | rate.case, self._tuned_case(choice))
-        of_trials = rates_file.differences(rate.trials, self._trials())
-        phrases = {name: f"in the trials {phrase}" for name, phrase in of_trials.items()} | of_case
+        case_changes = rates_file.differences(self._options_in_key(choice) | rate.case, self._tuned_case(choice))
+        trial_changes = rates_file.differences(rate.trials, self._trials())
+        phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()} | case_changes
         present = self.present_defaults.get(rate.key, {})
         if present and not rate.defaults:
             phrases["defaults"] = "the rates file does not name the driver's defaults"
@@ -214,7 +214,9 @@ class SweepFile:
         rates = self.rates
         are_positive = isinstance(rates, list) and all(isinstance(rate, (int, float)) and rate > 0 for rate in rates)
         if not are_positive or len(rates) < 2 or rates != sorted(set(rates)):
-            raise Error(f"{self.path} [tune]: 'lr' must be a grid of two or more increasing rates, not {rates}")
+            raise Error(
+                f"{self.path} [tune]: 'lr' must be a grid of two or more increasing learning rates, not {rates}"
+            )
         if "seed" not in self.tune:
             return
         seeds = [(self.defaults | choice).get("seed") for choice in self.choices]
@@ -226,7 +228,7 @@ class SweepFile:
 
 
 def load(path: Path | str, overrides: Iterable[str] = ()) -> SweepFile:
-    """Reads a sweep file, which may be one of the suite's. Its rates are in NAME.rates.toml. Raises Error."""
+    """Reads a sweep file, which may be one of the suite's. Its rates file is NAME.rates.toml. Raises Error."""
     found = paths.find(path)
     return SweepFile(read_toml(found), found.with_suffix(".rates.toml"), overrides, path)
 

@@ -162,7 +162,7 @@ def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, cap
     write_file(project / "parts/net.py", "WIDTH = 5")
     skewbench.train("mine.py", seed=2, out="runs", **OPTIONS)
     sweeps.status(sweep)
-    assert "1 COMPLETE, 1 OUTDATED" in capsys.readouterr().out
+    assert "1 finished, 1 outdated" in capsys.readouterr().out
     assert len(Grid(sweep_cases.load_runs(["runs"], "").cases).rows) == 2
     with pytest.warns(UserWarning, match="different versions of net.py"):
         rows = skewbench.read("runs")

@@ -38,6 +38,11 @@ def test_graph_is_a_hidden_alias_of_topology():
     assert "\n  graph " not in skewbench("--help")
 
 
+def test_networks_is_a_hidden_alias_of_models():
+    for part in ("networks", "models"):
+        assert skewbench(f"bench train --only {part} --dry-run").endswith("/bench_train\n")
+
+
 def test_the_keys_of_a_sweep_work_in_any_letter_case():
     content = {"Name": "a", "reason": "b", "Defaults": {"LR": 0.1}, "grid": [{"Seed": [1]}]}
     assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]

@@ -29,7 +29,7 @@ LIMIT(open) LIMIT(open64)
 
 
 def test_any_values_give_a_short_name_that_needs_no_quotes():
-    config = dict.fromkeys(file_names.FIRST, "-.file:grün 'x'*" + "y" * 200)
+    config = dict.fromkeys(file_names.WORD_ORDER, "-.file:grün 'x'*" + "y" * 200)
     assert re.fullmatch(r"(?a)\w[\w.-]{8,72}", file_names.stem(CASE, config, config))
 
 
@@ -38,8 +38,8 @@ def test_an_added_axis_keeps_the_results_under_their_names(tmp_path):
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     work.sweep("run")
     work.write('[[grid]]\nskew = ["iid", "label"]\nseed = [1, 2]\n')
-    assert "2 COMPLETE, 2 MISSING" in work.sweep("status")
-    assert "4 PASSED" in work.sweep("run")
+    assert "2 finished, 2 missing" in work.sweep("status")
+    assert "4 finished" in work.sweep("run")
     assert sorted(path.stem[:-9] for path in work.results.glob("*.h5")) == ["iid", "iid-seed2", "label", "label-seed2"]
 
 

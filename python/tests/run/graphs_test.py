@@ -34,8 +34,8 @@ def step_milliseconds(table, row):
 @pytest.mark.parametrize("bits, compute, star, tree, ring", GAIA)
 def test_the_published_times_on_gaia_are_met(tmp_path, bits, compute, star, tree, ring):
     seconds = by_delay.delays("gaia", 11, bits / 8)
-    tree_text = edge_list.of_edges(by_delay.spanning_tree(seconds))
-    ring_text = edge_list.of_edges(by_delay.ring(by_delay.tour(seconds), directed=True), directed=True)
+    tree_text = edge_list.format_edges(by_delay.spanning_tree(seconds))
+    ring_text = edge_list.format_edges(by_delay.ring(by_delay.tour(seconds), directed=True), directed=True)
     question = f"--compare --workers 11 --network gaia --model {bits / 8}B --compute {compute}ms --hub 0".split()
     for text, published in ((tree_text, tree), (ring_text, ring)):
         (tmp_path / "graph.txt").write_text(text)
@@ -91,7 +91,7 @@ def test_stl_fw_refuses_separate_groups_and_empty_workers():
 
 def test_a_weight_in_a_file_is_the_receivers():
     matrix = np.array([[0.75, 0.25, 0], [0, 0.75, 0.25], [0.25, 0, 0.75]])
-    assert edge_list.of_weights(matrix) == "directed\nweighted\n0 2 0.25\n1 0 0.25\n2 1 0.25\n"
+    assert edge_list.format_weights(matrix) == "directed\nweighted\n0 2 0.25\n1 0 0.25\n2 1 0.25\n"
 
 
 def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
@@ -106,7 +106,7 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
     programs.output("train", *driver.arguments(cases[2].options), "--out", tmp_path / "run.h5")
     run = results_file.read_run(tmp_path / "run.h5")
     written = Path(cases[2].options["topology"].removeprefix("file:")).read_text()
-    assert written == edge_list.of_weights(stl_fw.mixing_matrix(run.class_histogram, 3))
+    assert written == edge_list.format_weights(stl_fw.mixing_matrix(run.class_histogram, 3))
 
     options = stored.StoredRun(stored.row_of(run), tmp_path / "s.csv").sweep_options()
     assert options["topology"] == "stl_fw:3"

@@ -202,7 +202,7 @@ class Choices(unittest.TestCase):
     def test_ranks_are_bound_where_each_thread_has_a_core(self):
         def options(*own, **how):
             with (
-                mock.patch.multiple(launch, cores=lambda: 4, owns_cpuset=lambda: True),
+                mock.patch.multiple("skewbench.run.mpi_launcher", cores=lambda: 4, owns_cpuset=lambda: True),
                 mock.patch.dict(os.environ, clear=True),
             ):
                 return " ".join(launch.Launcher(["mpirun", *own], launch.OPENMPI).start([], **how)[3 + len(own) :])

@@ -13,24 +13,24 @@ from tools.testing import run_skewbench
 
 
 def test_a_stored_run_takes_the_same_steps_again():
-    """Another compiler or instruction set may round differently, so this does not demand the same bits."""
+    """Another compiler or instruction set may round differently, so this does not demand bit-identity."""
     original = min(stored.runs("relaysum-figure2"), key=lambda run: run.rows["step"][-1])
     done = run_skewbench("rerun", original.id[:7])
     steps = str(int(original.rows["step"][-1]))
     assert ["steps", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
     assert done.stdout.startswith(f"Training the stored run {original.id} again:")
     assert max(map(len, done.stdout.splitlines())) <= 80
-    assert ("SAME BITS" in done.stdout) == (done.returncode == 0)
+    assert ("Bit-identical" in done.stdout) == (done.returncode == 0)
 
 
-def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
+def test_only_bit_identical_results_pass(cli, tmp_path, monkeypatch):
     cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 3, "--epochs", 7, "--out", "mine.h5")
     run = read_run(tmp_path / "mine.h5")
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
     stored.add("mine", run)
-    assert "SAME BITS" in cli("rerun", run.id).stdout
+    assert "Bit-identical" in cli("rerun", run.id).stdout
     changed = cli("rerun", run.id, "--set", "lr=0.01", code=1).stdout
-    assert "DIFFERENT BITS in loss." in changed
+    assert "Mismatch in loss." in changed
 
 
 def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
@@ -42,7 +42,7 @@ def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
     stored.add("mine", run)
     assert "without its folder" in cli("rerun", run.id, code=1).stdout
-    assert "SAME BITS" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
+    assert "Bit-identical" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
 
 
 def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, monkeypatch):

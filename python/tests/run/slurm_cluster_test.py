@@ -136,7 +136,7 @@ def test_a_site_without_job_arrays_gets_plain_jobs(folder):
         settings.write("MaxArraySize=0\n")
     with cluster:
         skewbench(cluster, *submit)
-        assert "nothing to submit; 2 QUEUED" in skewbench(cluster, *submit)
+        assert "nothing to submit; 2 queued" in skewbench(cluster, *submit)
         assert "Dependency=afterany:1" in cluster.ask("scontrol", "show", "job", "2")
         cluster.ask("scontrol", "release", "1,2")
         cluster.wait("an empty queue", lambda: not queue(cluster))
@@ -188,7 +188,7 @@ def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(fold
     write_file(folder / "cluster.toml", 'time = "10:00"\nranks-per-node = 4\nsbatch = ["--exclusive"]\n')
     with LocalSlurm(folder, nodes=1, cpus=max(4, os.cpu_count())) as cluster:
         output = skewbench(cluster, "sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
-        assert "2 cases, 2 side by side" in output
+        assert "2 cases, 2 in parallel" in output
         cluster.wait("an empty queue", lambda: not queue(cluster))
         skewbench(cluster, "sweep", "run", "sweep.toml", work="local")
     if launch.cores() > 1:
@@ -207,19 +207,21 @@ def test_cases_of_one_job_end_fail_and_stop_independently(folder):
         work.environment |= cluster.environment.items() - os.environ.items()
 
         def expect(*states):
-            wanted = {f"1 {state}" for state in ("COMPLETE", *states)}
-            cluster.wait(str(wanted), lambda: wanted == set(re.findall(r"\b\d [A-Z]{6,}", work.sweep("status"))))
+            wanted = {f"1 {state}" for state in ("finished", *states)}
+            cluster.wait(
+                str(wanted), lambda: wanted == set(re.findall(r"(?<=[:,] )\d [a-z]{6,}", work.sweep("status")))
+            )
 
-        assert "3 cases, 3 side by side" in work.sweep(*submit)
+        assert "3 cases, 3 in parallel" in work.sweep(*submit)
         work.hanging()
-        expect("RUNNING", "FAILED")
+        expect("running", "failed")
         work.sweep(*submit)
         assert re.fullmatch(rf".*{stem('fail')}\.h5\n", (work.results / "slurm/2.txt").read_text())
-        expect("RUNNING", "QUEUED")
+        expect("running", "queued")
         cluster.ask("scancel", "--batch", "--signal=USR1", "1")
         cluster.wait("the requeued job", lambda: work.starts().count("hang") == work.starts().count("fail") == 2)
         cluster.ask("scancel", "1")
-        expect("INTERRUPTED", "FAILED")
+        expect("interrupted", "failed")
     assert sorted(work.starts()) == ["fail", "fail", "hang", "hang", "iid"]
 
 

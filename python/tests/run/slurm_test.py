@@ -85,7 +85,7 @@ def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     assert work.starts() == ["iid", "fail"]
     assert (work.bin / "ranks").read_text().split() == ["16", "16"], "at most the workers"
     status = work.sweep("status")
-    assert set(re.findall(r"\b1 ([A-Z]+)", status)) == {"COMPLETE", "FAILED", "MISSING"}
+    assert set(re.findall(r"\b1 ([a-z]+)", status.splitlines()[-1])) == {"finished", "failed", "missing"}
     assert "train: the data ran away" in status
 
     by_hand(work)
@@ -103,7 +103,7 @@ def test_status_run_and_submit_agree_on_damaged_diverged_and_outdated_results(wo
     os.truncate(result, result.stat().st_size // 2)
     (work.bin / "built").write_text("second")
     for output in (work.sweep("status"), work.sweep("run", code=1), submit(work, "")):
-        assert "1 DIVERGED, 1 OUTDATED, 1 UNREADABLE" in output
+        assert "1 diverged, 1 outdated, 1 unreadable" in output
         assert f"{result.name} cannot be read" in output
 
 
@@ -111,10 +111,10 @@ def test_a_running_case_is_submitted_only_once_its_job_has_left_the_queue(work):
     work.write('[[grid]]\nskew = "iid"\n')
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     running = write_example(work.results, {"skew": "iid"}, accuracy=[[0.1]], state="running", started=now)
-    assert "nothing to submit; 1 RUNNING" in submit(work, ""), "it was started by hand"
+    assert "nothing to submit; 1 running" in submit(work, ""), "it was started by hand"
     log = running.with_name(running.name.replace("running.txt", "log"))
     log.write_text(f"# {now} start pid 1 on n1, job 7_1: train\n")
-    assert "1 INTERRUPTED" in work.sweep("status")
+    assert "1 interrupted" in work.sweep("status")
     assert "1 case\n" in submit(work, "")
 
 
@@ -181,7 +181,7 @@ def test_a_submission_stops_at_the_job_limit_and_the_next_adds_the_rest(site, re
     site.environment["JOB_LIMIT"] = "6"
     assert "Not submitted: 3 cases" in " ".join(submit(site, "").split())
     site.environment["JOB_LIMIT"] = "99"
-    assert "skipping 6 QUEUED" in submit(site, "")
+    assert "skipping 6 queued" in submit(site, "")
     assert array_lengths(site) == [5, 1, 3]
 
 
@@ -191,7 +191,7 @@ def test_jobs_on_another_cluster_are_not_submitted_twice(site, cluster, variable
     submit(site, cluster)
     assert (site.root / "queueother").exists()
     del site.environment["SBATCH_CLUSTERS"]
-    assert "nothing to submit; 9 QUEUED" in submit(site, "")
+    assert "nothing to submit; 9 queued" in submit(site, "")
 
 
 def test_concurrent_submissions_queue_each_case_once(site):
@@ -414,7 +414,7 @@ def test_variables_of_the_shell_do_not_override_the_cluster_file(work):
     [
         ('tme = "1:00"', "unknown option in .* 'tme'; did you mean 'time'"),
         ("nodes = 1", "needs 'time'"),
-        ('time = "1:00"\nnodes = "two"', "'nodes' must be a whole number, not 'two'"),
+        ('time = "1:00"\nnodes = "two"', "'nodes' must be a non-negative integer, not 'two'"),
         ('time = "1:00"\nranks-per-node = 0', "'ranks-per-node' must be at least 1"),
         ('time = "1:00"\ngb-per-case = 9\ngb-per-node = 8', r"'gb-per-case' \(9\) must be from 1 to"),
     ],

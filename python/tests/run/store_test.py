@@ -151,7 +151,7 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
     train.unlink()
     shutil.copy(paths.program("train"), train)
     write_file(train.with_name("revision"), f"{REVISION} yes\n")
-    assert "the driver is not that of 0123456" in work.store(code=1)
+    assert "the driver was not built from 0123456" in work.store(code=1)
     work.sweep("run")
     write_file(train.with_name("revision"), f"{REVISION} no\n")
     assert "not stored: " in work.store(code=1)

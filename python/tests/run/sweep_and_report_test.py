@@ -20,7 +20,7 @@ workers = [4, 8]
 def test_a_sweep_runs_once_and_its_report_has_the_accuracies(cli, tmp_path):
     (tmp_path / "small.toml").write_text(SWEEP)
     log = cli("sweep", "run", "small.toml").stdout
-    assert "small: 4 PASSED" in log
+    assert "small: 4 finished" in log
     assert "Chosen: batch 20 for 2 of the cases" in log
     assert "4 with a result, 0 to run" in cli("sweep", "run", "small.toml").stdout
 

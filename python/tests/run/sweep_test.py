@@ -54,7 +54,7 @@ def test_a_progress_line_names_only_the_options_that_it_needs(work):
 def test_finished_cases_are_skipped(work):
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     output = work.sweep("run")
-    assert re.search(r"\[1/2\] PASSED .* 85\.0 %  iid\n\[2/2\] PASSED .* label\ntrial: 2 PASSED in ", output)
+    assert re.search(r"\[1/2\] finished .* 85\.0 %  iid\n\[2/2\] finished .* label\ntrial: 2 finished in ", output)
     assert sorted(os.listdir(work.results))[:2] == [f"{stem('iid')}.h5", f"{stem('iid')}.log"]
     work.write('[[grid]]\nskew = ["iid", "label", "third"]\n')
     assert re.findall(r"--skew (\w+)", work.sweep("run", "--dry-run")) == ["third"]
@@ -66,14 +66,14 @@ def test_a_failed_case_is_reported_and_the_others_run(work):
     work.write('[[grid]]\nskew = ["fail", "crash", "silent", "diverge", "iid"]\n')
     output = work.sweep("run", code=1)
     assert work.starts() == ["fail", "crash", "silent", "diverge", "iid"]
-    assert "1 DIVERGED, 3 FAILED, 1 PASSED" in output
+    assert "1 diverged, 3 failed, 1 finished" in output
     for reason in ("train: the data ran away", "SIGSEGV", "exit code 0, but no result file"):
         assert reason in output
     log = re.search(r"log:\s+(\S*fail\S*)", output)[1]
     assert "train: the data ran away" in (work.root / log).read_text()
     status = work.sweep("status")
     assert "the data ran away" in status
-    assert "trial: 1 COMPLETE, 1 DIVERGED, 3 FAILED\n" in status
+    assert "trial: 1 diverged, 3 failed, 1 finished\n" in status
     work.sweep("run", code=1)
     assert work.starts()[5:] == ["fail", "crash", "silent"], "failed cases run again, finished ones do not"
 
@@ -91,10 +91,10 @@ def test_an_interrupted_sweep_saves_checkpoints_and_resumes(work, number):
     work.write('[[grid]]\nskew = "iid"\n[[grid]]\nskew = "hang"\nseed = [1, 2]\n[[grid]]\nskew = "label"\n')
     process = work.start("run", "--jobs", "2")
     work.hanging(2)
-    assert "2 INTERRUPTED, 1 MISSING, 1 PASSED" in work.interrupt(process, number)
+    assert "1 finished, 2 interrupted, 1 missing" in work.interrupt(process, number)
     assert (work.bin / "stopped").read_text() == "saved\nsaved\n", "both drivers were asked for a checkpoint"
-    assert "2 INTERRUPTED" in work.sweep("status")
-    assert "4 PASSED" in work.sweep("run")
+    assert "2 interrupted" in work.sweep("status")
+    assert "4 finished" in work.sweep("run")
     assert work.starts()[3:] == ["hang", "hang", "label"]
 
 
@@ -112,12 +112,12 @@ def test_two_runners_of_a_sweep_share_its_cases(work):
     first = work.start("run")
     wait_for((work.bin / "waits").exists)
     output = work.sweep("run")
-    assert re.search(r"RUNNING .* wait\n  process \d+ on ", output)
-    assert "1 PASSED, 1 RUNNING" in output
+    assert re.search(r"running .* wait\n  process \d+ on ", output)
+    assert "1 finished, 1 running" in output
     (work.bin / "go").touch()
     output, _ = first.communicate(timeout=TIMEOUT)
     assert first.returncode == 0, output
-    assert "2 PASSED" in output
+    assert "2 finished" in output
     assert work.starts() == ["wait", "iid"]
 
 
@@ -125,10 +125,10 @@ def test_outdated_results_are_marked_and_replaced_on_request(work):
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     work.sweep("run")
     (work.bin / "built").write_text("second")
-    assert re.search(r"2 with a result, 0 to run.*\ntrial: 2 OUTDATED", work.sweep("run"))
-    assert "1 OUTDATED, 1 PASSED" in work.sweep("run", "--again", "label")
+    assert re.search(r"2 with a result, 0 to run.*\ntrial: 2 outdated", work.sweep("run"))
+    assert "1 finished, 1 outdated" in work.sweep("run", "--again", "label")
     assert os.listdir(work.results / "older-1") == [f"{stem('label')}.h5"]
-    assert "2 PASSED" in work.sweep("run", "--again", "all")
+    assert "2 finished" in work.sweep("run", "--again", "all")
     assert work.starts() == ["iid", "label", "label", "iid"]
 
 
@@ -140,13 +140,13 @@ def test_a_write_error_fails_only_its_own_case(work):
     full_log.write_bytes(bytes(limit))
     output = work.sweep("run", code=1, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (limit, limit)))
     assert re.search(r"iid-\w{8}\.log: Is a directory\n", output)
-    assert "1 FAILED, 2 PASSED" in output
+    assert "1 failed, 2 finished" in output
     blocked_log.rmdir()
     with open("/dev/full", "w") as full:
         subprocess.run(
             work.command("run"), cwd=work.root, env=work.environment, stdout=full, timeout=TIMEOUT, check=True
         )
-    assert "3 COMPLETE" in work.sweep("status")
+    assert "3 finished" in work.sweep("status")
 
 
 def test_a_foreign_file_is_reported_and_not_overwritten(work):
@@ -183,26 +183,26 @@ def test_each_combination_of_ranks_and_mpi_settings_runs_once(work):
     shared, tcp = work.sweep("run", "--dry-run", "--only", "ranks=2").splitlines()
     assert re.match(r"\S*mpirun -np 2 [-\w ]+ build/bin/train --variant ranks=2,mpi=shared --out ", shared)
     assert "env OMPI_MCA_btl=self,tcp UCX_TLS=tcp build-other/bin/train --variant ranks=2,mpi=tcp --out " in tcp
-    assert "4 PASSED" in work.sweep("run")
+    assert "4 finished" in work.sweep("run")
     names = sorted(path.stem[:-9] for path in work.results.glob("*.h5"))
     assert names == ["ranks1-shared", "ranks1-tcp", "ranks2-shared", "ranks2-tcp"]
     assert (work.bin / "ranks").read_text().split() == ["1", "1", "2", "2"]
     work.write(MPI_AXES.replace("[1, 2]", "[1, 2, 3]"))
-    assert "trial: 4 COMPLETE, 2 MISSING" in work.sweep("status")
+    assert "trial: 4 finished, 2 missing" in work.sweep("status")
 
 
 def test_a_timed_case_runs_alone(work):
     work.write('[[grid]]\nskew = ["hang", "iid"]\nranks = 1\n')
     process = work.start("run", "--jobs", "2")
     work.hanging()
-    assert "1 INTERRUPTED, 1 MISSING" in work.interrupt(process, signal.SIGTERM)
+    assert "1 interrupted, 1 missing" in work.interrupt(process, signal.SIGTERM)
 
 
 def test_several_nodes_are_left_to_slurm(work):
     work.write("[[grid]]\nranks = 2\nnodes = [1, 2]\n")
     output = work.sweep("run")
     assert "1 cases need several nodes; run them with `skewbench sweep submit`" in output
-    assert "1 MISSING, 1 PASSED" in output
+    assert "1 finished, 1 missing" in output
 
 
 @pytest.fixture
@@ -258,7 +258,7 @@ def test_a_terminal_shows_bars_within_its_width(work):
     bars = [line for line in plain.splitlines() if "━" in line]
     assert any("hang" in line for line in bars) and any("0 of 2 cases" in line for line in bars), plain
     assert max(map(len, bars)) <= 50
-    assert re.search(r"(?m)^\[1/2\] FAILED", plain)
+    assert re.search(r"(?m)^\[1/2\] failed", plain)
 
 
 HEAD = 'name = "trial"\nreason = "r"\n'
@@ -305,7 +305,7 @@ def test_a_character_that_the_locale_lacks_does_not_stop_the_runner(work):
     work.write('[[grid]]\nskew = ["fail", "iid"]\n')
     (work.bin / "train").write_text(TRAIN.replace("ran away", r"ran $(printf '\303\244')way"))
     work.environment["PYTHONIOENCODING"] = "ascii"
-    assert "1 FAILED, 1 PASSED" in work.sweep("run", code=1)
+    assert "1 failed, 1 finished" in work.sweep("run", code=1)
 
 
 def test_a_file_without_a_verb_is_an_error(cli, tmp_path):

@@ -32,7 +32,7 @@ def test_without_accuracy_the_lowest_loss_wins(tmp_path):
     for rate, loss in {"0.1": math.nan, "0.2": 3, "0.4": 1, "0.8": 2}.items():
         path = write_example(tmp_path, {"lr": rate}, accuracy=[[math.nan] * 2] * 2, loss_of_average=[9, loss])
         run = read_run(path)
-        scores.append(tune.score_of(Outcome(run.config, run.case, run.verdict, run)))
+        scores.append(tune.trial_score(Outcome(run.config, run.case, run.verdict, run)))
     assert max(scores) == ((-1,), "loss 1")
 
 
@@ -104,7 +104,7 @@ def test_searches_that_start_from_known_rates_run_side_by_side(work):
         file.save_rate(key, 0.1)
     process = work.start("tune", "--jobs", "2", "--set", "skew=hang")
     work.hanging(2)
-    assert work.interrupt(process, signal.SIGINT).count("INTERRUPTED") == 2
+    assert work.interrupt(process, signal.SIGINT).count("] interrupted") == 2
 
 
 def test_a_failed_trial_affects_only_its_own_rate(work):

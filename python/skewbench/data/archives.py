@@ -16,8 +16,8 @@ from pathlib import Path
 
 from skewbench import Error
 
-DEEPEST = 6  # levels of folders, and of wrappings
-LARGEST_ARCHIVE = 1 << 30  # bytes; a larger one that lies in a folder is about something else
+MAX_DEPTH = 6  # levels of folders, and of nested archives
+MAX_ARCHIVE_BYTES = 1 << 30  # larger files in a folder are unrelated to these datasets
 ARCHIVE_NAME = re.compile(r"\.(tar|tgz|tbz2?|txz|zip|deb|gz|bz2|xz)$", re.IGNORECASE)
 # By their first bytes, because browsers unpack a download and keep its name.
 DECOMPRESSORS: dict[bytes, Callable[[bytes], bytes]] = {
@@ -25,7 +25,16 @@ DECOMPRESSORS: dict[bytes, Callable[[bytes], bytes]] = {
     b"BZh": bz2.decompress,
     b"\xfd7zXZ": lzma.decompress,
 }
-DAMAGE = (OSError, EOFError, ValueError, RuntimeError, zlib.error, lzma.LZMAError, tarfile.TarError, zipfile.BadZipFile)
+UNPACK_ERRORS = (
+    OSError,
+    EOFError,
+    ValueError,
+    RuntimeError,
+    zlib.error,
+    lzma.LZMAError,
+    tarfile.TarError,
+    zipfile.BadZipFile,
+)
 
 IsWanted = Callable[[Path], object]
 Files = Iterator[tuple[Path, "bytes | Error"]]  # an Error stands for the content of a damaged file
@@ -36,30 +45,30 @@ def files_in_folder(folder: Path, is_wanted: IsWanted) -> Files:
     files = []
     for parent, subfolders, names in os.walk(folder, followlinks=True):
         files += [Path(parent, name) for name in sorted(names) if Path(parent, name).is_file()]
-        is_deepest = len(Path(parent).relative_to(folder).parts) >= DEEPEST
+        is_deepest = len(Path(parent).relative_to(folder).parts) >= MAX_DEPTH
         subfolders[:] = [] if is_deepest else sorted(subfolders)
     loose = [path for path in files if is_wanted(path)]
     archives = [path for path in files if ARCHIVE_NAME.search(path.name) and not is_wanted(path)]
     for path in loose + archives:
-        if path.stat().st_size <= LARGEST_ARCHIVE:
+        if path.stat().st_size <= MAX_ARCHIVE_BYTES:
             yield from files_in(path, path.read_bytes(), is_wanted)
 
 
 def files_in(path: Path, content: bytes, is_wanted: IsWanted, depth: int = 0) -> Files:
     """Yields the wanted files in the content of `path`, uncompressed. That may be the file itself."""
     try:
-        is_wrapping = False
-        for inner_path, inner in _unwrap(path, content, is_wanted) if depth < DEEPEST else ():
-            is_wrapping = True
+        is_archive = False
+        for inner_path, inner in _unpack(path, content, is_wanted) if depth < MAX_DEPTH else ():
+            is_archive = True
             yield from files_in(inner_path, inner, is_wanted, depth + 1)
-        if not is_wrapping and is_wanted(path):
+        if not is_archive and is_wanted(path):
             yield path, content
-    except DAMAGE as error:
+    except UNPACK_ERRORS as error:
         yield path, Error(f"{path} is damaged: {error}")
 
 
-def _unwrap(path: Path, content: bytes, is_wanted: IsWanted) -> Iterator[tuple[Path, bytes]]:
-    """Removes one wrapping. Yields nothing for a plain file."""
+def _unpack(path: Path, content: bytes, is_wanted: IsWanted) -> Iterator[tuple[Path, bytes]]:
+    """Unpacks one level. Yields nothing for a plain file."""
 
     def matters(name: str) -> bool:
         return bool(is_wanted(Path(name)) or ARCHIVE_NAME.search(name))
