@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 from skewbench import Error
@@ -14,8 +15,11 @@ IN_CLONE = not (PACKAGE / "share").is_dir()
 ROOT = PACKAGE.parents[1] if IN_CLONE else PACKAGE / "share"
 # Holds the compiled programs, in bin/.
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
-# New results go to results/ below this folder.
-WORK = Path(os.environ.get("SKEWBENCH_WORK") or (ROOT if IN_CLONE else Path.cwd())).absolute()
+# The current folder at start-up. New results go to results/ below it.
+WORK = Path.cwd()
+
+# Some examples name their former folder, bench/python/examples. They cannot be edited: stored runs have their hashes.
+_EXAMPLE = re.compile(r"(?:bench/)?(?P<path>python/examples/\w+\.py)")
 
 
 def program(name: str) -> Path:
@@ -30,11 +34,20 @@ def program(name: str) -> Path:
 
 def find(path: str | os.PathLike) -> Path:
     """Returns the path as it is if it exists, else the suite's own file of that name below ROOT, if there is one."""
-    if not Path(path).exists() and (ROOT / path).exists():
-        return ROOT / path
-    return Path(path)
+    if Path(path).exists():
+        return Path(path)
+    example = _EXAMPLE.fullmatch(str(path))
+    shipped = ROOT / (example["path"] if example else path)
+    return shipped if shipped.exists() else Path(path)
+
+
+def resolve_example(value: str) -> str:
+    """Applies find() to an option value such as python/examples/gpt.py:width=8. Other values are unchanged."""
+    example = _EXAMPLE.match(value)
+    return f"{find(example[0])}{value[example.end() :]}" if example else value
 
 
 def relative(text: object) -> str:
     """Makes the paths in a text relative to WORK, so that they are short and the same on every machine."""
-    return str(text).replace(f"{WORK}/", "")
+    start_of_path = r"(?<![\w./-])"  # in /tmp, /var/tmp/file must not change
+    return re.sub(start_of_path + re.escape(f"{WORK}/"), "", str(text))

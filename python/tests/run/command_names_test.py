@@ -5,7 +5,7 @@ import shlex
 import pytest
 from click.testing import CliRunner
 
-from skewbench import Error, cli
+from skewbench import Error, cli, paths
 from skewbench.run import progress
 from skewbench.sweeps.sweep_file import SweepFile
 
@@ -23,15 +23,24 @@ def test_commands_options_and_choices_work_in_any_letter_case():
     [
         ("paper lst", "Did you mean `skewbench paper list`?"),
         ("paper score", "Did you mean `skewbench paper scoreboard`?"),
-        ("sweep start", "run, status, submit, tune"),
+        ("sweep begin", "run, status, submit, tune"),
         ("sweep run a.toml --dry", "Did you mean --dry-run?"),
-        ("sweep run a.toml --restore-all", "No such option: --restore-all"),
+        ("sweep run a.toml --quiet-mode", "No such option: --quiet-mode"),
         ("--verison", "Did you mean --version?"),
-        ("--verbose", "No such option: --verbose"),
     ],
 )
 def test_only_a_near_name_is_a_hint(line, ending):
     assert skewbench(line).endswith(f"{ending}\n")
+
+
+def test_graph_is_a_hidden_alias_of_topology():
+    assert "minimum spanning tree" in skewbench("graph tree --help")
+    assert "\n  graph " not in skewbench("--help")
+
+
+def test_networks_is_a_hidden_alias_of_models():
+    for part in ("networks", "models"):
+        assert skewbench(f"bench train --only {part} --dry-run").endswith("/bench_train\n")
 
 
 def test_the_keys_of_a_sweep_work_in_any_letter_case():
@@ -39,6 +48,10 @@ def test_the_keys_of_a_sweep_work_in_any_letter_case():
     assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]
     with pytest.raises(Error, match="'name' is given twice"):
         SweepFile(content | {"name": "c"})
+
+
+def test_only_paths_below_the_current_folder_become_relative():
+    assert paths.relative(f"file:{paths.WORK}/a and /mnt{paths.WORK}/b") == f"file:a and /mnt{paths.WORK}/b"
 
 
 def test_long_advice_is_broken_as_a_shell_allows(capsys):

@@ -156,7 +156,8 @@ class Machines(FolderTest):
             subprocess.run(
                 [sys.executable, "-m", "skewbench", *arguments],
                 capture_output=True,
-                env=environment | {"CUDA_VISIBLE_DEVICES": visible, "SKEWBENCH_WORK": str(self.folder)},
+                env=environment | {"CUDA_VISIBLE_DEVICES": visible},
+                cwd=self.folder,
                 timeout=SECONDS,
             )
             seen = (self.folder / "mpirun.seen").read_text().strip()
@@ -201,7 +202,7 @@ class Choices(unittest.TestCase):
     def test_ranks_are_bound_where_each_thread_has_a_core(self):
         def options(*own, **how):
             with (
-                mock.patch.multiple(launch, cores=lambda: 4, owns_cpuset=lambda: True),
+                mock.patch.multiple("skewbench.run.mpi_launcher", cores=lambda: 4, owns_cpuset=lambda: True),
                 mock.patch.dict(os.environ, clear=True),
             ):
                 return " ".join(launch.Launcher(["mpirun", *own], launch.OPENMPI).start([], **how)[3 + len(own) :])

@@ -1,8 +1,11 @@
 """Tests `skewbench rerun` on a stored run of quadratics."""
 
+import re
+
 import pytest
 
 from skewbench import Error
+from skewbench.cases import driver, inputs
 from skewbench.commands import rerun
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
@@ -10,24 +13,24 @@ from tools.testing import run_skewbench
 
 
 def test_a_stored_run_takes_the_same_steps_again():
-    """Another compiler or instruction set may round differently, so this does not demand the same bits."""
+    """Another compiler or instruction set may round differently, so this does not demand bit-identity."""
     original = min(stored.runs("relaysum-figure2"), key=lambda run: run.rows["step"][-1])
     done = run_skewbench("rerun", original.id[:7])
     steps = str(int(original.rows["step"][-1]))
     assert ["steps", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
     assert done.stdout.startswith(f"Training the stored run {original.id} again:")
     assert max(map(len, done.stdout.splitlines())) <= 80
-    assert ("SAME BITS" in done.stdout) == (done.returncode == 0)
+    assert ("Bit-identical" in done.stdout) == (done.returncode == 0)
 
 
-def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
+def test_only_bit_identical_results_pass(cli, tmp_path, monkeypatch):
     cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 3, "--epochs", 7, "--out", "mine.h5")
     run = read_run(tmp_path / "mine.h5")
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
     stored.add("mine", run)
-    assert "SAME BITS" in cli("rerun", run.id, SKEWBENCH_WORK=str(tmp_path)).stdout
-    changed = cli("rerun", run.id, "--set", "lr=0.01", code=1, SKEWBENCH_WORK=str(tmp_path)).stdout
-    assert "DIFFERENT BITS in loss." in changed
+    assert "Bit-identical" in cli("rerun", run.id).stdout
+    changed = cli("rerun", run.id, "--set", "lr=0.01", code=1).stdout
+    assert "Mismatch in loss." in changed
 
 
 def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
@@ -39,7 +42,21 @@ def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
     stored.add("mine", run)
     assert "without its folder" in cli("rerun", run.id, code=1).stdout
-    assert "SAME BITS" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
+    assert "Bit-identical" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
+
+
+def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    run_by_file = {}
+    for run in stored.runs():
+        for file in re.findall(r"\w+\.py@\w+", run.case):
+            run_by_file[file] = run
+    runs = list(run_by_file.values())
+    assert len(runs) >= 5
+    answers = driver.resolve([inputs.driver_options(run.sweep_options()) for run in runs])
+    for run, answer in zip(runs, answers):
+        assert not isinstance(answer, Error), answer
+        assert answer.case == run.case
 
 
 def test_an_id_must_name_one_run():

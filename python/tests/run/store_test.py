@@ -38,7 +38,7 @@ class Workplace:
         self.root = root
         write_file(root / "build/bin/revision", f"{REVISION} no\n")
         (root / "build/bin/train").symlink_to(paths.program("train"))
-        self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build"), "SKEWBENCH_WORK": str(root)}
+        self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build")}
 
     def write(self, grid):
         write_file(self.root / "mine.toml", SWEEP.format(grid))
@@ -151,7 +151,7 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
     train.unlink()
     shutil.copy(paths.program("train"), train)
     write_file(train.with_name("revision"), f"{REVISION} yes\n")
-    assert "the driver is not that of 0123456" in work.store(code=1)
+    assert "the driver was not built from 0123456" in work.store(code=1)
     work.sweep("run")
     write_file(train.with_name("revision"), f"{REVISION} no\n")
     assert "not stored: " in work.store(code=1)

@@ -43,13 +43,9 @@ def test_train_oversubscribes_and_ends_with_the_drivers_output(tmp_path):
     assert re.match("train: .*exists", second.stderr.splitlines()[-1])
 
 
-def test_without_out_the_result_goes_to_a_default_folder(tmp_path):
-    script = (
-        "import pathlib; from skewbench import paths; paths.WORK = pathlib.Path.cwd(); "
-        "from skewbench.cli import main; main()"
-    )
+def test_without_out_the_result_goes_below_the_current_folder(tmp_path):
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "SKEWBENCH_BUILD": str(BUILD)}
-    command = [sys.executable, "-c", script, "train", "--ranks", "1", *small()]
+    command = [sys.executable, "-m", "skewbench", "train", "--ranks", "1", *small()]
     done = subprocess.run(command, cwd=tmp_path, env=environment, text=True, capture_output=True, timeout=SECONDS)
     assert done.returncode == 0, done.stderr
     assert len(list(tmp_path.glob("results/runs/train/ring-d_psgd-iid-*.h5"))) == 1
@@ -143,7 +139,7 @@ def test_topology_passes_on_arguments_and_exit_code():
 
 
 def test_an_example_task_is_found_from_any_folder(cli):
-    for words in (["--task", "python/examples/gpt.py:width=8"], ["--task=python/examples/gpt.py:width=8"]):
+    for words in (["--task", "python/examples/gpt.py:width=8"], ["--task=bench/python/examples/gpt.py:width=8"]):
         assert re.search(r"/gpt\.py@\w{8}:width=8/", cli("train", *words, "--show-case").stdout)
 
 
