@@ -8,8 +8,8 @@ from dataclasses import replace
 import click
 
 from skewbench.report import layout
-from skewbench.report.race import Attempt, Race, score
-from skewbench.run.race import Field, timed
+from skewbench.report.leaderboard import TimedRun, WorkloadResult, score
+from skewbench.run.leaderboard import LeaderboardRuns, simulate
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target
 
@@ -17,32 +17,32 @@ LEADERS = 6
 EASIER_TARGETS = {"mlp16": "86%", "mlp64": "85%", "lenet5": "58%", "gpt": "2.2"}
 
 
-def replayed(entries: list[Entry], rules: Rules) -> list[Race]:
+def replayed(entries: list[Entry], rules: Rules) -> list[WorkloadResult]:
     """Returns the entries' times on each workload of the rules."""
-    fields = [Field.of_entries(workload, entries, rules) for workload in rules.workloads.values()]
-    return [timed(field, rules.networks, rules.mean_route, rules) for field in fields]
+    groups = [LeaderboardRuns.for_entries(workload, entries, rules) for workload in rules.workloads.values()]
+    return [simulate(group, rules.networks, rules.mean_route, rules) for group in groups]
 
 
-def held_out_seconds(settings: list[list[Attempt]], network: str, seed: int) -> float:
+def held_out_seconds(settings: list[list[TimedRun]], network: str, seed: int) -> float:
     """Returns a seed's time with the setting that is fastest on the other seeds."""
 
-    def speed_on_others(attempts: list[Attempt]) -> float:
-        return sum(1 / attempt.seconds[network] for attempt in attempts if attempt.seed != seed)
+    def speed_on_others(timed_runs: list[TimedRun]) -> float:
+        return sum(1 / timed.seconds[network] for timed in timed_runs if timed.seed != seed)
 
-    return next(attempt.seconds[network] for attempt in max(settings, key=speed_on_others) if attempt.seed == seed)
+    return next(timed.seconds[network] for timed in max(settings, key=speed_on_others) if timed.seed == seed)
 
 
-def cross_validated(race: Race) -> Race:
-    """Returns it with one run for each entrant and seed, whose times are held_out_seconds()."""
-    entrants = []
-    for entrant in race.entrants:
-        settings = entrant.by_setting()
-        attempts = []
-        for attempt in settings[0]:
-            seconds = {network: held_out_seconds(settings, network, attempt.seed) for network in race.networks}
-            attempts.append(replace(attempt, seconds=seconds))
-        entrants.append(replace(entrant, attempts=attempts))
-    return replace(race, entrants=entrants)
+def cross_validated(result: WorkloadResult) -> WorkloadResult:
+    """Returns the result with one run for each entry and seed, whose times are held_out_seconds()."""
+    entries = []
+    for entry in result.entries:
+        settings = entry.by_setting()
+        timed_runs = []
+        for timed in settings[0]:
+            seconds = {network: held_out_seconds(settings, network, timed.seed) for network in result.networks}
+            timed_runs.append(replace(timed, seconds=seconds))
+        entries.append(replace(entry, timed_runs=timed_runs))
+    return replace(result, entries=entries)
 
 
 @click.command()
@@ -50,20 +50,20 @@ def main() -> None:
     """Print the scores as Markdown."""
     rules = leaderboard_rules.read_rules()
     entries = leaderboard_rules.leaderboard_entries(rules)
-    races = replayed(entries, rules)
+    results = replayed(entries, rules)
     others = [entry.name for entry in entries if entry.name != rules.reference]
-    names = sorted(others, key=lambda name: -score(name, races))[:LEADERS]
+    names = sorted(others, key=lambda name: -score(name, results))[:LEADERS]
     entries = [entry for entry in entries if entry.name in (*names, rules.reference)]
     easier = {name: rules.workloads[name].with_target(Target.parse(text)) for name, text in EASIER_TARGETS.items()}
     variants = {
-        "none": races,
+        "none": results,
         f"easier targets: {', '.join(EASIER_TARGETS.values())}": replayed(entries, replace(rules, workloads=easier)),
         "only the first placement": replayed(entries, replace(rules, placements=1)),
         "only the driver's all-reduce route": replayed(entries, replace(rules, mean_route="direct")),
-        "setting chosen on the other two seeds": [cross_validated(race) for race in races],
+        "setting chosen on the other two seeds": [cross_validated(result) for result in results],
     }
     rows = [[change, *(f"{score(name, variant):.2f}" for name in names)] for change, variant in variants.items()]
-    paired = [statistics.geometric_mean(score(name, races, seed) for seed in rules.seeds) for name in names]
+    paired = [statistics.geometric_mean(score(name, results, seed) for seed in rules.seeds) for name in names]
     rows.append(["geometric mean of the paired scores", *(f"{value:.2f}" for value in paired)])
     layout.show(layout.Block("", ["change to the rules", *names], rows), format="markdown")
 

@@ -15,7 +15,7 @@ from skewbench.commands.shared import Group, error_text
 # In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
 COMMANDS = {
     "train": "Train one case.",
-    "race": "Show the leaderboard, on any network and with your entry.",
+    "leaderboard": "Rank the methods on any network, with your own entry.",
     "list": "List algorithms, topologies, skews, codecs and models.",
     "data": "Fetch, prepare or split a dataset.",
     "sweep": "Run a grid of cases, locally or on Slurm.",

@@ -1,4 +1,4 @@
-"""The map of a race: who wins at each latency and bandwidth."""
+"""Plots the leaderboard's fastest entry at each latency and bandwidth."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from skewbench.figures import figure_style
 from skewbench.figures.figure_style import plt
 from skewbench.report import layout
-from skewbench.report.race import Entrant, Race
+from skewbench.report.leaderboard import EntryResult, WorkloadResult
 
 CAPTION = (
     "Numbers: speed-up of the fastest entry over all-reduce, in simulated time. "
@@ -15,22 +15,22 @@ CAPTION = (
 )
 
 
-def draw(races: list[Race], points: dict[str, tuple[float, float]], path: Path) -> None:
-    """Draws a panel for each race. `points` gives each network's latency in seconds, and its bandwidth in bit/s."""
+def draw(results: list[WorkloadResult], points: dict[str, tuple[float, float]], path: Path) -> None:
+    """Draws a panel for each workload. `points` gives each network's latency in seconds, and its bandwidth in bit/s."""
     latencies = sorted({latency for latency, _ in points.values()})
     bandwidths = sorted({bandwidth for _, bandwidth in points.values()})
-    winners = [race.winner(network) for race in races for network in points]
+    winners = [result.winner(network) for result in results for network in points]
     names = list(dict.fromkeys(winner.name for winner in winners if winner))
     colours = {name: look["color"] for name, look in zip(names, figure_style.distinct_looks(len(names)))}
 
     with plt.rc_context(figure_style.STYLE | {"axes.grid": False}):
         figure, axes, _ = figure_style.panels(
-            len(races), "latency in ms, one way", columns=2, width=3.7, height=2.9, sharey=True
+            len(results), "latency in ms, one way", columns=2, width=3.7, height=2.9, sharey=True
         )
-        for panel, race in zip(axes, races):
+        for panel, result in zip(axes, results):
             for network, (latency, bandwidth) in points.items():
-                _draw_cell(panel, (latencies.index(latency), bandwidths.index(bandwidth)), race, network, colours)
-            panel.set_title(f"{race.workload.name}: first to {race.workload.target}")
+                _draw_cell(panel, (latencies.index(latency), bandwidths.index(bandwidth)), result, network, colours)
+            panel.set_title(f"{result.workload.name}: fastest to {result.workload.target}")
             panel.set(xlim=(-0.5, len(latencies) - 0.5), ylim=(-0.5, len(bandwidths) - 0.5))
             panel.set_xticks(range(len(latencies)), [f"{1000 * latency:g}" for latency in latencies])
             panel.set_yticks(range(len(bandwidths)), [_bandwidth_text(bandwidth) for bandwidth in bandwidths])
@@ -42,25 +42,27 @@ def draw(races: list[Race], points: dict[str, tuple[float, float]], path: Path) 
         figure_style.save(figure, path)
 
 
-def _draw_cell(panel: plt.Axes, place: tuple[int, int], race: Race, network: str, colours: dict[str, str]) -> None:
+def _draw_cell(
+    panel: plt.Axes, place: tuple[int, int], result: WorkloadResult, network: str, colours: dict[str, str]
+) -> None:
     column, row = place
-    winner = race.winner(network)
+    winner = result.winner(network)
     if winner is None:
         panel.text(column, row, "none", ha="center", va="center")
         return
-    is_clear = _is_first_with_every_seed(winner, race, network)
+    is_clear = _is_first_with_every_seed(winner, result, network)
     square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, facecolor=colours[winner.name], edgecolor="white")
     square.set_alpha(1 if is_clear else 0.35)
     panel.add_patch(square)
-    if race.can_be_scored and winner is not race.reference:
-        factor = race.speed_up(winner.name, network)
+    if result.can_be_scored and winner is not result.reference:
+        factor = result.speed_up(winner.name, network)
         text = f"{factor:.1f}×" if factor < 9.95 else f"{factor:.0f}×"
         panel.text(column, row, text, ha="center", va="center", color="white" if is_clear else figure_style.INK)
 
 
-def _is_first_with_every_seed(winner: Entrant, race: Race, network: str) -> bool:
-    for seed in race.rules.seeds:
-        if winner.seconds(network, seed) > min(entrant.seconds(network, seed) for entrant in race.entrants):
+def _is_first_with_every_seed(winner: EntryResult, result: WorkloadResult, network: str) -> bool:
+    for seed in result.rules.seeds:
+        if winner.seconds(network, seed) > min(entry.seconds(network, seed) for entry in result.entries):
             return False
     return True
 

@@ -1,4 +1,4 @@
-"""Judges the runs of a race, and makes its tables. jobs/leaderboard/rules.toml has the rules."""
+"""Scores the leaderboard's runs, and builds its tables. jobs/leaderboard/rules.toml has the rules."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def scores(run: Run, is_loss: bool) -> np.ndarray:
     return run.rows["loss_of_average"] if is_loss else run.accuracy_percent("average")
 
 
-def arrival(run: Run, target: Target) -> int | None:
+def target_index(run: Run, target: Target) -> int | None:
     """Returns the index of the first evaluation that meets the target. None is a miss."""
     indices = np.flatnonzero(target.is_met_by(scores(run, target.is_loss)))
     return int(indices[0]) if len(indices) else None
@@ -47,84 +47,84 @@ def target_from(runs: list[Run], workload: Workload) -> Target:
     value = reached(runs, is_loss, workload.samples * 3 / 8)
     target = Target(float(f"{value:.3g}"), is_loss)
     if value <= 0 or value == reached(runs, is_loss, samples=0):
-        raise Error(f"all-reduce gets no further than {target}, so the race has no target; pass --target or --samples")
+        raise Error(f"all-reduce gets no further than {target}, so it cannot set a target; pass --target or --samples")
     return target
 
 
 @dataclass
-class Attempt:
+class TimedRun:
     """The run of one setting with one seed."""
 
     setting: dict
     seed: int
     run: Run
-    arrival: int | None  # as from arrival()
-    seconds: dict[str, float]  # to the target, with the closing mean, by network; infinite for a miss
+    target_index: int | None  # as from target_index()
+    seconds: dict[str, float]  # to the target, with the final all-reduce, by network; infinite for a miss
 
 
 @dataclass
-class Entrant:
+class EntryResult:
     """An entry's runs on one workload."""
 
     name: str
     division: str
-    attempts: list[Attempt]
+    timed_runs: list[TimedRun]
 
-    def by_setting(self) -> list[list[Attempt]]:
+    def by_setting(self) -> list[list[TimedRun]]:
         """Returns the runs of each setting, one for each seed."""
-        groups: dict[frozenset, dict[int, Attempt]] = {}
-        for attempt in self.attempts:
-            groups.setdefault(frozenset(attempt.setting.items()), {})[attempt.seed] = attempt
+        groups: dict[frozenset, dict[int, TimedRun]] = {}
+        for timed in self.timed_runs:
+            groups.setdefault(frozenset(timed.setting.items()), {})[timed.seed] = timed
         return [list(group.values()) for group in groups.values()]
 
-    def chosen(self, network: str) -> list[Attempt]:
+    def chosen(self, network: str) -> list[TimedRun]:
         """Returns the runs of the setting with the lowest median time. Among equals, the fastest seed decides."""
 
-        def median_then_all(attempts: list[Attempt]) -> list[float]:
-            seconds = sorted(attempt.seconds[network] for attempt in attempts)
+        def median_then_all(timed_runs: list[TimedRun]) -> list[float]:
+            seconds = sorted(timed.seconds[network] for timed in timed_runs)
             return [statistics.median_high(seconds), *seconds]
 
         return min(self.by_setting(), key=median_then_all)
 
-    def counted(self, network: str) -> Attempt:
+    def median_run(self, network: str) -> TimedRun:
         """Returns the chosen setting's run with the median time."""
-        ranked = sorted(self.chosen(network), key=lambda attempt: attempt.seconds[network])
+        ranked = sorted(self.chosen(network), key=lambda timed: timed.seconds[network])
         return ranked[len(ranked) // 2]
 
     def seconds(self, network: str, seed: int | None = None) -> float:
         """Returns the chosen setting's time with that seed, or else its median time. A miss is infinite."""
         if seed is None:
-            return self.counted(network).seconds[network]
-        return next(attempt.seconds[network] for attempt in self.chosen(network) if attempt.seed == seed)
+            return self.median_run(network).seconds[network]
+        return next(timed.seconds[network] for timed in self.chosen(network) if timed.seed == seed)
 
 
 @dataclass
-class Race:
-    """All entrants on one workload, timed on some networks."""
+class WorkloadResult:
+    """All entries on one workload, simulate on some networks."""
 
     workload: Workload
     networks: list[str]
-    entrants: list[Entrant]
+    entries: list[EntryResult]
     rules: Rules
 
-    def entrant(self, name: str) -> Entrant | None:
-        return next((entrant for entrant in self.entrants if entrant.name == name), None)
+    def entry(self, name: str) -> EntryResult | None:
+        return next((entry for entry in self.entries if entry.name == name), None)
 
     @property
-    def reference(self) -> Entrant:
-        reference = self.entrant(self.rules.reference)
-        assert reference, "every race has the reference"
+    def reference(self) -> EntryResult:
+        reference = self.entry(self.rules.reference)
+        assert reference, "the reference runs on every workload"
         return reference
 
     @property
     def can_be_scored(self) -> bool:
-        """Whether the reference arrives, which does not depend on the network."""
+        """Whether the reference reaches the target, which does not depend on the network."""
         return math.isfinite(self.reference.seconds(self.networks[0]))
 
-    def winner(self, network: str, division: str = OPEN) -> Entrant | None:
-        """Returns the fastest entrant that the division admits, or None if all miss. The open one admits all."""
-        admitted = [entrant for entrant in self.entrants if division in (OPEN, entrant.division)]
-        first = min(admitted, key=lambda entrant: entrant.seconds(network))
+    def winner(self, network: str, division: str = OPEN) -> EntryResult | None:
+        """Returns the fastest entry that the division admits, or None if all miss. The open one admits all."""
+        admitted = [entry for entry in self.entries if division in (OPEN, entry.division)]
+        first = min(admitted, key=lambda entry: entry.seconds(network))
         return first if math.isfinite(first.seconds(network)) else None
 
     def speed_up(self, name: str, network: str, seed: int | None = None) -> float:
@@ -132,36 +132,38 @@ class Race:
 
         It is at least the rules' `miss`, also for an entry without runs. A miss of the reference alone gives 1 / miss.
         """
-        entrant = self.entrant(name)
-        if not entrant:
+        entry = self.entry(name)
+        if not entry:
             return self.rules.miss
-        seconds, baseline = entrant.seconds(network, seed), self.reference.seconds(network, seed)
+        seconds, baseline = entry.seconds(network, seed), self.reference.seconds(network, seed)
         if math.isinf(baseline):
             return 1 if math.isinf(seconds) else 1 / self.rules.miss
         return max(self.rules.miss, baseline / seconds)
 
 
-def score(name: str, races: list[Race], seed: int | None = None) -> float:
-    """Returns the geometric mean of Race.speed_up() over all workloads and networks."""
-    return statistics.geometric_mean(race.speed_up(name, network, seed) for race in races for network in race.networks)
+def score(name: str, results: list[WorkloadResult], seed: int | None = None) -> float:
+    """Returns the geometric mean of WorkloadResult.speed_up() over all workloads and networks."""
+    return statistics.geometric_mean(
+        result.speed_up(name, network, seed) for result in results for network in result.networks
+    )
 
 
-def paired_range(name: str, races: list[Race]) -> tuple[float, float]:
+def paired_range(name: str, results: list[WorkloadResult]) -> tuple[float, float]:
     """Returns an entry's lowest and highest score with a single seed."""
-    paired = [score(name, races, seed) for seed in races[0].rules.seeds]
+    paired = [score(name, results, seed) for seed in results[0].rules.seeds]
     return min(paired), max(paired)
 
 
-def boards(races: list[Race], title: str) -> list[layout.Block]:
-    """Returns a table of scores for each division that has entries. All races must be ones that can_be_scored."""
-    rules = races[0].rules
-    divisions = {entrant.name: entrant.division for race in races for entrant in race.entrants}
-    ranked = sorted(divisions, key=lambda name: -score(name, races))
+def score_tables(results: list[WorkloadResult], title: str) -> list[layout.Block]:
+    """Returns a table of scores for each division that has entries. Each result must satisfy can_be_scored."""
+    rules = results[0].rules
+    divisions = {entry.name: entry.division for result in results for entry in result.entries}
+    ranked = sorted(divisions, key=lambda name: -score(name, results))
     communication = [name for name in ranked if divisions[name] == COMMUNICATION]
-    blocks = [_board(communication, races, f"{title}: communication division")]
+    blocks = [_score_table(communication, results, f"{title}: communication division")]
     if OPEN in divisions.values():
         shown = [name for name in ranked if divisions[name] == OPEN or name == communication[0]]
-        blocks.append(_board(shown, races, "Open division, with the top entry of the table above"))
+        blocks.append(_score_table(shown, results, "Open division, with the top entry of the table above"))
     blocks[-1].notes = [
         f"score: speed-up over {rules.reference.lower()} in median time, as the geometric mean over workloads and "
         f"networks; a miss counts as {rules.miss:g}",
@@ -172,78 +174,80 @@ def boards(races: list[Race], title: str) -> list[layout.Block]:
     return blocks
 
 
-def _board(names: list[str], races: list[Race], title: str) -> layout.Block:
-    ranges = [paired_range(name, races) for name in names]
+def _score_table(names: list[str], results: list[WorkloadResult], title: str) -> layout.Block:
+    ranges = [paired_range(name, results) for name in names]
     rows = []
     for name, (low, high) in zip(names, ranges):
         best_rank = 1 + sum(other_low > high for other_low, _ in ranges)
         worst_rank = len(names) - sum(other_high < low for _, other_high in ranges)
         rank = str(best_rank) if best_rank == worst_rank else f"{best_rank}-{worst_rank}"
-        of_workloads = [f"{score(name, [race]):.2f}" if race.entrant(name) else "-" for race in races]
-        rows.append([name, f"{score(name, races):.2f}", f"{low:.2f}-{high:.2f}", rank, *of_workloads])
-    header = ["entry", "score", "paired range", "rank", *(race.workload.name for race in races)]
+        workload_scores = [f"{score(name, [result]):.2f}" if result.entry(name) else "-" for result in results]
+        rows.append([name, f"{score(name, results):.2f}", f"{low:.2f}-{high:.2f}", rank, *workload_scores])
+    header = ["entry", "score", "paired range", "rank", *(result.workload.name for result in results)]
     return layout.Block(title, header, rows)
 
 
-def times(race: Race) -> layout.Block:
-    """Returns each entrant's median seconds on each network. The notes name the fastest settings."""
+def times(result: WorkloadResult) -> layout.Block:
+    """Returns each entry's median seconds on each network. The notes name the fastest settings."""
     rows = []
     notes = [
         "→: the fastest in this table, overall and in the communication division",
-        f"own: the accuracy of the workers' own models at the target, from {race.workload.options['eval-workers']} "
+        f"own: the accuracy of the workers' own models at the target, from {result.workload.options['eval-workers']} "
         "workers of each seed; in brackets, the best score of a miss",
     ]
     winners = {
-        (network, division): race.winner(network, division) for network in race.networks for division in DIVISIONS
+        (network, division): result.winner(network, division) for network in result.networks for division in DIVISIONS
     }
-    for entrant in sorted(race.entrants, key=lambda entrant: _rank(entrant, race)):
+    for entry in sorted(result.entries, key=lambda entry: _rank(entry, result)):
         cells = []
         networks_won: dict[str, list[str]] = {}  # by setting
-        for network in race.networks:
-            is_winner = entrant is winners[network, entrant.division]
-            cells.append(("→ " if is_winner else "") + _seconds_text(entrant.seconds(network)))
+        for network in result.networks:
+            is_winner = entry is winners[network, entry.division]
+            cells.append(("→ " if is_winner else "") + _seconds_text(entry.seconds(network)))
             if is_winner:
-                networks_won.setdefault(setting_text(entrant.counted(network).setting), []).append(network)
-        rows.append([entrant.name, *cells, _own_text(entrant, race)])
-        notes += [f"{entrant.name} on {', '.join(networks)}: {setting}" for setting, networks in networks_won.items()]
-    title = f"{race.workload.name}: simulated seconds to {race.workload.target}"
-    return layout.Block(title, ["entry", *race.networks, "own"], rows, notes=notes)
+                networks_won.setdefault(setting_text(entry.median_run(network).setting), []).append(network)
+        rows.append([entry.name, *cells, _own_text(entry, result)])
+        notes += [f"{entry.name} on {', '.join(networks)}: {setting}" for setting, networks in networks_won.items()]
+    title = f"{result.workload.name}: simulated seconds to {result.workload.target}"
+    return layout.Block(title, ["entry", *result.networks, "own"], rows, notes=notes)
 
 
-def listing(races: list[Race]) -> layout.Block:
-    """Returns a row for each workload, network and entrant, with the run that counts. A miss has only its names."""
+def listing(results: list[WorkloadResult]) -> layout.Block:
+    """Returns a row for each workload, network and entry, with the median run. A miss has only its names."""
     rows = []
-    for race in races:
-        for network, entrant in itertools.product(race.networks, race.entrants):
-            attempt = entrant.counted(network)
-            of_run: list = [""] * 4
-            if attempt.arrival is not None:
-                step = int(attempt.run.rows["step"][attempt.arrival])
-                of_run = [f"{attempt.seconds[network]:.6g}", step, attempt.run.id, setting_text(attempt.setting)]
-            rows.append([race.workload.name, network, entrant.name, *of_run, entrant.division])
+    for result in results:
+        for network, entry in itertools.product(result.networks, result.entries):
+            timed = entry.median_run(network)
+            run_cells: list = [""] * 4
+            if timed.target_index is not None:
+                step = int(timed.run.rows["step"][timed.target_index])
+                run_cells = [f"{timed.seconds[network]:.6g}", step, timed.run.id, setting_text(timed.setting)]
+            rows.append([result.workload.name, network, entry.name, *run_cells, entry.division])
     return layout.Block("", ["workload", "network", "entry", "seconds", "steps", "run", "setting", "division"], rows)
 
 
-def _best_of_median_seed(entrant: Entrant, is_loss: bool) -> float:
-    best_of = min if is_loss else max
-    return best_of(reached([each.run for each in attempts], is_loss, math.inf) for attempts in entrant.by_setting())
+def _best_of_median_seed(entry: EntryResult, is_loss: bool) -> float:
+    best = min if is_loss else max
+    return best(reached([each.run for each in timed_runs], is_loss, math.inf) for timed_runs in entry.by_setting())
 
 
-def _rank(entrant: Entrant, race: Race) -> tuple[float, float]:
+def _rank(entry: EntryResult, result: WorkloadResult) -> tuple[float, float]:
     """Orders by the product of the times, and misses by how close they came."""
-    is_loss = race.workload.target.is_loss
-    best = _best_of_median_seed(entrant, is_loss)
-    return math.prod(entrant.seconds(network) for network in race.networks), best if is_loss else -best
+    is_loss = result.workload.target.is_loss
+    best = _best_of_median_seed(entry, is_loss)
+    return math.prod(entry.seconds(network) for network in result.networks), best if is_loss else -best
 
 
-def _own_text(entrant: Entrant, race: Race) -> str:
+def _own_text(entry: EntryResult, result: WorkloadResult) -> str:
     """The accuracy is a mean over the chosen setting's runs on each network."""
-    is_loss = race.workload.target.is_loss
-    if math.isinf(entrant.seconds(race.networks[0])):
-        best = _best_of_median_seed(entrant, is_loss)
+    is_loss = result.workload.target.is_loss
+    if math.isinf(entry.seconds(result.networks[0])):
+        best = _best_of_median_seed(entry, is_loss)
         return f"({best:.3g})" if is_loss else f"({best:.1f} %)"
-    chosen = [attempt for network in race.networks for attempt in entrant.chosen(network)]
-    percent = statistics.fmean(each.run.accuracy_percent()[each.arrival] for each in chosen if each.arrival is not None)
+    chosen = [timed for network in result.networks for timed in entry.chosen(network)]
+    percent = statistics.fmean(
+        each.run.accuracy_percent()[each.target_index] for each in chosen if each.target_index is not None
+    )
     return "-" if math.isnan(percent) else f"{percent:.0f} %"
 
 

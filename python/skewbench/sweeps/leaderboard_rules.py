@@ -1,7 +1,8 @@
-"""Reads the rules and the entries of the race. jobs/leaderboard/rules.toml explains them."""
+"""Reads the rules and the entries of the leaderboard. jobs/leaderboard/rules.toml explains them."""
 
 from __future__ import annotations
 
+import itertools
 import math
 import shlex
 from dataclasses import dataclass, field, replace
@@ -61,7 +62,7 @@ class Workload:
     samples: int  # the budget, of all workers together
     target: Target
     stop_at: Target | None  # where its runs end; the target, or a harder one
-    rates: list[float]  # for an entry that states no settings
+    learning_rates: list[float]  # for an entry that states no settings
 
     @property
     def workers(self) -> int:
@@ -70,6 +71,11 @@ class Workload:
     @property
     def sweep(self) -> str:
         """The name under which its runs are kept."""
+        return f"leaderboard-{self.name}"
+
+    @property
+    def legacy_sweep(self) -> str:
+        """The name under which earlier versions stored its runs."""
         return f"race-{self.name}"
 
     def case(self, setting: dict, seed: int) -> dict:
@@ -82,7 +88,7 @@ class Workload:
         return self._case(setting, seed, self.samples // 2)
 
     def with_target(self, target: Target) -> Workload:
-        """Returns it with another target. An easier one keeps the runs, which pass it on their way."""
+        """Returns the workload with another target. An easier target reuses the existing runs."""
         stop_at = self.stop_at
         is_easier = stop_at and stop_at.is_loss == target.is_loss and target.is_met_by(np.array(stop_at.value))
         return replace(self, target=target, stop_at=stop_at if is_easier else target)
@@ -100,7 +106,7 @@ class Workload:
     def _case(self, setting: dict, seed: int, samples: int) -> dict:
         options = self.options | setting
         if not str(options["batch"]).isdecimal() or int(options["batch"]) < 1:
-            raise Error(f"--batch must be a positive whole number, not '{options['batch']}'")
+            raise Error(f"--batch must be a positive integer, not '{options['batch']}'")
         steps = samples // (self.workers * int(options["batch"]))
         if steps < 1:
             raise Error(
@@ -152,7 +158,9 @@ def read_rules(path: Path = RULES) -> Rules:
     workloads = {}
     for name, table in content.pop("workloads").items():
         target = Target.parse(table["target"])
-        workloads[name] = Workload(name, shared | table["options"], table["samples"], target, target, table["rates"])
+        workloads[name] = Workload(
+            name, shared | table["options"], table["samples"], target, target, table["learning_rates"]
+        )
     return Rules(**content, workloads=workloads)
 
 
@@ -174,14 +182,16 @@ def leaderboard_entries(rules: Rules) -> list[Entry]:
     return entries
 
 
-def entry_with_rates(name: str, options: dict, division: str, rules: Rules) -> Entry:
+def entry_with_learning_rates(name: str, options: dict, division: str, rules: Rules) -> Entry:
     """Returns an entry whose settings are these options, with each of the workload's learning rates."""
-    settings = {each.name: [options | {"lr": rate} for rate in each.rates] for each in rules.workloads.values()}
+    settings = {}
+    for workload in rules.workloads.values():
+        settings[workload.name] = [options | {"lr": lr} for lr in workload.learning_rates]
     return Entry(name, settings, division)
 
 
 def setting_text(setting: dict) -> str:
-    """Returns a setting as it stands in a file of entries."""
+    """Returns a setting in the syntax of an entries file."""
     return " ".join(f"--{name} {shlex.quote(str(value))}" for name, value in setting.items())
 
 
@@ -194,14 +204,14 @@ def _parse_entry(name: str, table: object, where: str, rules: Rules) -> Entry:
     if "trials" in content:
         trials = _parse_workloads(content.pop("trials"), 0, rules.max_trials, f"{where} trials", rules)
     settings = _parse_workloads(content, 1, rules.settings, where, rules)
-    algorithms = {_algorithm(setting) for of_workload in settings.values() for setting in of_workload}
+    algorithms = {_algorithm(setting) for setting in itertools.chain(*settings.values())}
     if len(algorithms) > 1:
         raise Error(f"{where}: an entry has one algorithm, not {' and '.join(sorted(algorithms))}")
     return Entry(name, settings, division, trials)
 
 
 def _algorithm(setting: dict) -> str:
-    """Returns its name, or the absolute path of its file, without parameters."""
+    """Returns the algorithm's name, or the absolute path of its file, without parameters."""
     name = in_lower_case(setting["algorithm"]).partition(":")[0]
     stem, suffix, _ = name.rpartition(".py")  # a hash may follow
     return str(paths.find(stem + suffix).resolve()) if suffix else name
@@ -216,7 +226,7 @@ def _parse_workloads(table: object, minimum: int, maximum: int, where: str, rule
         if workload not in rules.workloads:
             raise unknown(f"workload in {where}", workload, rules.workloads)
         if not isinstance(lines, list) or not all(isinstance(line, str) for line in lines):
-            raise Error(f"{where}: {workload} must be a list of texts, each with options of `skewbench train`")
+            raise Error(f"{where}: {workload} must be a list of strings, each with options of `skewbench train`")
         if not minimum <= len(lines) <= maximum:
             raise Error(f"{where}: {workload} may have {minimum} to {maximum} settings, not {len(lines)}")
         settings[workload] = [_parse_setting(line, where, rules) for line in lines]

@@ -51,7 +51,7 @@ def test_a_missing_text_names_its_package(tmp_path):
         gpt.task(SimpleNamespace(folder=str(tmp_path)))
 
 
-def test_the_races_workload_gives_each_worker_one_language_and_stops_at_a_loss(tmp_path):
+def test_the_leaderboard_workload_gives_each_worker_one_language_and_stops_at_a_loss(tmp_path):
     write_handbook(tmp_path)
     workload = leaderboard_rules.read_rules().workloads["gpt"]
     options = workload.case({"algorithm": "all_reduce_sgd", "batch": 4, "lr": 0.02}, seed=1) | {

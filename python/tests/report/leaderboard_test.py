@@ -1,4 +1,4 @@
-"""Tests the race's rules, and who arrives when, on runs with chosen scores."""
+"""Tests the leaderboard's rules and scoring on synthetic runs."""
 
 import math
 from dataclasses import replace
@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from skewbench import Error, paths
-from skewbench.report import race
+from skewbench.report import leaderboard
 from skewbench.results import stored
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import Target
@@ -18,7 +18,7 @@ WORKLOAD = replace(RULES.workloads["mlp16"], samples=800, target=Target(80))
 MISS = math.inf
 
 
-def run_of(accuracy, own=50.0):
+def make_run(accuracy, own=50.0):
     """Has an evaluation every 100 samples. Its loss is 100 minus the averaged model's accuracy."""
     average = np.array(accuracy, float)
     return SimpleNamespace(
@@ -27,46 +27,46 @@ def run_of(accuracy, own=50.0):
     )
 
 
-def entrant(name, *of_seeds, division="communication"):
+def make_entry(name, *times_by_seed, division="communication"):
     """Each seed has a list of (seconds on network a, seconds on b), one for each setting."""
-    attempts = []
-    for seed, settings in zip(RULES.seeds, of_seeds):
+    timed_runs = []
+    for seed, settings in zip(RULES.seeds, times_by_seed):
         for number, seconds in enumerate(settings):
-            has_arrived = seconds[0] != MISS
-            run = run_of([10, 80 if has_arrived else 69 + seed])
-            attempts.append(
-                race.Attempt({"lr": number}, seed, run, 1 if has_arrived else None, dict(zip("ab", seconds)))
+            is_reached = seconds[0] != MISS
+            run = make_run([10, 80 if is_reached else 69 + seed])
+            timed_runs.append(
+                leaderboard.TimedRun({"lr": number}, seed, run, 1 if is_reached else None, dict(zip("ab", seconds)))
             )
-    return race.Entrant(name, division, attempts)
+    return leaderboard.EntryResult(name, division, timed_runs)
 
 
-def with_times(name, *of_seeds):
+def with_times(name, *times_by_seed):
     """Has one setting, which takes the same time on both networks."""
-    return entrant(name, *([(seconds, seconds)] for seconds in of_seeds))
+    return make_entry(name, *([(seconds, seconds)] for seconds in times_by_seed))
 
 
-def race_of(*entrants, baseline=(8, 8, 8)):
+def make_result(*entries, baseline=(8, 8, 8)):
     reference = with_times(RULES.reference, *baseline)
-    return race.Race(WORKLOAD, ["a", "b"], [reference, *entrants], RULES)
+    return leaderboard.WorkloadResult(WORKLOAD, ["a", "b"], [reference, *entries], RULES)
 
 
-def test_the_averaged_model_arrives_at_its_first_score_that_meets_the_target():
-    run = run_of([10, math.nan, 79.99, 80, 60, 90], own=99)
-    assert [race.arrival(run, Target(value)) for value in (80, 85, 95)] == [3, 5, None]
-    assert [race.arrival(run, Target(value, is_loss=True)) for value in (20, 15, 5)] == [3, 5, None]
+def test_the_averaged_model_reaches_the_target_at_its_first_crossing():
+    run = make_run([10, math.nan, 79.99, 80, 60, 90], own=99)
+    assert [leaderboard.target_index(run, Target(value)) for value in (80, 85, 95)] == [3, 5, None]
+    assert [leaderboard.target_index(run, Target(value, is_loss=True)) for value in (20, 15, 5)] == [3, 5, None]
 
 
 def test_each_network_takes_the_setting_with_the_lowest_median_time():
-    each = entrant("E", [(1, 7), (5, 2)], [(7, 7.5), (3, 8)], [(MISS, MISS), (4, 30)])
+    each = make_entry("E", [(1, 7), (5, 2)], [(7, 7.5), (3, 8)], [(MISS, MISS), (4, 30)])
     assert (each.seconds("a"), each.seconds("b")) == (4, 7.5)
-    assert (each.counted("a").setting, each.counted("b").setting) == ({"lr": 1}, {"lr": 0})
+    assert (each.median_run("a").setting, each.median_run("b").setting) == ({"lr": 1}, {"lr": 0})
     assert [each.seconds("a", seed) for seed in RULES.seeds] == [5, 3, 4], "no seed has a setting of its own"
 
 
 def test_entries_tie_if_their_ranges_overlap_after_pairing_by_seed():
-    entrants = [with_times("steady", 2, 4, 8), with_times("noisy", 1, 5, 16), with_times("slow", 8, 16, 32)]
-    (board,) = race.boards([race_of(*entrants, baseline=(4, 8, 16))], "")
-    assert [row[:4] for row in board.rows] == [
+    entries = [with_times("steady", 2, 4, 8), with_times("noisy", 1, 5, 16), with_times("slow", 8, 16, 32)]
+    (table,) = leaderboard.score_tables([make_result(*entries, baseline=(4, 8, 16))], "")
+    assert [row[:4] for row in table.rows] == [
         ["steady", "2.00", "2.00-2.00", "1-2"],
         ["noisy", "1.60", "1.00-4.00", "1-3"],
         [RULES.reference, "1.00", "1.00-1.00", "2-3"],
@@ -75,32 +75,36 @@ def test_entries_tie_if_their_ranges_overlap_after_pairing_by_seed():
 
 
 def test_a_seed_on_which_the_baseline_misses_has_a_finite_score():
-    races = [race_of(with_times("E", 4, 4, 4), baseline=(8, 8, MISS))]
-    assert race.paired_range("E", races) == pytest.approx((2, 4))
-    assert race.paired_range(RULES.reference, races) == (1, 1)
+    results = [make_result(with_times("E", 4, 4, 4), baseline=(8, 8, MISS))]
+    assert leaderboard.paired_range("E", results) == pytest.approx((2, 4))
+    assert leaderboard.paired_range(RULES.reference, results) == (1, 1)
 
 
 def test_an_open_entry_is_ranked_apart_and_must_beat_all_to_win():
-    each = race_of(entrant("open", *[[(1, 6)]] * 3, division="open"), with_times("sgd", 4, 4, 4))
-    names = [[row[0] for row in board.rows] for board in race.boards([each], "")]
+    each = make_result(make_entry("open", *[[(1, 6)]] * 3, division="open"), with_times("sgd", 4, 4, 4))
+    names = [[row[0] for row in table.rows] for table in leaderboard.score_tables([each], "")]
     assert names == [["sgd", RULES.reference], ["open", "sgd"]]
-    assert [row[:3] for row in race.times(each).rows[:2]] == [["open", "→ 1", "6"], ["sgd", "→ 4", "→ 4"]]
+    assert [row[:3] for row in leaderboard.times(each).rows[:2]] == [["open", "→ 1", "6"], ["sgd", "→ 4", "→ 4"]]
 
 
 def test_the_score_is_a_geometric_mean_in_which_nothing_is_worse_than_a_miss():
-    lucky_once = entrant("lucky", [(1, 1)], [(MISS, MISS)], [(MISS, MISS)])
-    races = [race_of(entrant("quick", *[[(1, 4)]] * 3), entrant("late", *[[(2, 800)]] * 3), lucky_once)]
-    assert race.boards(races, "")[0].rows == [
+    lucky_once = make_entry("lucky", [(1, 1)], [(MISS, MISS)], [(MISS, MISS)])
+    results = [make_result(make_entry("quick", *[[(1, 4)]] * 3), make_entry("late", *[[(2, 800)]] * 3), lucky_once)]
+    assert leaderboard.score_tables(results, "")[0].rows == [
         ["quick", "4.00", "4.00-4.00", "1-2", "4.00"],
         [RULES.reference, "1.00", "1.00-1.00", "2-4", "1.00"],
         ["late", "1.00", "1.00-1.00", "2-4", "1.00"],
         ["lucky", "0.25", "0.25-8.00", "1-4", "0.25"],
     ]
-    assert race.score("quick", [*races, race_of()]) == pytest.approx(1), "a workload that is not entered is a miss"
+    assert leaderboard.score("quick", [*results, make_result()]) == pytest.approx(1), (
+        "a workload that is not entered is a miss"
+    )
 
 
 def test_the_times_mark_the_winner_and_say_how_close_a_miss_came():
-    block = race.times(race_of(entrant("never", *[[(MISS, MISS)]] * 3), entrant("quick", *[[(9, 99), (1.5, 16)]] * 3)))
+    block = leaderboard.times(
+        make_result(make_entry("never", *[[(MISS, MISS)]] * 3), make_entry("quick", *[[(9, 99), (1.5, 16)]] * 3))
+    )
     assert block.rows == [
         ["quick", "→ 1.5", "16", "50 %"],
         [RULES.reference, "8", "→ 8", "50 %"],
@@ -110,11 +114,13 @@ def test_the_times_mark_the_winner_and_say_how_close_a_miss_came():
 
 
 def test_a_target_is_the_median_settings_best_score_within_three_eighths_of_the_budget():
-    runs = [run_of([10, 50, 71.26, 60, 99]), run_of([10, 20, 30, 40, 99]), run_of([10, 90, 90, 90, 99])]
-    assert race.target_from(runs, WORKLOAD) == Target(71.3)
-    assert race.target_from(runs, replace(WORKLOAD, target=Target(1, is_loss=True))) == Target(28.7, is_loss=True)
+    runs = [make_run([10, 50, 71.26, 60, 99]), make_run([10, 20, 30, 40, 99]), make_run([10, 90, 90, 90, 99])]
+    assert leaderboard.target_from(runs, WORKLOAD) == Target(71.3)
+    assert leaderboard.target_from(runs, replace(WORKLOAD, target=Target(1, is_loss=True))) == Target(
+        28.7, is_loss=True
+    )
     with pytest.raises(Error, match="no further than 10 %"):
-        race.target_from([run_of([10, 9, 10, 8, 99])], WORKLOAD)
+        leaderboard.target_from([make_run([10, 9, 10, 8, 99])], WORKLOAD)
 
 
 def test_the_budget_is_in_samples():
@@ -124,20 +130,20 @@ def test_the_budget_is_in_samples():
 
 
 @pytest.mark.parametrize("text", ["", "0", "-1", "nan", "inf", "101%", "87 percent"])
-def test_a_wrong_target_is_refused(text):
+def test_a_wrong_target_is_rejected(text):
     with pytest.raises(Error, match="a target is an accuracy such as 87%"):
         Target.parse(text)
 
 
 @pytest.mark.parametrize(
-    ("table", "sentence"),
+    ("table", "message"),
     [
         ("mlp16 = [" + '"--algorithm d2", ' * 6 + "]", "may have 1 to 5 settings, not 6"),
         ('mlp16 = ["--algorithm d2 --workers 2"]', "cannot set --workers"),
         ('mlp16 = ["--algorithm d2 --lr"]', "must be pairs"),
         ('mlp16 = ["--algorithm d2 --lr 1 --lr 2"]', "no option twice"),
         ('mlp16 = ["--lr 1"]', "with --algorithm"),
-        ('mlp16 = "--algorithm d2"', "must be a list of texts"),
+        ('mlp16 = "--algorithm d2"', "must be a list of strings"),
         ('mlp61 = ["--algorithm d2"]', "mlp61"),
         ('mlp16 = ["--algorithm d2"]\ngpt = ["--algorithm choco"]', "one algorithm, not choco and d2"),
         ('mlp16 = ["--algorithm a/x.py", "--algorithm b/x.py"]', "one algorithm"),
@@ -147,10 +153,10 @@ def test_a_wrong_target_is_refused(text):
         ("", "a list of settings for each workload"),
     ],
 )
-def test_an_entry_that_breaks_the_rules_is_refused(tmp_path, table, sentence):
+def test_an_entry_that_breaks_the_rules_is_rejected(tmp_path, table, message):
     path = tmp_path / "mine.toml"
     path.write_text(f"[mine]\n{table}\n")
-    with pytest.raises(Error, match=sentence):
+    with pytest.raises(Error, match=message):
         leaderboard_rules.read_entries(path, RULES)
 
 

@@ -1,4 +1,4 @@
-"""Tests `skewbench race`: replayed times against real ones, the stored board, and races that train."""
+"""Tests `skewbench leaderboard`: replayed times against real ones, the stored runs, and custom workloads."""
 
 import csv
 import gzip
@@ -10,13 +10,13 @@ import pytest
 
 from skewbench import Error
 from skewbench.cases import driver
-from skewbench.commands.race import command
+from skewbench.commands.leaderboard import command
 from skewbench.graphs import programs
 from skewbench.paths import program
-from skewbench.report import race as report
+from skewbench.report import leaderboard as report
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
-from skewbench.run import launch, race, replay
+from skewbench.run import launch, leaderboard, replay
 from skewbench.sweeps import leaderboard_rules
 from tests.train.helpers import idx, write_images
 
@@ -24,7 +24,7 @@ RULES = leaderboard_rules.read_rules()
 ENTRIES = leaderboard_rules.read_entries(leaderboard_rules.ENTRIES, RULES)
 DATASET = "synthetic:8x8x1,4,1200,100"
 TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
-OFF_THE_BOARD = ["race", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+CUSTOM_WORKLOAD = ["leaderboard", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
 
 
 def links(latencies, bandwidth="1Gbit/s"):
@@ -51,9 +51,9 @@ def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, m
 
     on_edge = {"network": "edge", "mean-route": "direct", "algorithm": "fedavg:every=4", "epochs": "8steps"}
     seconds = trained(fedavg | on_edge | {"eval-every": "1steps"}, tmp_path / "real.h5").seconds("virtual")
-    of_mean = seconds[4] - seconds[3] - seconds[1]
-    assert of_mean > 0.05
-    assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + of_mean, rel=1e-12)
+    all_reduce_seconds = seconds[4] - seconds[3] - seconds[1]
+    assert all_reduce_seconds > 0.05
+    assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + all_reduce_seconds, rel=1e-12)
 
     (tmp_path / "stored/tiny.timetables.jsonl").write_text("")
     with pytest.raises(Error, match="lacks the timetable"):
@@ -91,19 +91,19 @@ def test_larger_messages_take_the_time_of_slower_links(tmp_path):
 @pytest.mark.parametrize("name", RULES.workloads)
 def test_the_reference_reaches_the_target_after_a_quarter_to_a_half_of_the_budget(name):
     workload = RULES.workloads[name]
-    field = race.Field.for_target(workload, ENTRIES[0], RULES)
-    assert ENTRIES[0].name == RULES.reference and not field.unstored()
-    scores = [report.reached(field.runs(), workload.target.is_loss, workload.samples / part) for part in (4, 2)]
+    group = leaderboard.LeaderboardRuns.for_target(workload, ENTRIES[0], RULES)
+    assert ENTRIES[0].name == RULES.reference and not group.unstored()
+    scores = [report.reached(group.runs(), workload.target.is_loss, workload.samples / part) for part in (4, 2)]
     assert [workload.target.is_met_by(score) for score in scores] == [False, True]
 
 
 @pytest.mark.parametrize("name", RULES.workloads)
-def test_each_stored_timetable_gives_the_clock_of_its_run(name):
+def test_each_stored_trace_gives_the_simulated_time_of_its_run(name):
     """The runs have the driver's default links, which are those of `ethernet`."""
     workload = RULES.workloads[name]
-    field = race.Field.of_entries(workload, ENTRIES, RULES)
-    assert not field.unstored()
-    runs = field.runs()
+    group = leaderboard.LeaderboardRuns.for_entries(workload, ENTRIES, RULES)
+    assert not group.unstored()
+    runs = group.runs()
     assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
     request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
     printed = programs.output(
@@ -113,33 +113,33 @@ def test_each_stored_timetable_gives_the_clock_of_its_run(name):
     assert seconds == pytest.approx([run.seconds("virtual")[-1] for run in runs], rel=1e-7)
 
 
-def test_the_board_on_a_users_links_trains_nothing(cli, tmp_path):
+def test_the_leaderboard_on_a_users_links_trains_nothing(cli, tmp_path):
     (tmp_path / "links.csv").write_text(links({"aa": 1, "ab": 50, "bb": 1}))
-    printed = cli("race", "--network", "links.csv", "--only", "power").stdout
+    printed = cli("leaderboard", "--network", "links.csv", "--only", "power").stdout
     assert printed.startswith("The leaderboard") and re.search(r"(?m)^All-reduce +1\.00 ", printed)
     assert re.findall(r"(?m)^(\w+): simulated seconds", printed)[:2] == ["mlp16", "mlp64"]
     assert not (tmp_path / "results").exists()
 
 
-def test_a_race_off_the_board_says_its_cost_sets_its_target_and_trains_once(cli, tmp_path):
+def test_a_custom_workload_prints_its_cost_sets_its_target_and_trains_once(cli, tmp_path):
     (tmp_path / "mine.toml").write_text('[mine]\nmlp16 = ["--algorithm d2 --lr 0.01"]\n')
-    arguments = [*OFF_THE_BOARD, "--entry", "mine.toml"]
+    arguments = [*CUSTOM_WORKLOAD, "--entry", "mine.toml"]
     assert cli(*arguments, "--dry-run").stdout.startswith("Runs to train: 23, ")
     assert not (tmp_path / "results").exists()
     printed = cli(*arguments).stdout
-    assert re.search(r"(?s)^Runs to train: 23, .*has set the target of mlp16: .*A race off the board", printed)
+    assert re.search(r"(?s)^Runs to train: 23, .*has set the target of mlp16: .*Custom workload", printed)
     assert len(re.findall(r"(?m)^mine ", printed)) == 2
     assert cli(*arguments, "--network", "gaia", "--dry-run").stdout.endswith("Nothing needs training.\n")
 
 
 @pytest.mark.parametrize("arguments", [["--target", "80%"], ["--skew", "dirichlet:0.01", "--samples", "524288"]])
-def test_the_stored_runs_serve_an_easier_target_and_the_boards_own_options(capsys, arguments):
+def test_the_stored_runs_serve_an_easier_target_and_the_standard_options(capsys, arguments):
     command.main([*arguments, "--dry-run"], standalone_mode=False)
     assert capsys.readouterr().out == "Nothing needs training.\n"
 
 
 def test_progress_stays_out_of_a_csv(cli):
-    done = cli(*OFF_THE_BOARD, "--dry-run", "--format", "csv")
+    done = cli(*CUSTOM_WORKLOAD, "--dry-run", "--format", "csv")
     assert done.stdout == "" and "Runs to train: " in done.stderr
 
 
@@ -170,9 +170,11 @@ def test_stored_runs_do_not_stand_for_other_data(capsys, tmp_path):
     assert "Runs to train: 20," in capsys.readouterr().out  # five settings, with three seeds and the tuning seed
 
 
-def test_a_rivals_setting_that_does_not_fit_is_left_out():
+def test_a_baselines_setting_that_does_not_fit_is_left_out():
     (entry,) = [entry for entry in ENTRIES if entry.name == "Quasi-global"]
-    kept, (reason,) = race.without_refused(entry, RULES.workloads["mlp16"].with_options({"workers": 8}), RULES)
+    kept, (reason,) = leaderboard.without_invalid_settings(
+        entry, RULES.workloads["mlp16"].with_options({"workers": 8}), RULES
+    )
     assert len(kept.settings["mlp16"]) == 4 and "a torus of 8 workers does not exist" in reason
 
 
@@ -191,23 +193,26 @@ def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(caps
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
-        (["--set", "workers=8,16"], "a positive whole number, not '8,16'"),
+        (["--set", "workers=8,16"], "a positive integer, not '8,16'"),
         (["--set", "lr=1"], "cannot change 'lr'"),
         (["--only", "nobody"], "matches none of All-reduce, PowerSGD"),
         (["--workload", "mlp61"], "mlp61"),
-        (["--topology", "ring"], "the graph of --algorithm, which is missing"),
+        (["--topology", "ring"], "--topology ring requires --algorithm"),
         (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
-        ([*OFF_THE_BOARD[1:], "--network", "regins"], "did you mean 'regions'"),
-        ([*OFF_THE_BOARD[1:], "--algorithm", "data_quantization"], "it can send samples"),
-        ([*OFF_THE_BOARD[1:], "--skew", "dirichlet"], "^All-reduce cannot run mlp16 with --algorithm all_reduce_sgd"),
-        ([*OFF_THE_BOARD[1:], "--target", "85"], "the initial model meets the target, which is a loss of 85"),
-        ([*OFF_THE_BOARD[1:], "--target", "99%", "--algorithm", "ad_psgd"], "ad_psgd, whose result depends on the net"),
+        ([*CUSTOM_WORKLOAD[1:], "--network", "regins"], "did you mean 'regions'"),
+        ([*CUSTOM_WORKLOAD[1:], "--algorithm", "data_quantization"], "it can send samples"),
+        ([*CUSTOM_WORKLOAD[1:], "--skew", "dirichlet"], "^All-reduce cannot run mlp16 with --algorithm all_reduce_sgd"),
+        ([*CUSTOM_WORKLOAD[1:], "--target", "85"], "the initial model meets the target, which is a loss of 85"),
+        (
+            [*CUSTOM_WORKLOAD[1:], "--target", "99%", "--algorithm", "ad_psgd"],
+            "ad_psgd, whose result depends on the net",
+        ),
     ],
 )
-def test_refusals_come_before_any_training(arguments, sentence):
-    with pytest.raises(Error, match=sentence):
+def test_errors_come_before_any_training(arguments, message):
+    with pytest.raises(Error, match=message):
         command.main([*arguments, "--dry-run"])
 
 
@@ -221,6 +226,6 @@ def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
     assert all(f"\n{name}/{worker},*," in printed for worker, name in enumerate(names))
 
 
-def test_advice_on_missing_data_names_an_option_that_the_race_has(cli, tmp_path):
-    refused = cli("race", "--skew=iid", "--only=all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
-    assert "with --set data=FOLDER" in " ".join(refused.stderr.split())
+def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_path):
+    rejected = cli("leaderboard", "--skew=iid", "--only=all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
+    assert "with --set data=FOLDER" in " ".join(rejected.stderr.split())
