@@ -21,7 +21,7 @@ BYTES = 256
 TEST_EVERY = 10  # one page in this many is held out, in all languages alike
 TEST_WINDOWS = 128  # of each language
 SHORTEST_PARAGRAPH = 40  # characters
-MAX_ENGLISH = 0.3  # of a translated paragraph's word triples
+MOST_ENGLISH = 0.3  # of a translated paragraph's word triples
 
 
 class Block(nn.Module):
@@ -79,7 +79,7 @@ def read(folder, language):
         part = test if number % TEST_EVERY == 0 else train
         for text in paragraphs(folder / language / original.name):
             triples = word_triples(text)
-            if len(text) >= SHORTEST_PARAGRAPH and len(triples & english) <= MAX_ENGLISH * len(triples):
+            if len(text) >= SHORTEST_PARAGRAPH and len(triples & english) <= MOST_ENGLISH * len(triples):
                 part.append(text)
     return "\n".join(train).encode(), "\n".join(test).encode()
 
