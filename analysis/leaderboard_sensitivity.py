@@ -9,7 +9,7 @@ import click
 
 from skewbench.report import layout
 from skewbench.report.leaderboard import TimedRun, WorkloadResult, score
-from skewbench.run.leaderboard import LeaderboardRuns, simulate
+from skewbench.run.leaderboard import LeaderboardRuns, drop_incomplete_entries, simulate
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target
 
@@ -20,6 +20,7 @@ EASIER_TARGETS = {"mlp16": "86%", "mlp64": "85%", "lenet5": "58%", "gpt": "2.2"}
 def replayed(entries: list[Entry], rules: Rules) -> list[WorkloadResult]:
     """Returns the entries' times on each workload of the rules."""
     groups = [LeaderboardRuns.for_entries(workload, entries, rules) for workload in rules.workloads.values()]
+    drop_incomplete_entries(groups, rules)
     return [simulate(group, rules.networks, rules.mean_route, rules) for group in groups]
 
 
@@ -51,7 +52,7 @@ def main() -> None:
     rules = leaderboard_rules.read_rules()
     entries = leaderboard_rules.leaderboard_entries(rules)
     results = replayed(entries, rules)
-    others = [entry.name for entry in entries if entry.name != rules.reference]
+    others = [entry.name for entry in results[0].entries if entry.name != rules.reference]
     names = sorted(others, key=lambda name: -score(name, results))[:LEADERS]
     entries = [entry for entry in entries if entry.name in (*names, rules.reference)]
     easier = {name: rules.workloads[name].with_target(Target.parse(text)) for name, text in EASIER_TARGETS.items()}

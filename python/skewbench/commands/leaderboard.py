@@ -6,7 +6,6 @@ import contextlib
 import itertools
 import re
 import sys
-import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -58,6 +57,7 @@ class Request:
     store: bool
     draws_map: bool
     figure: Path | None
+    html: Path | None
     format: str
 
     def __post_init__(self) -> None:
@@ -65,6 +65,8 @@ class Request:
             raise Error(f"--figure {self.figure} requires --map")
         if self.network and self.draws_map:
             raise Error(f"--map has its own networks, so omit --network {self.network}")
+        if self.html and (self.network or self.draws_map or self.find_target or self.format != "text"):
+            raise Error("--html cannot be combined with --network, --map, --find-target or --format")
         if self.topology and not self.algorithm:
             raise Error(f"--topology {self.topology} requires --algorithm")
 
@@ -114,6 +116,7 @@ class Plan:
 @shared.store
 @click.option("--map", "draws_map", is_flag=True, help="Plot the fastest entry by latency and bandwidth.")
 @shared.figure
+@click.option("--html", type=click.Path(dir_okay=False, path_type=Path), help="Write an interactive page as one file.")
 @click.option("--format", type=click.Choice(layout.FORMATS), default="text", help="Table format. [text]")
 def command(**options: Any) -> None:
     """Rank the methods by their time to a target on a network.
@@ -122,6 +125,7 @@ def command(**options: Any) -> None:
         skewbench leaderboard                        scores from the stored runs
         skewbench leaderboard --network links.csv    the same on your network
         skewbench leaderboard --algorithm mine.py    train and rank your algorithm
+        skewbench leaderboard --html page.html       explore networks with sliders
 
     Each run is trained once, and its time is simulated. The network `regions:100x` has 100x larger messages.
     Your entries and custom workloads are trained after a time estimate. Rules: results/summaries/leaderboard.md.
@@ -138,6 +142,8 @@ def command(**options: Any) -> None:
         layout.show(_target_table(groups, plan.rules), format=request.format)
     elif request.dry_run:
         click.echo("Nothing needs training.")
+    elif request.html:
+        _write_page(groups, plan, _title(plan, request), request.html)
     elif request.draws_map:
         _draw_map(groups, plan, request.figure or sweep_cases.RUNS / "leaderboard-map.svg")
     else:
@@ -158,8 +164,9 @@ def _trained_runs(plan: Plan, request: Request) -> list[LeaderboardRuns] | None:
             return None
         plan.workloads = [_with_found_target(group) for group in groups]
     groups = plan.scored_runs()
-    if not (request.workload or request.target or request.store or plan.changes):
-        _require_stored(groups, plan.rules)
+    trains_baselines = plan.changes or (request.store and not request.algorithm and not request.entry_file)
+    if not trains_baselines:
+        plan.notes += leaderboard.drop_incomplete_entries(groups, plan.rules)
     return groups if _train(runner, groups, request.dry_run) else None
 
 
@@ -232,18 +239,6 @@ def _changes(request: Request, rules: Rules) -> dict[str, str]:
         raise Error(f"--set workers needs a positive integer, not '{changes['workers']}'")
     named = {"skew": request.skew, "model": request.model, "task": request.task}
     return changes | {name: in_lower_case(value) for name, value in named.items() if value}
-
-
-def _require_stored(groups: list[LeaderboardRuns], rules: Rules) -> None:
-    """Raises Error if an entry of the leaderboard lacks runs, so that printing it never starts hours of training."""
-    listed = leaderboard_rules.leaderboard_entries(rules)
-    for group in groups:
-        for trial in group.unstored():
-            if trial.entry in listed:
-                name = group.workload.name
-                raise Error(
-                    f"{name} lacks stored runs of {trial.entry.name} as it is now; --workload {name} trains them"
-                )
 
 
 def _supported_workloads(workloads: list[Workload], networks: list[str], notes: list[str]) -> list[Workload]:
@@ -383,17 +378,23 @@ def _show(groups: list[LeaderboardRuns], plan: Plan, request: Request) -> None:
 def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:
     from skewbench.figures import winner_map  # Matplotlib is slow to load
 
-    points = {}
-    with tempfile.TemporaryDirectory() as folder:
-        for latency, bandwidth in itertools.product(LATENCIES, BANDWIDTHS):
-            path = Path(folder) / f"{latency:g}-{bandwidth:g}.csv"
-            path.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8:.0f}B/s\n")
-            points[str(path)] = latency, bandwidth
-        results = [leaderboard.simulate(group, list(points), plan.route, plan.rules) for group in groups]
+    results = [leaderboard.simulate_grid(group, LATENCIES, BANDWIDTHS, plan.route, plan.rules) for group in groups]
     figure.parent.mkdir(parents=True, exist_ok=True)
     with Waiting("Drawing the figure"):
-        winner_map.draw(results, points, figure)
+        winner_map.draw(results, LATENCIES, BANDWIDTHS, figure)
     click.echo(f"Map of the fastest entries: {paths.relative(figure)}")
+    _print_notes(plan)
+
+
+def _write_page(groups: list[LeaderboardRuns], plan: Plan, title: str, path: Path) -> None:
+    from skewbench.report import leaderboard_page as page  # Matplotlib is slow to load
+
+    path.parent.mkdir(parents=True, exist_ok=True)
+    results = []
+    for group in groups:
+        results.append(leaderboard.simulate_grid(group, page.LATENCIES, page.BANDWIDTHS, plan.route, plan.rules))
+    path.write_text(page.render(results, title, plan.notes), encoding="utf-8")
+    click.echo(f"Interactive page: {paths.relative(path)}")
     _print_notes(plan)
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from skewbench.figures import figure_style
 from skewbench.figures.figure_style import plt
@@ -13,23 +15,42 @@ CAPTION = (
     "Numbers: speed-up of the fastest entry over all-reduce, in simulated time. "
     "Pale: it is not the fastest with every seed."
 )
+HATCHES = ("", "////", "\\" * 4, "xxxx")
 
 
-def draw(results: list[WorkloadResult], points: dict[str, tuple[float, float]], path: Path) -> None:
-    """Draws a panel for each workload. `points` gives each network's latency in seconds, and its bandwidth in bit/s."""
-    latencies = sorted({latency for latency, _ in points.values()})
-    bandwidths = sorted({bandwidth for _, bandwidth in points.values()})
-    winners = [result.winner(network) for result in results for network in points]
-    names = list(dict.fromkeys(winner.name for winner in winners if winner))
-    colours = {name: look["color"] for name, look in zip(names, figure_style.distinct_looks(len(names)))}
+class EntryStyle(NamedTuple):
+    """Entries with the same algorithm share its colour. All but the first, variant 0, are hatched."""
+
+    colour: str
+    variant: int
+
+
+def entry_styles(results: list[WorkloadResult]) -> dict[str, EntryStyle]:
+    """Returns the style of each entry, by name."""
+    styles: dict[str, EntryStyle] = {}
+    for result in results:
+        for entry in result.entries:
+            colour = figure_style.algorithm_colour(entry.timed_runs[0].run.config["algorithm"])
+            variant = sum(style.colour == colour for style in styles.values())
+            styles.setdefault(entry.name, EntryStyle(colour, variant))
+    return styles
+
+
+def draw(results: list[WorkloadResult], latencies: Sequence[float], bandwidths: Sequence[float], path: Path) -> None:
+    """Draws a panel for each workload. Its networks are the grid [latency in seconds][bandwidth in bit/s]."""
+    fills = {}
+    for name, style in entry_styles(results).items():
+        fills[name] = {"facecolor": style.colour, "edgecolor": "white", "hatch": HATCHES[style.variant % len(HATCHES)]}
+    winners = [result.winner(network) for result in results for network in result.networks]
+    names = dict.fromkeys(winner.name for winner in winners if winner)
 
     with plt.rc_context(figure_style.STYLE | {"axes.grid": False}):
         figure, axes, _ = figure_style.panels(
             len(results), "latency in ms, one way", columns=2, width=3.7, height=2.9, sharey=True
         )
         for panel, result in zip(axes, results):
-            for network, (latency, bandwidth) in points.items():
-                _draw_cell(panel, (latencies.index(latency), bandwidths.index(bandwidth)), result, network, colours)
+            for index, network in enumerate(result.networks):
+                _draw_cell(panel, divmod(index, len(bandwidths)), result, network, fills)
             panel.set_title(f"{result.workload.name}: fastest to {result.workload.target}")
             panel.set(xlim=(-0.5, len(latencies) - 0.5), ylim=(-0.5, len(bandwidths) - 0.5))
             panel.set_xticks(range(len(latencies)), [f"{1000 * latency:g}" for latency in latencies])
@@ -37,13 +58,14 @@ def draw(results: list[WorkloadResult], points: dict[str, tuple[float, float]], 
         for panel in axes[::2]:
             panel.set_ylabel("bandwidth of a worker")
         figure.text(0, 1.1, layout.wrap(CAPTION, width=112), va="bottom")
-        patch = {"marker": "s", "markersize": 10, "linestyle": ""}
-        figure_style.legend_below(figure, {name: patch | {"color": colour} for name, colour in colours.items()})
+        handles = [figure_style.patches.Patch(label=name, **fills[name]) for name in names]
+        bottom = figure.get_tightbbox().y0 / figure.get_figheight()
+        figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=4)
         figure_style.save(figure, path)
 
 
 def _draw_cell(
-    panel: plt.Axes, place: tuple[int, int], result: WorkloadResult, network: str, colours: dict[str, str]
+    panel: plt.Axes, place: tuple[int, int], result: WorkloadResult, network: str, fills: dict[str, dict]
 ) -> None:
     column, row = place
     winner = result.winner(network)
@@ -51,13 +73,16 @@ def _draw_cell(
         panel.text(column, row, "none", ha="center", va="center")
         return
     is_clear = _is_first_with_every_seed(winner, result, network)
-    square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, facecolor=colours[winner.name], edgecolor="white")
+    square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, **fills[winner.name])
     square.set_alpha(1 if is_clear else 0.35)
     panel.add_patch(square)
     if result.can_be_scored and winner is not result.reference:
         factor = result.speed_up(winner.name, network)
         text = f"{factor:.1f}×" if factor < 9.95 else f"{factor:.0f}×"
-        panel.text(column, row, text, ha="center", va="center", color="white" if is_clear else figure_style.INK)
+        colour = "white" if is_clear else figure_style.INK
+        label = panel.text(column, row, text, ha="center", va="center", color=colour)
+        if is_clear and square.get_hatch():
+            label.set_bbox({"facecolor": square.get_facecolor(), "linewidth": 0, "pad": 1})
 
 
 def _is_first_with_every_seed(winner: EntryResult, result: WorkloadResult, network: str) -> bool:

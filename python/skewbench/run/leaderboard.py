@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -21,13 +23,15 @@ from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import Run, read_run
 from skewbench.run import launch, replay, sweeps
 from skewbench.run.runner import Runner
-from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, setting_text
+from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
 from skewbench.sweeps.sweep_file import SweepFile
 from skewbench.waiting import Waiting
 
 PROBE_STEPS = 20
 LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
 EVALUATIONS_PER_DECADE = 24  # they lie 10 % apart
+
+RunEnds = list[tuple[Run, int]]  # each run with the step at which it reaches the target
 
 
 @dataclass
@@ -59,6 +63,8 @@ class LeaderboardRuns:
         file = SweepFile({"name": workload.sweep, "grid": grid}, path="the leaderboard")
         self.trials = []
         for (entry, setting, _), case in zip(specs, cases_of(file, grid)):
+            if ".py@" in case.config["algorithm"]:  # hidden shared state would be communication at no cost
+                case.options["replica-check"] = "all"
             self.trials.append(Trial(entry, setting, case))
         self._stored = stored.outcomes(workload.legacy_sweep) | stored.outcomes(workload.sweep)
 
@@ -132,6 +138,32 @@ class LeaderboardRuns:
         seed = trial.case.config["seed"]
         same_seed = [other for other in self.trials if (other.entry, other.case.config["seed"]) == (trial.entry, seed)]
         return same_seed.index(trial) + 1
+
+
+def drop_incomplete_entries(groups: list[LeaderboardRuns], rules: Rules) -> list[str]:
+    """Removes the entries of entries.toml that lack stored runs, and returns a note for each.
+
+    Showing the leaderboard must not start hours of training. An entry is removed from all groups, because an absent
+    workload would be scored as a miss. Raises Error if the reference is incomplete.
+    """
+    notes = []
+    # A harder target has no stored runs: the user has asked for new ones.
+    standard = [group for group in groups if group.workload.stop_at == rules.workloads[group.workload.name].stop_at]
+    unstored = {group.workload.name: group.unstored() for group in standard}
+    for entry in leaderboard_entries(rules):
+        incomplete = []
+        for workload, trials in unstored.items():
+            if any(trial.entry == entry for trial in trials):
+                incomplete.append(workload)
+        if not incomplete:
+            continue
+        reason = f"lacks stored runs on {', '.join(incomplete)}; `skewbench leaderboard --store` trains them"
+        if entry.name == rules.reference:
+            raise Error(f"{entry.name} {reason}")
+        notes.append(f"{entry.name} is left out: it {reason}")
+        for group in groups:
+            group.trials = [trial for trial in group.trials if trial.entry != entry]
+    return notes
 
 
 def _require_same_data(run: Run, other: Run) -> None:
@@ -222,6 +254,32 @@ def _train_briefly(case: Case, steps: int) -> Run:
 
 def simulate(group: LeaderboardRuns, networks: list[str], route: str, rules: Rules) -> report.WorkloadResult:
     """Returns the times to target on these networks. Raises Error if a run is missing, or a network is invalid."""
+
+    def replay_on(ends: RunEnds, network: str) -> list[float]:
+        return replay.seconds_to_averaged_model(ends, network, group.workload.workers, route, rules.placements)
+
+    return _simulate(group, networks, replay_on, rules)
+
+
+def simulate_grid(
+    group: LeaderboardRuns, latencies: Sequence[float], bandwidths: Sequence[float], route: str, rules: Rules
+) -> report.WorkloadResult:
+    """Like simulate(), on uniform networks: one for each latency in seconds and bandwidth in bit/s.
+
+    The result's networks are in row-major order, [latency][bandwidth].
+    """
+    points = {str(point): point for point in itertools.product(latencies, bandwidths)}
+
+    def replay_on(ends: RunEnds, network: str) -> list[float]:
+        latency, bandwidth = points[network]
+        return replay.seconds_on_uniform_links(ends, latency, bandwidth, group.workload.workers, route)
+
+    return _simulate(group, list(points), replay_on, rules)
+
+
+def _simulate(
+    group: LeaderboardRuns, networks: list[str], replay_on: Callable[[RunEnds, str], list[float]], rules: Rules
+) -> report.WorkloadResult:
     workload = group.workload
     entries: dict[str, report.EntryResult] = {}
     successful = []
@@ -237,7 +295,7 @@ def simulate(group: LeaderboardRuns, networks: list[str], route: str, rules: Rul
     ends = [(timed.run, int(timed.run.rows["step"][timed.target_index])) for timed in successful]
 
     def time_on(network: str) -> None:
-        times = replay.seconds_to_averaged_model(ends, network, workload.workers, route, rules.placements)
+        times = replay_on(ends, network)
         for timed, seconds in zip(successful, times):
             timed.seconds[network] = seconds
 

@@ -51,6 +51,18 @@ def seconds_to_averaged_model(
         return _replay(requests, min(placements, workers), arguments)
 
 
+def seconds_on_uniform_links(
+    runs: list[tuple[Run, int]], latency: float, bandwidth: float, workers: int, route: str
+) -> list[float]:
+    """Like seconds_to_averaged_model(), if all links have this latency in seconds and bandwidth in bit/s."""
+    with tempfile.TemporaryDirectory() as folder:
+        links = Path(folder) / "links.csv"
+        links.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8}B/s\n")
+        sites = tuple(range(workers))
+        requests = [(run.timetable, sites, step) for run, step in runs]
+        return _replay(requests, 1, ["--network", links, "--workers", workers, "--mean-route", route])
+
+
 def name_and_factor(network: str) -> tuple[str, float]:
     """Splits a network such as regions:100x."""
     scaled = SCALED.fullmatch(network)

@@ -51,6 +51,6 @@ def test_time_on_prints_the_clock_of_a_real_run(tmp_path, option, source):
 @pytest.mark.full
 def test_a_task_without_classes_has_a_target_loss(cli, tmp_path):
     (tmp_path / "mine.py").write_text(REGRESSION)
-    arguments = ["--task=mine.py", "--skew=iid", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+    arguments = ["--task=mine.py", "--skew=iid", "--set=workers=2", "--samples=2048", "--only=^all-reduce"]
     printed = cli("leaderboard", *arguments).stdout
     assert "mlp16: simulated seconds to a loss of" in printed and "Custom workload with workers 2" in printed

@@ -4,6 +4,7 @@ import csv
 import gzip
 import itertools
 import re
+import shutil
 import statistics
 
 import pytest
@@ -24,7 +25,7 @@ RULES = leaderboard_rules.read_rules()
 ENTRIES = leaderboard_rules.read_entries(leaderboard_rules.ENTRIES, RULES)
 DATASET = "synthetic:8x8x1,4,1200,100"
 TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
-CUSTOM_WORKLOAD = ["leaderboard", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=all-reduce"]
+CUSTOM_WORKLOAD = ["leaderboard", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=^all-reduce"]
 
 
 def links(latencies, bandwidth="1Gbit/s"):
@@ -102,7 +103,8 @@ def test_each_stored_trace_gives_the_simulated_time_of_its_run(name):
     """The runs have the driver's default links, which are those of `ethernet`."""
     workload = RULES.workloads[name]
     group = leaderboard.LeaderboardRuns.for_entries(workload, ENTRIES, RULES)
-    assert not group.unstored()
+    leaderboard.drop_incomplete_entries([group], RULES)
+    assert {trial.entry.name for trial in group.trials} >= set(RULES.exempt_from_trials)
     runs = group.runs()
     assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
     request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
@@ -144,7 +146,7 @@ def test_progress_stays_out_of_a_csv(cli):
 
 
 def test_a_target_is_for_the_first_workload_unless_others_are_named(capsys):
-    command.main(["--target=80%", "--only=all-reduce", "--format=csv"], standalone_mode=False)
+    command.main(["--target=80%", "--only=^all-reduce", "--format=csv"], standalone_mode=False)
     assert {row["workload"] for row in csv.DictReader(capsys.readouterr().out.splitlines())} == {"mlp16"}
 
 
@@ -157,16 +159,51 @@ def test_a_division_shows_its_entries_and_the_baseline(capsys, division, entry):
     assert shown == {("All-reduce", "communication"), (entry, division)}
 
 
-def test_printing_the_leaderboard_does_not_train_its_missing_runs(monkeypatch):
+def test_missing_runs_of_the_reference_are_an_error(monkeypatch):
     monkeypatch.setattr(stored, "outcomes", lambda sweep: {})
-    with pytest.raises(Error, match="mlp16 lacks stored runs of All-reduce"):
-        command.main(["--only=all-reduce", "--dry-run"])
+    with pytest.raises(Error, match="All-reduce lacks stored runs on mlp16"):
+        command.main(["--only=^all-reduce", "--dry-run"])
+
+
+def test_an_entry_that_lacks_one_run_is_left_out_of_all_workloads_until_store_trains_it(monkeypatch, capsys):
+    outcomes = {name: stored.outcomes(name) for name in ("leaderboard-mlp16", "leaderboard-gpt")}
+    mlp16 = outcomes["leaderboard-mlp16"]
+    del mlp16[next(name for name in mlp16 if "powersgd" in name)]
+    monkeypatch.setattr(stored, "outcomes", lambda sweep: outcomes.get(sweep, {}))
+    arguments = ["--only=power", "--workload=mlp16,gpt", "--network=ethernet"]
+    command.main([*arguments, "--format=csv"], standalone_mode=False)
+    printed = capsys.readouterr()
+    assert [row["entry"] for row in csv.DictReader(printed.out.splitlines())] == ["All-reduce"] * 2
+    assert "PowerSGD is left out: it lacks stored runs on mlp16;" in printed.err
+
+    command.main([*arguments, "--store", "--dry-run"], standalone_mode=False)
+    assert "Runs to train: 1," in capsys.readouterr().out
+
+
+def test_the_former_command_name_works(cli):
+    assert "--html" in cli("race", "--help").stdout
+
+
+def test_runs_stored_under_the_former_name_are_read(tmp_path, monkeypatch):
+    for path in stored.SHIPPED.glob("leaderboard-gpt.*"):
+        shutil.copy(path, tmp_path / path.name.replace("leaderboard", "race"))
+    monkeypatch.setattr(stored, "SHIPPED", tmp_path / "none")
+    monkeypatch.setattr(stored, "FOLDER", tmp_path)
+    group = leaderboard.LeaderboardRuns.for_entries(RULES.workloads["gpt"], ENTRIES[:1], RULES)
+    assert leaderboard.simulate(group, ["ethernet"], "best", RULES).can_be_scored
+
+
+def test_python_algorithms_repeat_every_step_in_the_replica(tmp_path):
+    entries = [entry for entry in ENTRIES if entry.name in ("All-reduce", "NoLoCo")]
+    trials = leaderboard.LeaderboardRuns.for_entries(RULES.workloads["gpt"], entries, RULES).trials
+    checked = [trial for trial in trials if re.search("--replica-check[ =]all", " ".join(trial.case.program(tmp_path)))]
+    assert [trial.entry.name for trial in checked] == ["NoLoCo"] * 15
 
 
 def test_stored_runs_do_not_stand_for_other_data(capsys, tmp_path):
     stripes = idx([60000, 28, 28], bytes([0, 255]) * (60000 * 392))
     write_images(tmp_path, train_images=gzip.compress(stripes, 1))
-    command.main([f"--set=data={tmp_path}", "--only=all-reduce", "--dry-run"], standalone_mode=False)
+    command.main([f"--set=data={tmp_path}", "--only=^all-reduce", "--dry-run"], standalone_mode=False)
     assert "Runs to train: 20," in capsys.readouterr().out  # five settings, with three seeds and the tuning seed
 
 
@@ -198,6 +235,7 @@ def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(caps
         (["--set", "workers=8,16"], "a positive integer, not '8,16'"),
         (["--set", "lr=1"], "cannot change 'lr'"),
         (["--only", "nobody"], "matches none of All-reduce, PowerSGD"),
+        (["--html", "page.html", "--network", "edge"], "--html cannot be combined with --network"),
         (["--workload", "mlp61"], "mlp61"),
         (["--topology", "ring"], "--topology ring requires --algorithm"),
         (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
@@ -227,5 +265,5 @@ def test_numbered_sites_are_taken_in_their_order(tmp_path, pattern):
 
 
 def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_path):
-    rejected = cli("leaderboard", "--skew=iid", "--only=all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
+    rejected = cli("leaderboard", "--skew=iid", "--only=^all-reduce", f"--set=data={tmp_path}", "--dry-run", code=1)
     assert "with --set data=FOLDER" in " ".join(rejected.stderr.split())
