@@ -25,9 +25,9 @@ SLIDERS = {
     "size": {"label": "Model size", "min": 0, "max": 4, "value": 0},
     "step": {"label": "Step time", "min": -2, "max": 2, "value": 0},
 }
-# The grid covers all slider positions. It is sparse at the ends, where times are almost linear.
+# The grid is sparse at the ends, where times are almost linear. The page extrapolates only below 10 bit/s.
 LATENCIES = (1e-7, 1e-4, 1e-3, 3e-3, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)
-BANDWIDTHS = (1, 1e2, 1e3, 1e4, 3e4, 1e5, 3e5, 1e6, 3e6, 1e7, 3e7, 1e8, 3e8, 1e9, 3e9, 1e10, 3e10, 1e11, 1e12, 1e13)
+BANDWIDTHS = (10, 1e2, 1e3, 1e4, 3e4, 1e5, 3e5, 1e6, 3e6, 1e7, 3e7, 1e8, 3e8, 1e9, 3e9, 1e10, 3e10, 1e11, 1e12, 1e13)
 LEVELS_PER_DECADE = 1000  # times are stored as integer logarithms, which round by at most 0.12 %
 
 
