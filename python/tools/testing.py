@@ -1,6 +1,7 @@
 """The pytest plugin of all Python tests; pyproject.toml loads it.
 
-It prepares the environment of child processes, and adds the marks `full`, `cuda` and `git` and the fixture `cli`.
+It prepares the environment of child processes, and adds the marks `full`, `cuda` and `git`, and the fixtures `cli`
+and `browser_page`.
 """
 
 from __future__ import annotations
@@ -9,8 +10,9 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -22,6 +24,8 @@ IS_FULL = bool(os.environ.get("SKEWBENCH_TEST_FULL"))
 HAS_CUDA = os.environ.get("SKEWBENCH_TEST_CUDA", "on_cpu" if shutil.which("nvcc") else "none") != "none"
 HAS_GIT = bool(shutil.which("git")) and (ROOT / ".git").exists()
 TIMEOUT = 200  # seconds; only keeps a broken test from hanging
+CHROMIUM_NAMES = ("chromium-headless-shell", "google-chrome", "chromium")
+LOCAL_URLS = ("file:", "data:", "blob:", "http://127.0.0.1:")
 
 
 def run_skewbench(*arguments: object, cwd: Path | None = None, **variables: str) -> subprocess.CompletedProcess:
@@ -49,6 +53,31 @@ def cli(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess]:
         return done
 
     return run
+
+
+@pytest.fixture(scope="session")
+def chromium() -> Iterator[Any]:
+    """The system's Chromium, as a headless Playwright Browser."""
+    api = pytest.importorskip("playwright.sync_api", reason="Playwright is missing; `make site-tools` installs it")
+    executable = next(filter(None, map(shutil.which, CHROMIUM_NAMES)), None)
+    if not executable:
+        pytest.skip("Chromium is missing; on Debian, install chromium-headless-shell")
+    with api.sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=executable)
+
+
+@pytest.fixture
+def browser_page(chromium: Any) -> Iterator[Any]:
+    """A Playwright Page. The test fails after a JavaScript error or a request to another host."""
+    urls, errors = [], []
+    with chromium.new_context() as context:
+        context.set_default_timeout(1000 * TIMEOUT)
+        context.on("request", lambda request: urls.append(request.url))
+        page = context.new_page()
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        yield page
+    assert errors == []
+    assert [url for url in urls if not url.startswith(LOCAL_URLS)] == []
 
 
 def pytest_configure(config: pytest.Config) -> None:
