@@ -18,7 +18,7 @@ from reframe.core.backends import getlauncher
 from reframe.core.builtins import run_after, run_before, sanity_function, variable
 from reframe.core.exceptions import PerformanceError
 
-# ReFrame's interpreter need not have the package. It is in python of a clone, or else around this file.
+# ReFrame's interpreter need not have the package. It is in a clone's python/, or this file is in its share/.
 TOP = Path(__file__).resolve().parents[2]
 sys.path.append(str(TOP.parents[1] if (TOP.parent / "paths.py").exists() else TOP / "python"))
 
@@ -57,23 +57,23 @@ class Benchmark(rfm.RunOnlyRegressionTest):
 
     @run_before("performance")
     def set_performance_variables(self) -> None:
-        """Registers the {name: (value, unit)} of figures() together with the site's references."""
-        figures, references = self.figures(), self.current_partition.extras.get(self.name, {})
-        if unknown := references.keys() - figures.keys():
-            raise PerformanceError(f"unknown reference {', '.join(sorted(unknown))}; known: {', '.join(figures)}")
+        """Registers the {name: (value, unit)} of metrics() together with the site's references."""
+        metrics, references = self.metrics(), self.current_partition.extras.get(self.name, {})
+        if unknown := references.keys() - metrics.keys():
+            raise PerformanceError(f"unknown reference {', '.join(sorted(unknown))}; known: {', '.join(metrics)}")
         self.reference = {
             self.current_partition.fullname: {
-                name: (*expected, figures[name][1]) for name, expected in references.items()
+                name: (*expected, metrics[name][1]) for name, expected in references.items()
             }
         }
-        for name, (value, unit) in figures.items():
+        for name, (value, unit) in metrics.items():
             self.perf_variables[name] = sn.make_performance_function(sn.defer(float(f"{value:.4g}")), unit)
 
     def rows(self) -> list[dict]:
         """Returns the machine description, followed by the measurements that --out=rows wrote."""
-        facts, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
+        metadata, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
         measured = [row for row in rows if row["verdict"] in ("PASSED", "NOISY")]  # the others have no times
-        return [facts, *measured]
+        return [metadata, *measured]
 
 
 class WholeNodes(Benchmark):
@@ -105,9 +105,12 @@ class comm_bench(WholeNodes):
             "--out=rows",
         ]
 
-    def figures(self) -> dict[str, tuple[float, str]]:
-        facts, *rows = self.rows()
-        links = {"latency": (1e6 * facts["latency_s"], "us"), "bandwidth": (1e-9 * facts["bandwidth_limit"], "GB/s")}
+    def metrics(self) -> dict[str, tuple[float, str]]:
+        metadata, *rows = self.rows()
+        links = {
+            "latency": (1e6 * metadata["latency_s"], "us"),
+            "bandwidth": (1e-9 * metadata["bandwidth_limit"], "GB/s"),
+        }
         return links | {f"{row['topology']}/{row['operation']}": (1e-9 * row["bandwidth"], "GB/s") for row in rows}
 
 
@@ -116,11 +119,11 @@ class bench_train(WholeNodes):
     descr = "whole training steps, 8 workers on each core"
     executable_opts = ["--training", "--model=resnet20", "--repetitions=5"]
 
-    def figures(self) -> dict[str, tuple[float, str]]:
+    def metrics(self) -> dict[str, tuple[float, str]]:
         printed = Path(self.stagedir, self.job.stdout).read_text()
         rows = re.findall(r"^PASSED +(\w+/\w+) \S+ +\d+ +(\d+) ", printed, re.MULTILINE)
         # The row with 8 workers per core overrides that with 1.
-        return {network: (int(speed), "samples/s") for network, speed in rows}
+        return {model: (int(speed), "samples/s") for model, speed in rows}
 
 
 @rfm.simple_test
@@ -138,6 +141,6 @@ class bench_kernels(Benchmark):
         "--out=rows",
     ]
 
-    def figures(self) -> dict[str, tuple[float, str]]:
+    def metrics(self) -> dict[str, tuple[float, str]]:
         # ReFrame reserves the colon.
         return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a command that has long silent steps: heartbeat.sh COMMAND [ARGUMENT...]
-# After the command's first line, it says every few seconds that the work goes on. A terminal shows that in place.
+# After the command's first line, it prints a progress line every few seconds. A terminal shows that in place.
 
 forward() {
   trap '' INT  # the command may still print while it cleans up

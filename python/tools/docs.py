@@ -23,7 +23,7 @@ from skewbench.paths import ROOT
 from skewbench.run import launch
 
 BLOCK = re.compile(
-    r"^<!-- output of: (?P<command>.+) -->\n(?:(?!<!--).*\n)*<!-- end(?P<manner> quietly| folded|) -->$", re.MULTILINE
+    r"^<!-- output of: (?P<command>.+) -->\n(?:(?!<!--).*\n)*<!-- end(?P<style> quietly| folded|) -->$", re.MULTILINE
 )
 MARKDOWN_TABLE = re.compile(r"^\|[-:| ]+\|$", re.MULTILINE)
 NOTES = re.compile(r"(?:^- .*\n)*^- .*", re.MULTILINE)
@@ -45,7 +45,7 @@ def link_repository(root: Path, view: Path) -> None:
         (view / entry).symlink_to(root / entry)
 
 
-def output_of(command: str, view: Path) -> str:
+def command_output(command: str, view: Path) -> str:
     """Runs a command in the folder `view`. Raises Error if it fails or prints nothing."""
     variables = {"SKEWBENCH_WORK": str(view), "COLUMNS": "120", "LC_ALL": "C", "PYTHONUTF8": "1", "FORCE_COLOR": ""}
     done = subprocess.run(
@@ -62,17 +62,17 @@ def output_of(command: str, view: Path) -> str:
     return "\n".join(line.rstrip() for line in done.stdout.strip("\n").splitlines())
 
 
-def generate_block(command: str, view: Path, manner: str) -> str:
+def generate_block(command: str, view: Path, style: str) -> str:
     """Returns a whole block with its markers. Output that is not Markdown is fenced."""
-    text = output_of(command, view)
+    text = command_output(command, view)
     if "markdown" not in command and not MARKDOWN_TABLE.search(text):
         text = f"```\n{text}\n```"
-    if manner == " folded":
+    if style == " folded":
         text = NOTES.sub(r"<details><summary>Notes</summary>\n\n\g<0>\n\n</details>", text)
-    if manner == " quietly":
+    if style == " quietly":
         return f"<!-- output of: {command} -->\n{text}\n\n<!-- end quietly -->"
     shown = re.sub("^python ", "build/venv/bin/python ", command)
-    return f"<!-- output of: {command} -->\n{text}\n\n<sub>From `{shown}`</sub>\n<!-- end{manner} -->"
+    return f"<!-- output of: {command} -->\n{text}\n\n<sub>From `{shown}`</sub>\n<!-- end{style} -->"
 
 
 def update_page(page: Path, view: Path, check: bool) -> list[str]:
@@ -87,7 +87,7 @@ def update_page(page: Path, view: Path, check: bool) -> list[str]:
 
     def regenerate(block: re.Match) -> str:
         try:
-            generated = generate_block(block["command"], view, block["manner"])
+            generated = generate_block(block["command"], view, block["style"])
         except Error as error:
             report(block.start(), error)
             return block[0]
@@ -106,7 +106,7 @@ def update_page(page: Path, view: Path, check: bool) -> list[str]:
 
 
 def update_pages(root: Path, pages: list[Path], check: bool) -> list[str]:
-    """Updates pages side by side. Their commands see the files of `root`, but none of the user's own runs."""
+    """Updates pages in parallel. Their commands see the files of `root`, but none of the user's own runs."""
     with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(launch.cores()) as pool:
         view = Path(folder).resolve()
         link_repository(root, view)

@@ -23,10 +23,10 @@ from skewbench import Error
 from skewbench.paths import BUILD, ROOT
 from skewbench.run import launch
 from tools import gtest_programs, slower_tests
-from tools.tally import Tally, count_gtest, count_pytest
+from tools.counts import Counts, count_gtest, count_pytest
 
 PYTHON_FOLDERS = ("python/tests",)
-SILENT_SECONDS = 5
+HEARTBEAT_SECONDS = 5
 # A rank that spins while it waits may keep the core from the rank that it waits for, if another program is running.
 # NumPy's threads spin at each start of Python.
 SHARED_CORES = {"OMPI_MCA_mpi_yield_when_idle": "1", "OPENBLAS_NUM_THREADS": "1"}
@@ -79,7 +79,7 @@ def on_each_rank_count(single: Invocation, program: Path, rank_counts: list[int]
         yield invocation
 
 
-def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> list[Invocation]:
+def program_invocations(program: gtest_programs.Program, full: bool, cuda: str) -> list[Invocation]:
     """Returns one invocation for each number of ranks and each thread order."""
     if cuda == "none" and (program.runs_cuda or program.tests_emulator):
         return [Invocation(program.name, skip="no nvcc: CUDA kernels are not built")]
@@ -100,7 +100,7 @@ def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str) -> It
     """Yields the programs whose name matches `only`, and the others narrowed to their matching tests."""
     for program in gtest_programs.find(root):
         filters = ":".join(program.filters(only))
-        for invocation in invocations_of(program, full, cuda):
+        for invocation in program_invocations(program, full, cuda):
             if only.search(invocation.name):
                 yield invocation
             elif filters:
@@ -133,7 +133,7 @@ def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
                 yield Invocation(name, [sys.executable, *arguments])
 
 
-def targets_of(invocations: list[Invocation]) -> list[str]:
+def make_targets(invocations: list[Invocation]) -> list[str]:
     """Returns what make must build: test programs relative to BUILD, and the Makefile's target "programs".
 
     The list is empty if one of the slower Python tests is among them, since these may need everything.
@@ -174,21 +174,21 @@ class RunningTest:
     def seconds(self) -> float:
         return time.monotonic() - self.started
 
-    def finish(self) -> Tally:
+    def finish(self) -> Counts:
         """Ends the process and whatever it left running, and counts its tests. Prints the output of a failure."""
         timed_out = self.process.poll() is None
         seconds = self.seconds
         launch.end(self.process)
         output = self.log.read_text(encoding="utf-8", errors="replace")
         if self.invocation.is_pytest:
-            tally = count_pytest(self.junit_file, self.process.wait())
+            counts = count_pytest(self.junit_file, self.process.wait())
         else:
-            tally = count_gtest(output, self.process.wait())
+            counts = count_gtest(output, self.process.wait())
         if timed_out:
-            tally.problem = f"still running after {seconds:.0f} s, killed"
-        if tally.failures and output:
+            counts.problem = f"still running after {seconds:.0f} s, killed"
+        if counts.failures and output:
             click.echo(f"\n----- output of {self.invocation.name}\n{output.rstrip()}\n-----")
-        return tally
+        return counts
 
 
 class Progress:
@@ -196,20 +196,20 @@ class Progress:
 
     def __init__(self, total: int) -> None:
         self.total = total
-        self.tallies: dict[str, Tally] = {}
+        self.results: dict[str, Counts] = {}
         self.last_line = time.monotonic()
 
-    def add(self, name: str, tally: Tally, seconds: float = 0.0) -> None:
-        """Notes the end of an invocation."""
-        self.tallies[name] = tally
-        verdict = "FAIL" if tally.failures else "ok"
-        self._print(f"{len(self.tallies):3}/{self.total} {verdict:<4} {seconds:3.0f} s  {name}  {tally.problem}")
-        for skip in tally.skips:
+    def add(self, name: str, counts: Counts, seconds: float = 0.0) -> None:
+        """Records the end of an invocation."""
+        self.results[name] = counts
+        status = "FAIL" if counts.failures else "ok"
+        self._print(f"{len(self.results):3}/{self.total} {status:<4} {seconds:3.0f} s  {name}  {counts.problem}")
+        for skip in counts.skips:
             self._print(f"      SKIPPED {skip}")
 
-    def break_silence(self, test: RunningTest) -> None:
+    def print_heartbeat(self, test: RunningTest) -> None:
         """Names a test that is still running, if nothing was printed for a while."""
-        if time.monotonic() - self.last_line > SILENT_SECONDS:
+        if time.monotonic() - self.last_line > HEARTBEAT_SECONDS:
             self._print(f"{'running':>12} {test.seconds:3.0f} s  {test.invocation.name}")
 
     def _print(self, line: str) -> None:
@@ -217,29 +217,29 @@ class Progress:
         self.last_line = time.monotonic()
 
 
-def tally_without_start(invocation: Invocation) -> Tally | None:
+def counts_if_not_runnable(invocation: Invocation) -> Counts | None:
     """Returns the counts of an invocation that cannot start, or None if it can."""
     if invocation.skip:
-        return Tally(skips=[f"{invocation.name}: {invocation.skip}"])
+        return Counts(skips=[f"{invocation.name}: {invocation.skip}"])
     if invocation.problem:
-        return Tally(problem=invocation.problem)
+        return Counts(problem=invocation.problem)
     if invocation.program and not invocation.program.is_file():
-        return Tally(problem="is not built")
+        return Counts(problem="is not built")
     return None
 
 
-def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Tally]:
-    """Runs invocations side by side while they fit the cores. One that needs more cores than there are runs alone."""
-    folder = launch.process_folder()  # goes when this process ends, with the files of killed tests
+def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Counts]:
+    """Runs invocations in parallel while they fit the cores. One that needs more cores than there are runs alone."""
+    folder = launch.process_folder()  # removed when this process ends, with the files of killed tests
     os.chmod(folder, 0o711)  # under root, tests of permissions switch to another user
     progress = Progress(len(invocations))
     waiting: deque[Invocation] = deque()
     for invocation in sorted(invocations, key=lambda each: -each.cores):
-        tally = tally_without_start(invocation)
-        if tally is None:
+        counts = counts_if_not_runnable(invocation)
+        if counts is None:
             waiting.append(invocation)
         else:
-            progress.add(invocation.name, tally)
+            progress.add(invocation.name, counts)
 
     running: list[RunningTest] = []
     try:
@@ -249,7 +249,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
                 running.append(RunningTest(waiting.popleft(), root, folder))
                 continue
             time.sleep(0.02)
-            progress.break_silence(running[0])
+            progress.print_heartbeat(running[0])
             for test in list(running):
                 if test.process.poll() is not None or test.seconds > timeout:
                     progress.add(test.invocation.name, test.finish(), test.seconds)
@@ -257,7 +257,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
     finally:
         for test in running:
             launch.end(test.process)
-    return progress.tallies
+    return progress.results
 
 
 @click.command()
@@ -278,26 +278,26 @@ def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, time
     elif part == "more":
         invocations = [each for each in invocations if slower_tests.includes(each.name)]
     if targets:
-        for target in targets_of(invocations):
+        for target in make_targets(invocations):
             click.echo(target)
         return
 
     os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
     launch.catch_signals()
     started = time.monotonic()
-    tallies = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 300))
-    if tallies:
-        click.echo(f"\n{len(tallies)} runs in {time.monotonic() - started:.0f} s")
+    results = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 300))
+    if results:
+        click.echo(f"\n{len(results)} runs in {time.monotonic() - started:.0f} s")
     else:
         click.echo(f"no program and no test has a name that matches '{only}'")
-    for name, tally in tallies.items():
-        if tally.failures:
+    for name, counts in results.items():
+        if counts.failures:
             click.echo(f"failed: {name}")
     if part == "basic":
         click.echo("`make test-more` runs the slower tests, also those that need PyTorch.")
-    passed = sum(tally.passed for tally in tallies.values())
-    failed = sum(tally.failures for tally in tallies.values())
-    skipped = sum(len(tally.skips) for tally in tallies.values())
+    passed = sum(counts.passed for counts in results.values())
+    failed = sum(counts.failures for counts in results.values())
+    skipped = sum(len(counts.skips) for counts in results.values())
     click.echo(f"{passed} passed, {failed} failed, {skipped} skipped")
     sys.exit(1 if failed or not passed else 0)
 

@@ -1,7 +1,7 @@
-"""Checks that a change leaves results as they were: `make same-bits REVISION=main`.
+"""Checks that a change keeps results bit-identical: `make same-bits REVISION=main`.
 
-Runs ten cases with two drivers. Every dataset of their results must have the same bits, except for measured times.
-Against a revision with the older virtual clock, that clock is left out too.
+Runs ten cases with two drivers. Every dataset of their results must be bit-identical, except for measured times.
+Simulated time is also ignored if the other revision predates the latency fix.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ COMMON_OPTIONS = (
 
 @dataclass(frozen=True)
 class Example:
-    """A short training that both drivers run."""
+    """A short training run for both drivers."""
 
     ranks: int
     algorithm: str
@@ -75,7 +75,7 @@ def build_revision(revision: str, devices: list[str]) -> Path:
 
 
 def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
-    """Returns the bytes of each dataset of the result, without an old clock. Any revision's driver will do."""
+    """Returns the bytes of each dataset of the result, except outdated simulated time. Any revision's driver will do."""
     driver = build / DRIVERS[device]
     options = f"--device {device} --algorithm {example.algorithm} --model {example.model} {example.options}"
     with tempfile.TemporaryDirectory() as folder:
@@ -92,15 +92,15 @@ def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
 
 
 def compare(other_build: Path, device: str, example: Example) -> bool:
-    """Prints and returns whether both drivers give the same bits."""
+    """Prints and returns whether both drivers give bit-identical results."""
     before = train(other_build, device, example)
     after = train(BUILD, device, example)
     remark = ""
     if CLOCK not in before:
         del after[CLOCK]
-        remark = ", without the older virtual clock"
+        remark = ", ignoring simulated time"
     different = sorted(name for name in before | after if before.get(name) != after.get(name))
-    verdict = f"DIFFERENT: {', '.join(different)}" if different else f"same bits in {len(before)} datasets"
+    verdict = f"DIFFERENT: {', '.join(different)}" if different else f"{len(before)} datasets bit-identical"
     click.echo(f"{device:<6}{example.algorithm:<19}{example.model:<10}ranks {example.ranks}  {verdict}{remark}")
     return not different
 

@@ -25,7 +25,7 @@ PATTERNS = (
     "python/tests/run/papers_test.py",
     "python/tests/run/store_test.py",
     "kernels/cuda_on_cpu/*",
-    # These take long, and shorter tests try the parts that they combine.
+    # These take long, and shorter tests cover the parts that they combine.
     "bench/*_cuda_*test*",
     "bench/comm/* on 16 ranks",
     "bench/train/algorithms/algorithms_mpi_test on 3 ranks",

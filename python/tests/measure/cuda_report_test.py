@@ -272,7 +272,7 @@ class BuildTest(unittest.TestCase):
         problems = self.problems + cuda_resources.check_all(self.kernels, self.expected)
         self.assertGreater(len(self.kernels), 0)
         for kernel in self.kernels:
-            if cuda_resources.CODE_KEYS & set(cuda_resources.table_of(self.expected, kernel.name)):
+            if cuda_resources.CODE_KEYS & set(cuda_resources.kernel_requirements(self.expected, kernel.name)):
                 self.assertIsNotNone(kernel.code, f"{kernel.name} on {kernel.architecture} was not disassembled")
         self.assertEqual(problems, [], "\n".join(problems))
 

@@ -40,11 +40,11 @@ class BundleTest(unittest.TestCase):
             (cls.root / name).mkdir(parents=True)
         subprocess.run(["tar", "-xf", ARCHIVE, "-C", cls.root / "a folder"], check=True)
         cls.bundle = cls.root / "a folder/skewbench"
-        of_shell = pack.libraries_of(["/bin/sh"])
-        glibc = [of_shell["libc.so.6"].with_name(path.name) for path in (cls.bundle / "lib/glibc").iterdir()]
-        for path in map(Path, ("/bin/sh", "/lib64/ld-linux-x86-64.so.2", *of_shell.values(), *glibc)):
+        shell_libraries = pack.linked_libraries(["/bin/sh"])
+        glibc = [shell_libraries["libc.so.6"].with_name(path.name) for path in (cls.bundle / "lib/glibc").iterdir()]
+        for path in map(Path, ("/bin/sh", "/lib64/ld-linux-x86-64.so.2", *shell_libraries.values(), *glibc)):
             write_file(cls.root / path.relative_to("/"), path.read_bytes(), executable=True)
-        cls.libm = cls.root / of_shell["libc.so.6"].with_name("libm.so.6").relative_to("/")
+        cls.libm = cls.root / shell_libraries["libc.so.6"].with_name("libm.so.6").relative_to("/")
 
     def inside(self, script):
         code, text = capture([*UNSHARE, "sh", "-c", ENTER, self.root, script])

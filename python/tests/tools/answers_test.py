@@ -51,10 +51,10 @@ def test_the_problem_tells_different_settings_apart(committed):
 
 
 def test_the_example_passes_and_catches_a_wrong_rule():
-    def errors_of(code):
+    def error_output(code):
         return subprocess.run([sys.executable, "-c", code], cwd=answers.RESULTS, capture_output=True, text=True).stderr
 
     example = re.search(r"(?s)```python\n(.*?)```", PAGE)[1]
     assert len([line for line in example.splitlines() if line]) <= 10
-    assert errors_of(example) == ""
-    assert "AssertionError: step 1" in errors_of(example.replace("W @ (x -", "(W @ x -"))
+    assert error_output(example) == ""
+    assert "AssertionError: step 1" in error_output(example.replace("W @ (x -", "(W @ x -"))

@@ -44,7 +44,7 @@ def parse(arguments):
     return command.make_context(command.name, list(arguments), parent=context)
 
 
-def driver_problem(options, folder):
+def driver_error(options, folder):
     """Returns why the driver refuses its options, or ""."""
     for file in re.findall(r"--(?:task|algorithm)[ =]([\w/]+\.py)", " ".join(options)):
         write_file(folder / file, "")
@@ -56,7 +56,7 @@ def driver_problem(options, folder):
 
 
 @pytest.fixture
-def problem_of(tmp_path, monkeypatch):
+def usage_error(tmp_path, monkeypatch):
     """Returns a function that says what is wrong with the arguments of `skewbench`, or ""."""
     monkeypatch.setattr(click.Path, "convert", lambda self, value, *_: self.coerce_path_result(value))
 
@@ -71,7 +71,7 @@ def problem_of(tmp_path, monkeypatch):
         except (click.UsageError, Error) as error:
             return str(error)
         if arguments[0] == "train" and not has_placeholder:
-            return driver_problem(context.params["options"], tmp_path)
+            return driver_error(context.params["options"], tmp_path)
         return ""
 
     return problem
@@ -83,13 +83,13 @@ def pages():
 
 
 @pytest.mark.git
-def test_the_commands_of_all_pages_parse(pages, problem_of):
+def test_the_commands_of_all_pages_parse(pages, usage_error):
     problems = []
     checked_pages = set()
     for path, text in pages.items():
         for arguments in commands_in("".join(code_blocks(text)), "skewbench"):
             checked_pages.add(path)
-            problem = problem_of(arguments)
+            problem = usage_error(arguments)
             if problem:
                 problems.append(f"{path}: skewbench {shlex.join(arguments)}: {problem}")
     assert not problems, "\n".join(problems)
@@ -106,10 +106,10 @@ def test_the_commands_of_all_pages_parse(pages, problem_of):
         ("train --topology rink", "rink"),
     ],
 )
-def test_a_wrong_command_is_noticed(problem_of, line, problem):
+def test_a_wrong_command_is_noticed(usage_error, line, problem):
     (block,) = code_blocks(f"Text\n\n    skewbench \\\n        {line} | less  # a remark\n")
     (arguments,) = commands_in(block, "skewbench")
-    assert problem in problem_of(arguments)
+    assert problem in usage_error(arguments)
 
 
 @pytest.mark.git

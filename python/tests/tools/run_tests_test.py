@@ -12,7 +12,7 @@ import pytest
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import capture, wait_for, write_file
 from tools import gtest_programs, run_tests, slower_tests
-from tools.tally import count_gtest
+from tools.counts import count_gtest
 
 RUN = "[ RUN      ] {}".format
 OK = "[       OK ] {} (1 ms)".format
@@ -90,15 +90,15 @@ def project(tmp_path):
     ],
 )
 def test_googletest_output_is_counted(lines, exit_code, expected):
-    tally = count_gtest("\n".join(lines), exit_code)
-    assert (tally.passed, tally.failures, tally.problem) == expected
+    counts = count_gtest("\n".join(lines), exit_code)
+    assert (counts.passed, counts.failures, counts.problem) == expected
 
 
 def test_skips_carry_their_reason():
     lines = [RUN("A.a"), "a_test.cc:3: Skipped", "no CUDA", "device", "", SKIP("A.a"), RUN("A.b"), SKIP("A.b"), RAN(2)]
-    tally = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
-    assert tally.skips == ["A.a: no CUDA device", "A.b: no reason given", "a disabled test: disabled in its source"]
-    assert (tally.passed, tally.failures) == (0, 0)
+    counts = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
+    assert counts.skips == ["A.a: no CUDA device", "A.b: no reason given", "a disabled test: disabled in its source"]
+    assert (counts.passed, counts.failures) == (0, 0)
 
 
 def test_the_last_line_and_the_exit_code(project):
@@ -289,7 +289,7 @@ def test_the_two_parts_share_the_tests_between_them(project):
 
 
 def test_a_long_test_is_named_while_it_runs(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(run_tests, "SILENT_SECONDS", 0)
+    monkeypatch.setattr(run_tests, "HEARTBEAT_SECONDS", 0)
     run_tests.run_all([run_tests.Invocation("long", ["sleep", "0.1"])], tmp_path, cores=1, timeout=60)
     assert re.search(r"running +\d+ s  long", capsys.readouterr().out)
 
@@ -303,13 +303,13 @@ def test_make_test_has_no_file_that_needs_what_only_test_more_sets_up():
 
 
 def test_the_files_of_a_shared_program_have_each_of_its_tests_once():
-    def tests_of(program):
+    def listed_tests(program):
         listing = subprocess.run([program, "--gtest_list_tests"], capture_output=True, text=True, check=True).stdout
         return re.findall(r"^  (\S+)", listing, re.MULTILINE)
 
     links = [program.path(BUILD) for program in gtest_programs.find(ROOT) if program.name.startswith("partitions/")]
-    by_file = [test for link in links for test in tests_of(link)]
-    by_program = [test for program in {link.resolve() for link in links} for test in tests_of(program)]
+    by_file = [test for link in links for test in listed_tests(link)]
+    by_program = [test for program in {link.resolve() for link in links} for test in listed_tests(program)]
     assert by_file and sorted(by_file) == sorted(by_program)
 
 

@@ -61,7 +61,7 @@ def find_program(name: str) -> Path:
     return Path(found)
 
 
-def libraries_of(files: list) -> dict[str, Path]:
+def linked_libraries(files: list) -> dict[str, Path]:
     """Returns {name: path} of all libraries that `files` load. Raises Error if one is missing."""
     listing = output("ldd", *files)
     missing = re.search(r"(\S+) => not found", listing)
@@ -75,22 +75,22 @@ def components(folder: Path, pattern: str) -> list[Path]:
     return [path for path in folder.glob(pattern) if not UNUSED_COMPONENT.search(path.name)]
 
 
-def ask_dpkg(*words: str) -> str:
+def query_dpkg(*words: str) -> str:
     """Returns what dpkg-query knows, which is nothing on other distributions."""
     if not shutil.which("dpkg-query"):
         return ""
     return subprocess.run(["dpkg-query", *words], capture_output=True, text=True).stdout
 
 
-def packages_of(files: list[Path]) -> dict[Path, str]:
+def debian_packages(files: list[Path]) -> dict[Path, str]:
     """Returns the Debian package of each file that has one."""
-    spellings = {}
+    aliases = {}
     for path in files:
         real = str(path.resolve())
-        spellings[path] = (real, real.removeprefix("/usr"))
-    listing = ask_dpkg("-S", *set().union(*spellings.values()))
+        aliases[path] = (real, real.removeprefix("/usr"))
+    listing = query_dpkg("-S", *set().union(*aliases.values()))
     listed = {name: package for package, name in re.findall(r"^([\w.+-]+)\S*: (/.*)", listing, re.M)}
-    return {path: listed[name] for path in files for name in spellings[path] if name in listed}
+    return {path: listed[name] for path in files for name in aliases[path] if name in listed}
 
 
 class Bundle:
@@ -98,35 +98,35 @@ class Bundle:
 
     def __init__(self, root: Path):
         self.root = root
-        self.foreign: list[Path] = []  # the originals of other projects' files
+        self.third_party: list[Path] = []  # the originals of other projects' files
         self.loaded: list[Path] = []  # files that the machine's loader may have to load
 
-    def place(self, name: str) -> Path:
+    def new_file(self, name: str) -> Path:
         """Returns the path of a new file, whose folder then exists."""
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         return self.root / name
 
-    def carry(self, source: Path, name: str) -> Path:
+    def add_third_party(self, source: Path, name: str) -> Path:
         """Adds another project's file."""
-        self.foreign.append(source)
-        return Path(shutil.copy(source, self.place(name)))
+        self.third_party.append(source)
+        return Path(shutil.copy(source, self.new_file(name)))
 
     def wrap(self, name: str, command: str) -> None:
         """Adds a script that runs `command`, a function of start.sh."""
-        script = self.place(name)
+        script = self.new_file(name)
         script.write_text(WRAPPER.format(up="../" * name.count("/"), command=command))
         script.chmod(0o755)
 
     def add_program(self, source: Path, name: str) -> None:
         """Adds a stripped program and the script that starts it."""
-        stripped = self.place(f"libexec/{name}")
+        stripped = self.new_file(f"libexec/{name}")
         output("strip", "-o", stripped, source)
         self.loaded.append(stripped)
         self.wrap(name, f'start_program "$root/libexec/{name}"')
 
     def add_link(self, source: Path, name: str) -> None:
         """Adds a relative link to another program of the bundle, and the script that starts it."""
-        self.place(f"libexec/{name}").symlink_to(source.readlink())
+        self.new_file(f"libexec/{name}").symlink_to(source.readlink())
         self.wrap(name, f'start_program "$root/libexec/{name}"')
 
     def add_mpi(self) -> list[Path]:
@@ -140,42 +140,42 @@ class Bundle:
             launchers["prterun"] = Path(found or "prterun")
         for name, path in launchers.items():
             self.add_program(path, f"bin/{name}")
-            self.foreign.append(path)
+            self.third_party.append(path)
 
         plug_ins = dict.fromkeys(components(folders["pkglibdir"], "mca_*.so"), "openmpi")
-        libraries = libraries_of([*launchers.values(), *plug_ins])
+        libraries = linked_libraries([*launchers.values(), *plug_ins])
         pmix = [path.resolve() for name, path in libraries.items() if name.startswith("libpmix")]
         for neighbour in (*pmix, folders["pkglibdir"]):
             plug_ins.update(dict.fromkeys(components(neighbour.parent, "pmix/*.so"), "pmix"))
         for path, project in plug_ins.items():
-            self.loaded.append(self.carry(path, f"lib/{project}/{path.name}"))
+            self.loaded.append(self.add_third_party(path, f"lib/{project}/{path.name}"))
 
         pmix_messages = [path.parents[1] / "share/pmix" for path in pmix]
         for folder in (folders["pkgdatadir"], folders["datadir"] / "prte", *pmix_messages):
             for messages in folder.glob("help-*.txt"):
-                shutil.copy(messages, self.place(f"share/openmpi/{messages.name}"))
+                shutil.copy(messages, self.new_file(f"share/openmpi/{messages.name}"))
         return [*launchers.values(), *plug_ins]
 
     def add_libraries(self, programs: list[Path]) -> None:
         """Adds the libraries of `programs`, and TOOLS with theirs."""
         tools = {name: find_program(name) for name in TOOLS}
-        needed = libraries_of(programs)
+        needed = linked_libraries(programs)
         for name in GLIBC_FOR_NVIDIA:
             needed[name] = needed["libc.so.6"].with_name(name)
-        for name, path in (libraries_of(list(tools.values())) | needed).items():
+        for name, path in (linked_libraries(list(tools.values())) | needed).items():
             if NVIDIA.match(name):
                 self.add_placeholder(name, path)
             elif GLIBC.match(name):
-                self.carry(path, f"lib/glibc/{name}")
+                self.add_third_party(path, f"lib/glibc/{name}")
             elif COMPILER.match(name):
-                self.carry(path, f"lib/compiler/{name}")
+                self.add_third_party(path, f"lib/compiler/{name}")
             elif name in needed:
-                self.loaded.append(self.carry(path, f"lib/common/{name}"))
+                self.loaded.append(self.add_third_party(path, f"lib/common/{name}"))
             else:
-                self.carry(path, f"lib/tools/{name}")
-        self.carry(Path("/lib64/ld-linux-x86-64.so.2"), "libexec/bin/ld.so")
+                self.add_third_party(path, f"lib/tools/{name}")
+        self.add_third_party(Path("/lib64/ld-linux-x86-64.so.2"), "libexec/bin/ld.so")
         for name, path in tools.items():
-            self.carry(path, f"libexec/tools/{name}")
+            self.add_third_party(path, f"libexec/tools/{name}")
             self.wrap(f"tools/{name}", f'start_tool "$root/libexec/tools/{name}"')
 
     def add_placeholder(self, name: str, path: Path) -> None:
@@ -189,7 +189,7 @@ class Bundle:
                 source += f'long {function}(void) {{ fputs("{name} is not installed\\n", stderr); exit(1); }}\n'
         compiler = shlex.split(os.environ.get("CXX", "g++"))
         flags = f"-shared -fPIC -s -Wl,--as-needed,--default-symver,-soname,{name} -x c -".split()
-        output(*compiler, *flags, "-o", self.place(f"lib/absent/{name}/{name}"), input=source)
+        output(*compiler, *flags, "-o", self.new_file(f"lib/absent/{name}/{name}"), input=source)
 
     def write_probes(self) -> None:
         """Lists the files that need the newest symbols, for start.sh: a system that can load these can load all."""
@@ -203,23 +203,23 @@ class Bundle:
                 if version > newest.get(family, []):
                     newest[family], probes[family] = version, path
         lines = {f"{path.relative_to(self.root)}\n" for path in (driver, *probes.values())}
-        self.place("lib/probes").write_text("".join(sorted(lines)))
+        self.new_file("lib/probes").write_text("".join(sorted(lines)))
 
     def add_licences(self, toolkit: str) -> list[str]:
         """Copies the licences that dpkg and the CUDA toolkit provide. Returns the files for which there is none."""
-        packages = packages_of(self.foreign)
+        packages = debian_packages(self.third_party)
         texts = {}
         for package in {*packages.values(), *COMPILED_IN}:
             text = Path("/usr/share/doc", package, "copyright")
             if text.exists():
                 texts[package] = text
-        unknown = [path.name for path in self.foreign if packages.get(path) not in texts]
+        unknown = [path.name for path in self.third_party if packages.get(path) not in texts]
 
         named = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())
         system = named[1] if named else "a Linux distribution"
         index = f"From {system}, which publishes the sources.\n\n"
         if texts:
-            index += ask_dpkg("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
+            index += query_dpkg("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
         if toolkit:
             found = [*Path(toolkit).glob("EULA.txt"), *Path(toolkit).glob("*/nvidia_cuda_runtime*/**/License.txt")]
             if found:
@@ -229,8 +229,8 @@ class Bundle:
         for path in Path("/usr/share/common-licenses").glob("*"):
             texts[f"common-licenses/{path.name}"] = path
         for name, path in texts.items():
-            shutil.copy(path, self.place(f"licences/{name}"))
-        self.place("licences/INDEX").write_text(index + "".join(f"{name}: no licence found\n" for name in unknown))
+            shutil.copy(path, self.new_file(f"licences/{name}"))
+        self.new_file("licences/INDEX").write_text(index + "".join(f"{name}: no licence found\n" for name in unknown))
         return unknown
 
 
@@ -256,7 +256,7 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
     bundle.write_probes()
     layout.copy_sources(SOURCES, bundle.root)
     usage = (ROOT / "python/tools/bundle/usage.md").read_text()
-    bundle.place("README.md").write_text(usage.replace("@CUDA@", cuda_requirement(toolkit)))
+    bundle.new_file("README.md").write_text(usage.replace("@CUDA@", cuda_requirement(toolkit)))
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
     layout.write_revision(bundle.root / "libexec/bin")

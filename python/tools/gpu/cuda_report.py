@@ -23,7 +23,7 @@ from skewbench.paths import BUILD, ROOT
 from tools.gpu import cuda_resources, gpu_model
 
 
-def launches_of(counts: list[dict]) -> dict[str, list[dict]]:
+def launches_by_kernel(counts: list[dict]) -> dict[str, list[dict]]:
     """Returns {mangled kernel: its launches} over all counted cases."""
     launches: dict[str, list[dict]] = {}
     for case in counts:
@@ -32,13 +32,13 @@ def launches_of(counts: list[dict]) -> dict[str, list[dict]]:
     return launches
 
 
-def occupancy_of(kernel: cuda_resources.Kernel, gpus: dict, launches: dict) -> tuple | None:
+def kernel_occupancy(kernel: cuda_resources.Kernel, gpus: dict, launches: dict) -> tuple | None:
     """Returns (threads, dynamic shared bytes, Occupancy) from the counted launches or __launch_bounds__, or None."""
     if kernel.architecture == cuda_resources.PTX:
         return None
     gpu = next(gpu for gpu in gpus.values() if gpu["architecture"] == kernel.architecture)
     seen = launches.get(kernel.mangled, [])
-    threads = max((launch["threads"] for launch in seen), default=kernel.most_threads)
+    threads = max((launch["threads"] for launch in seen), default=kernel.max_threads)
     dynamic = max((launch["dynamic_shared"] for launch in seen), default=0)
     if not threads:
         return None
@@ -49,7 +49,7 @@ def resource_rows(kernels: list[cuda_resources.Kernel], gpus: dict, launches: di
     yield [*"kernel arch regs spill stack smem threads occup. by slots instr. loads stores tensor".split(), ""]
     yield ("", "", "", "[B]", "[B]", "[B]", "", "[%]", "", "/step", "", "[n x B]", "[n x B]", "", "")
     for kernel in sorted(kernels, key=lambda kernel: (kernel.folder, kernel.name, kernel.architecture)):
-        usage, found = kernel.usage, occupancy_of(kernel, gpus, launches)
+        usage, found = kernel.usage, kernel_occupancy(kernel, gpus, launches)
         threads, dynamic, occupancy = found or (0, 0, None)
         tensor = " ".join(
             f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}"
@@ -123,7 +123,7 @@ def main(only: str) -> None:
     gpus = gpu_model.load_gpus()
     print("# Resources. loads, stores: global accesses in loops, number x bytes.")
     print("# Occupancy: documented limits of A100 and H100.")
-    print_table(resource_rows(shown, gpus, launches_of(counts)))
+    print_table(resource_rows(shown, gpus, launches_by_kernel(counts)))
     if counts:
         tensor_kernels = {kernel.mangled for kernel in kernels if kernel.summary.tensor}
         cases = [case for case in counts if re.search(only, case["case"])]

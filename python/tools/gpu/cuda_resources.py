@@ -50,12 +50,12 @@ class Kernel:
     architecture: str  # or PTX, which has no registers yet
     usage: cuda_tools.Usage
     code: sass.Summary | None  # None if read_build() skipped disassembly
-    most_threads: int = 0  # from __launch_bounds__; 0: not given
+    max_threads: int = 0  # from __launch_bounds__; 0: not given
     problems: list = field(default_factory=list)
 
     @property
     def summary(self) -> sass.Summary:
-        """The facts about the code. Without disassembly, all its counts are 0."""
+        """The instruction counts. Without disassembly, all its counts are 0."""
         return self.code or sass.Summary()
 
     @property
@@ -84,7 +84,9 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
     ptxas, text = cuda_tools.parse_ptxas(ptxas_txt.read_text()), ptx.read_text()
     limits, functions = cuda_tools.block_limits(text), ptx_text.parse(text)
     names = cuda_tools.demangle(functions)
-    needs_code = expected is None or any(CODE_KEYS & set(table_of(expected, name)) for name in names.values())
+    needs_code = expected is None or any(
+        CODE_KEYS & set(kernel_requirements(expected, name)) for name in names.values()
+    )
     kernels = [
         Kernel(
             names[mangled],
@@ -141,7 +143,7 @@ def read_build(root: Path, build: Path, expected: dict | None = None) -> list[Ke
         return [kernel for file in files for kernel in file.result()]
 
 
-def table_of(expected: dict, name: str) -> dict:
+def kernel_requirements(expected: dict, name: str) -> dict:
     """Returns a kernel's requirements by merging all matching tables. Later tables take precedence."""
     return {
         key: value for pattern, table in expected.items() if fnmatchcase(name, pattern) for key, value in table.items()
@@ -202,7 +204,7 @@ def check(kernel: Kernel, table: dict) -> list[str]:
 def check_all(kernels: list[Kernel], expected: dict) -> list[str]:
     """Returns messages for all violations and sets each kernel's `problems`."""
     for kernel in kernels:
-        kernel.problems = check(kernel, table_of(expected, kernel.name))
+        kernel.problems = check(kernel, kernel_requirements(expected, kernel.name))
     problems = [
         f"{kernel.source}: {kernel.name} on {kernel.architecture} {problem}"
         for kernel in kernels

@@ -97,7 +97,7 @@ def successors(function: Function) -> tuple[list[set[int]], set[int]]:
     return after, entries
 
 
-def blocks_of(after: list[set[int]], entries: set[int]) -> tuple[list[int], list[set[int]], set[int]]:
+def basic_blocks(after: list[set[int]], entries: set[int]) -> tuple[list[int], list[set[int]], set[int]]:
     """Returns the basic blocks as (first instructions, edges between blocks, entry blocks)."""
     leaders = set(entries)
     for i, targets in enumerate(after):
@@ -125,19 +125,19 @@ def dominators(edges: list[set[int]], entries: set[int]) -> tuple[list[set[int] 
         for block in range(len(edges)):
             if block in entries:
                 continue
-            of_predecessors = [found[b] for b in before[block]]
-            known = [each for each in of_predecessors if each is not None]
+            predecessor_dominators = [found[b] for b in before[block]]
+            known = [each for each in predecessor_dominators if each is not None]
             if known and (now := set.intersection(*known) | {block}) != found[block]:
                 found[block], changed = now, True
     return found, before
 
 
-def loops_of(function: Function) -> dict[int, set[int]]:
+def find_loops(function: Function) -> dict[int, set[int]]:
     """Returns {index of a loop's first instruction: indices of all its instructions}."""
     if not function.instructions:
         return {}
     after, entries = successors(function)
-    firsts, edges, entry_blocks = blocks_of(after, entries)
+    firsts, edges, entry_blocks = basic_blocks(after, entries)
     dominated_by, before = dominators(edges, entry_blocks)
     loops: dict[int, set[int]] = {}
     ends = firsts[1:] + [len(function.instructions)]
@@ -205,7 +205,7 @@ class Summary:
 
 
 def summarise(function: Function) -> Summary:
-    loops = loops_of(function)
+    loops = find_loops(function)
     summary, inside = Summary(slots=step_slots(function, loops)), set().union(*loops.values())
     for i, instruction in enumerate(function.instructions):
         name = instruction.name

@@ -45,13 +45,13 @@ def build_editable(
 
 
 def compile_programs(build: str) -> None:
-    """Compiles the programs into the folder `build`, or exits with one sentence."""
+    """Compiles the programs into the folder `build`, or exits with an error message."""
     if not shutil.which("make"):
         sys.exit("skewbench: building needs GNU make, which is not on the PATH")
     make = ["make", "--no-print-directory", f"BUILD={build}"]
     probes = subprocess.run([*make, "missing", "V="], cwd=ROOT, stdout=subprocess.PIPE, text=True)
     if probes.returncode:
-        sys.exit(probes.returncode)  # it has said why
+        sys.exit(probes.returncode)  # make has printed the error
 
     missing = {}
     for line in probes.stdout.splitlines():

@@ -25,7 +25,7 @@ CUDA_12_BUILD = "cu126"
 
 
 def stub_function(name: str) -> str:
-    """Returns the C source of a function of NVIDIA's that only says that there is no device."""
+    """Returns the C source of a stub for an NVIDIA function, which reports that there is no device."""
     if re.fullmatch(r"(?!cuGet)\w+GetError(String|Name)", name):
         return f'const char* {name}(void) {{ return "no CUDA device"; }}\n'
     return f"int {name}(void) {{ return {NO_DEVICE}; }}\n"
@@ -85,7 +85,7 @@ def install_for_gpu(pip: list[str], site: Path, cuda: str) -> None:
 
 
 def install_pytorch() -> None:
-    """Installs PyTorch and what tasks need, unless the environment has these very versions."""
+    """Installs PyTorch and what tasks need, unless the environment has exactly these versions."""
     stamp = Path(sys.prefix, "pytorch")
     installed = stamp.read_text() if stamp.exists() else ""
     cuda = cuda_version(installed)

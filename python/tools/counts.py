@@ -1,4 +1,4 @@
-"""Counts the tests that passed, failed and were skipped, from what GoogleTest and pytest leave behind."""
+"""Counts the tests that passed, failed and were skipped, from the output of GoogleTest and pytest."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PYTEST_FOUND_NO_TESTS = 5  # its exit code, also if the whole file was skipped
 
 
 @dataclass
-class Tally:
+class Counts:
     """The counts of one process."""
 
     passed: int = 0
@@ -32,59 +32,59 @@ class Tally:
         return self.passed + self.failed + len(self.skips)
 
 
-def _process_problem(tally: Tally, finished: bool, exit_code: int) -> str:
+def _process_problem(counts: Counts, finished: bool, exit_code: int) -> str:
     """Returns what went wrong beyond the failures of single tests, or ""."""
     if exit_code < 0:
         return f"killed by {signal.Signals(-exit_code).name}"
     if not finished:
         return f"ended before its last test, exit code {exit_code}"
-    if tally.total == 0:
+    if counts.total == 0:
         return "has no tests"
-    if exit_code != 0 and tally.failed == 0:
+    if exit_code != 0 and counts.failed == 0:
         return f"exit code {exit_code} although no test failed"
     return ""
 
 
-def count_gtest(output: str, exit_code: int) -> Tally:
+def count_gtest(output: str, exit_code: int) -> Counts:
     """Counts the output of a GoogleTest program."""
-    tally = Tally()
+    counts = Counts()
     for result in GTEST_RESULT.finditer(output):
         if result["mark"] == "OK":
-            tally.passed += 1
+            counts.passed += 1
         elif result["mark"] == "FAILED":
-            tally.failed += 1
+            counts.failed += 1
         else:
             printed_by_test = output[: result.start()].rpartition("[ RUN      ]")[2]
             reason = " ".join(printed_by_test.partition("Skipped\n")[2].split())
-            tally.skips.append(f"{result['test']}: {reason or 'no reason given'}")
+            counts.skips.append(f"{result['test']}: {reason or 'no reason given'}")
 
-    reported = tally.total
+    reported = counts.total
     disabled = GTEST_DISABLED.search(output)
     if disabled:
-        tally.skips += ["a disabled test: disabled in its source"] * int(disabled[1])
+        counts.skips += ["a disabled test: disabled in its source"] * int(disabled[1])
     total = GTEST_TOTAL.search(output)
-    tally.problem = _process_problem(tally, total is not None, exit_code)
-    if total and not tally.problem and int(total[1]) != reported:
-        tally.problem = f"ran {total[1]} tests but reported {reported}"
-    return tally
+    counts.problem = _process_problem(counts, total is not None, exit_code)
+    if total and not counts.problem and int(total[1]) != reported:
+        counts.problem = f"ran {total[1]} tests but reported {reported}"
+    return counts
 
 
-def count_pytest(junit_file: Path, exit_code: int) -> Tally:
+def count_pytest(junit_file: Path, exit_code: int) -> Counts:
     """Counts the file that pytest writes at its end, given --junit-xml. A collection error is a failed test."""
-    tally = Tally()
+    counts = Counts()
     finished = junit_file.exists() and exit_code >= 0
     cases = ElementTree.parse(junit_file).iter("testcase") if finished else []
     for case in cases:
         skipped = case.find("skipped")
         if case.find("failure") is not None or case.find("error") is not None:
-            tally.failed += 1
+            counts.failed += 1
         elif skipped is None:
-            tally.passed += 1
+            counts.passed += 1
         elif skipped.get("message") == "collection skipped":
-            tally.skips.append(f"{case.get('name')}: {skipped.text}")
+            counts.skips.append(f"{case.get('name')}: {skipped.text}")
         else:
-            tally.skips.append(f"{case.get('name')}: {skipped.get('message')}")
+            counts.skips.append(f"{case.get('name')}: {skipped.get('message')}")
     if exit_code == PYTEST_FOUND_NO_TESTS:
         exit_code = 0
-    tally.problem = _process_problem(tally, finished, exit_code)
-    return tally
+    counts.problem = _process_problem(counts, finished, exit_code)
+    return counts
