@@ -29,6 +29,7 @@ $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a lin
 endif
 
 # The clone's own Python, which must not see the packages of another.
+# With PIP=no it may see a foreign package named `tools`, so the targets for users start their scripts by path.
 override PYTHON := $(BUILD)/venv/bin/python
 unexport PYTHONPATH
 # pip compiles nothing, so without the cache each start of Python would compile its libraries again.
@@ -79,7 +80,7 @@ run: ## set up, build, train a first sweep, time communication
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
-	$(HEARTBEAT) $(PYTHON) -m tools.gpu.first_run $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
+	$(HEARTBEAT) $(PYTHON) python/tools/gpu/first_run.py $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
 	printf '%s\n' '' 'Next, train a case of your own, or follow docs/tutorial.md:' \
 	  '  export PATH="$(if $(filter /%,$(BUILD)),,$$PWD/)$(BUILD)/bin:$$PATH"' \
 	  '  skewbench train --model mlp --topology ring --skew dirichlet:0.1'
@@ -115,6 +116,7 @@ test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(call set_up,benchmark fashion_mnist tools)
 	$(CUDA_WORKS) || { echo 'test-gpu: without a working nvcc, there are no CUDA kernels to test' >&2; exit 1; }
 	+$(PARALLEL_MAKE) programs $(GPU_TEST_LINKS)
+	$(PYTHON) python/tools/gtest_programs.py
 	$(SKEWBENCH) bench gpu --phases train,tests,sanitizer $(OPTIONS)
 
 ## Build and install
@@ -132,11 +134,11 @@ build: ## build all programs into build/bin, with CUDA if possible
 	+$(PARALLEL_MAKE) programs
 
 python: venv ## add PyTorch to the clone, for `skewbench train --task`
-	$(HEARTBEAT) $(PYTHON) -m tools.setup.python_setup
+	$(HEARTBEAT) $(PYTHON) python/tools/setup/python_setup.py
 	echo 'python: ready; $(BUILD)/bin/python has PyTorch and skewbench'
 
 INSTALL_TO = $(call quote,$(call absolute,$(DESTDIR))$(call absolute,$(PREFIX)))
-install: build ## install the command `skewbench` into PREFIX=/usr/local
+install: build ## install `skewbench` with pip into PREFIX=/usr/local
 	jobs/setup/install_programs.sh $(INSTALL_TO) $(BUILD)
 
 uninstall: ## remove it from PREFIX; both take DESTDIR
@@ -199,7 +201,7 @@ ready-to-test: setup
 	+$(call build_tests)
 
 try-pytorch:
-	$(HEARTBEAT) $(PYTHON) -m tools.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
+	$(HEARTBEAT) $(PYTHON) python/tools/setup/python_setup.py || echo 'python: the tests of PyTorch tasks will be skipped'
 
 bundle-setup:
 	$(call set_up,fashion_mnist tools)

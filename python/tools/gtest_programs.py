@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench.paths import ROOT
+from skewbench.paths import BUILD, ROOT
 
 FOLDERS = ("kernels", "comm", "partitions", "bench")
 THREAD_ORDERS = ("forward", "reversed", "random:1")  # within a block, for CUDA kernels that run on the CPU
@@ -95,3 +95,7 @@ def write_gpu_list(build: Path) -> None:
             lines.append(f"{program.name}\n")
     (build / "gpu").mkdir(exist_ok=True)
     (build / "gpu/tests.txt").write_text("".join(lines))
+
+
+if __name__ == "__main__":
+    write_gpu_list(BUILD)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import graphlib
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from fnmatch import fnmatch
 
 # A C++ file may include its own folder and what is listed for it, transitively. The first matching pattern applies.
@@ -26,19 +26,37 @@ INCLUDES = {
 CPP_FOLDERS = ("kernels", "comm", "partitions", "bench")
 INCLUDE = re.compile(r'\s*#\s*include\s*(?P<quote>["<])(?P<header>[^">]+)[">]')
 
-# A Python package must not import those listed for it. Tests may import any layer.
-FORBIDDEN_IMPORTS = {
-    "partitions": ["jobs", "analysis", "results"],
-    "jobs": ["results"],  # the scripts of our own pages are not installed
-    "analysis": ["jobs", "results"],
-    "analysis.sweeps": ["analysis.runs", "analysis.report", "analysis.figures", "analysis.papers"],
-    "analysis.runs": ["analysis.report", "analysis.figures", "analysis.papers"],
-    "analysis.report": ["analysis.papers"],
-    "analysis.figures": ["analysis.papers"],
-    "jobs.cases": ["jobs.run", "jobs.commands"],
+# A module of skewbench may import its own subpackage and what is listed for it, transitively. Tests import anything.
+IMPORTS = {
+    "paths": [],
+    "names": [],
+    "waiting": [],
+    "packages": [],
+    "user_sources": ["paths", "names", "waiting", "packages"],
+    "pytorch": ["user_sources", "worker"],
+    "worker": ["pytorch"],
+    "graphs": ["paths", "names"],
+    "convert": ["graphs"],
+    "data": ["pytorch"],
+    "sweeps": ["data"],
+    "results": ["sweeps"],
+    "figures": ["results", "report"],
+    "report": ["figures"],
+    "comm": ["report"],
+    "papers": ["report"],
+    "cases": ["papers", "graphs"],
+    "run": ["cases", "repository"],
+    "repository": ["run"],
+    "measure": ["run", "comm"],
+    "api": ["run", "comm"],
+    "commands": ["measure", "convert"],
+    "cli": ["commands"],
+    "__main__": ["cli"],
 }
-# Programs are started by jobs. Only this module of analysis asks one, for the edges of the graph that it draws.
-MAY_START_A_PROGRAM = "analysis.figures.worker_graphs"
+NOT_INSTALLED = ("analysis", "examples", "tests", "tools")
+# These subpackages only process files. The exception runs `topology` for the edges of the graph that it draws.
+NO_SUBPROCESS = ("sweeps", "results", "figures", "report", "comm", "papers")
+SUBPROCESS_EXCEPTION = "skewbench.figures.worker_graphs"
 
 
 def _folder_rule(path: str) -> tuple[str, list[str]]:
@@ -52,16 +70,21 @@ def _folder_rule(path: str) -> tuple[str, list[str]]:
     return "", []
 
 
-def _reachable(folders: list[str]) -> set[str]:
+def _reachable(start: list[str], dependencies: Callable[[str], list[str]]) -> set[str]:
+    """Returns the layers of `start` and their transitive dependencies."""
     found = set()
-    waiting = list(folders)
-    while waiting:
-        folder = waiting.pop()
-        if folder not in found:
-            found.add(folder)
-            _, allowed = _folder_rule(f"{folder}/file")
-            waiting += allowed
+    pending = list(start)
+    while pending:
+        layer = pending.pop()
+        if layer not in found:
+            found.add(layer)
+            pending += dependencies(layer)
     return found
+
+
+def _included_folders(folder: str) -> list[str]:
+    _, allowed = _folder_rule(f"{folder}/file")
+    return allowed
 
 
 def check_includes(path: str, text: str) -> Iterator[str]:
@@ -71,7 +94,7 @@ def check_includes(path: str, text: str) -> Iterator[str]:
         return
     if path.endswith("_test.cc"):
         listed = [*listed, "kernels/testing"]
-    allowed = _reachable(listed) | {folder}
+    allowed = _reachable(listed, _included_folders) | {folder}
     for number, line in enumerate(text.splitlines(), 1):
         include = INCLUDE.match(line)
         if not include:
@@ -85,12 +108,12 @@ def check_includes(path: str, text: str) -> Iterator[str]:
 
 
 def _module_name(path: str) -> str:
-    """Returns a file's module, without the leading "skewbench."."""
-    return path.removeprefix("python/skewbench/").removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+    """Returns a file's module name."""
+    return path.removeprefix("python/").removesuffix(".py").removesuffix("/__init__").replace("/", ".")
 
 
 def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
-    """Yields the line and module of each import from skewbench or subprocess. `from a import b` yields a and a.b."""
+    """Yields the line and module of each import. `from a import b` yields a and a.b."""
     for node in ast.walk(ast.parse(text, path)):
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
@@ -99,21 +122,25 @@ def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
         else:
             continue
         for name in names:
-            if name.startswith("skewbench.") or name == "subprocess":
-                yield node.lineno, name.removeprefix("skewbench.")
+            yield node.lineno, name
+
+
+def _layer(module: str) -> str:
+    """Returns "run" for skewbench.run.launch, and "" for a module that is not below skewbench."""
+    return module.split(".")[1] if module.startswith("skewbench.") else ""
 
 
 def _import_violation(module: str, imported: str) -> str:
-    if imported.endswith("_test") and ".tests." in f".{imported}":
+    package, imported_package = module.partition(".")[0], imported.partition(".")[0]
+    if imported_package == "tests" and imported.endswith("_test"):
         return f"{imported} is a test; move what is shared to a helper module"
-    if ".tests." in module:
-        return ""
-    if imported == "subprocess" and module.startswith("analysis.") and module != MAY_START_A_PROGRAM:
-        return "analysis must not start programs; that belongs in jobs"
-    for package, forbidden in FORBIDDEN_IMPORTS.items():
-        for other in forbidden:
-            if f"{module}.".startswith(f"{package}.") and f"{imported}.".startswith(f"{other}."):
-                return f"{package} must not import {other}"
+    if package == "skewbench" and imported_package in NOT_INSTALLED:
+        return f"skewbench must not import {imported_package}, which is not installed"
+    layer, imported_layer = _layer(module), _layer(imported)
+    if imported == "subprocess" and layer in NO_SUBPROCESS and module != SUBPROCESS_EXCEPTION:
+        return f"{layer} must not start programs; that belongs in run"
+    if layer and imported_layer in IMPORTS and imported_layer not in _reachable([layer], lambda name: IMPORTS[name]):
+        return f"{layer} must not import {imported_layer}"
     return ""
 
 
@@ -124,8 +151,12 @@ def check_imports(sources: dict[str, str]) -> list[str]:
     for path, text in sources.items():
         module = _module_name(path)
         graph[module] = set()
+        if _layer(module) and _layer(module) not in IMPORTS:
+            violations.add(f"{path}: add {_layer(module)} to IMPORTS in python/tools/layers.py")
+            continue
         for line, imported in _imports(path, text):
-            graph[module].add(imported)
+            if imported != "skewbench":  # it imports its modules lazily
+                graph[module].add(imported)
             message = _import_violation(module, imported)
             if message:
                 violations.add(f"{path}:{line}: {message}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import subprocess
@@ -16,9 +15,8 @@ from skewbench import repository
 from skewbench.paths import BUILD, ROOT
 from tools import layers
 
-TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis")
+TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis", "python", "docs")
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
-SUBPACKAGES = ("analysis", "jobs", "partitions")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
 MAX_COLUMNS = 120
 INDEX = "docs/index.md"
@@ -98,7 +96,7 @@ def find_tool(name: str) -> str | None:
 
 
 def check_with_tool(root: Path, name: str) -> list[str]:
-    """Returns what "ruff" or "clang-format" objects to."""
+    """Returns the errors of "ruff" or "clang-format"."""
     tool = find_tool(name)
     if not tool:
         return [f"{name} is not installed; run `make setup`"]
@@ -112,29 +110,17 @@ def check_with_tool(root: Path, name: str) -> list[str]:
     for arguments in commands:
         done = subprocess.run([tool, *arguments], cwd=root, stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if done.returncode != 0:
-            violations.append(f"{done.stdout}{done.stderr}{name} objects; `make format` mends the formatting")
+            violations.append(f"{done.stdout}{done.stderr}{name} failed; `make format` fixes the formatting")
     return violations
 
 
-def check_types(root: Path, folder: Path) -> list[str]:
-    """Returns what mypy objects to in the package. Its cache stays in `folder`."""
+def check_types(root: Path, cache: Path) -> list[str]:
+    """Returns mypy's errors in the files that pyproject.toml lists."""
     if not find_tool("mypy"):
         return ["mypy is not installed; run `make setup`"]
-    # mypy finds a module by its path alone. So links put the top folders below a folder named skewbench.
-    links = folder / "skewbench"
-    links.mkdir(parents=True, exist_ok=True)
-    command = [sys.executable, "-m", "mypy", f"--cache-dir={folder / 'cache'}", "--package=skewbench"]
-    command += ["--no-error-summary", "--show-absolute-path"]
-    for name in SUBPACKAGES:
-        (links / name).unlink(missing_ok=True)
-        (links / name).symlink_to(root / name)
-        command.append(f"--package=skewbench.{name}")
-    environment = {**os.environ, "MYPYPATH": f"{root / 'bench/python'}:{folder}"}
-    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
-    if done.returncode == 0:
-        return []
-    printed = (done.stdout + done.stderr).replace(f"{links}/", "").replace(f"{root}/", "")
-    return [f"{printed}mypy objects"]
+    command = [sys.executable, "-m", "mypy", f"--cache-dir={cache}"]
+    done = subprocess.run(command, cwd=root, capture_output=True, text=True)
+    return [f"{done.stdout}{done.stderr}mypy failed"] if done.returncode else []
 
 
 @click.command()

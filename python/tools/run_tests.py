@@ -25,7 +25,6 @@ from skewbench.run import launch
 from tools import gtest_programs, slower_tests
 from tools.counts import Counts, count_gtest, count_pytest
 
-PYTHON_FOLDERS = ("python/tests",)
 HEARTBEAT_SECONDS = 5
 # A rank that spins while it waits may keep the core from the rank that it waits for, if another program is running.
 # NumPy's threads spin at each start of Python.
@@ -117,20 +116,19 @@ def pytorch_invocation(name: str, arguments: list[str]) -> Invocation:
 
 def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
     """Yields the Python files whose name matches `only`, and the others narrowed to their matching tests."""
-    for folder in PYTHON_FOLDERS:
-        for path in sorted((root / folder).rglob("*_test.py")):
-            name = str(path.relative_to(root))
-            arguments = ["-m", "pytest", "-q", "--tb=short", name]
-            if not only.search(name):
-                declared = re.findall(r"^ *(?:def|class) (test_\w+|\w*Test\w*)", path.read_text("utf-8"), re.MULTILINE)
-                matching = [test for test in declared if only.search(test)]
-                if not matching:
-                    continue
-                arguments += ["-k", " or ".join(matching)]
-            if path.parent.name == "pytorch":
-                yield pytorch_invocation(name, arguments)
-            else:
-                yield Invocation(name, [sys.executable, *arguments])
+    for path in sorted((root / "python/tests").rglob("*_test.py")):
+        name = str(path.relative_to(root))
+        arguments = ["-m", "pytest", "-q", "--tb=short", name]
+        if not only.search(name):
+            declared = re.findall(r"^ *(?:def|class) (test_\w+|\w*Test\w*)", path.read_text("utf-8"), re.MULTILINE)
+            matching = [test for test in declared if only.search(test)]
+            if not matching:
+                continue
+            arguments += ["-k", " or ".join(matching)]
+        if path.parent.name == "pytorch":
+            yield pytorch_invocation(name, arguments)
+        else:
+            yield Invocation(name, [sys.executable, *arguments])
 
 
 def make_targets(invocations: list[Invocation]) -> list[str]:

@@ -75,7 +75,7 @@ def build_revision(revision: str, devices: list[str]) -> Path:
 
 
 def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
-    """Returns the bytes of each dataset of the result, except outdated simulated time. Any revision's driver will do."""
+    """Returns the bytes of each result dataset, except outdated simulated time. Any revision's driver will do."""
     driver = build / DRIVERS[device]
     options = f"--device {device} --algorithm {example.algorithm} --model {example.model} {example.options}"
     with tempfile.TemporaryDirectory() as folder:

@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 PATTERNS = (
     # These need PyTorch, further tools, or the driver on the emulator. `make test` sets up none of that.
     "python/tests/pytorch/*",
+    "python/tests/*_browser_test.py",
     "python/tests/measure/bench_kernels_test.py",
     "python/tests/measure/bench_train_test.py",
     "python/tests/measure/commands_test.py",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import shutil
 import statistics
@@ -18,7 +17,6 @@ from skewbench.paths import BUILD, PACKAGE, ROOT
 from skewbench.pytorch.hdf5_file import open_hdf5
 from skewbench.run import launch
 from skewbench.run.launch import option_value
-from tools import gtest_programs
 
 GB_ALLOWED = {16: 1, 1024: 4}  # by workers
 MEMORY_CASES = {"d_psgd": "ring", "relaysgd": "binary_tree", "all_reduce_sgd": "complete"}
@@ -125,8 +123,6 @@ def gpu_day(target: Target, options: list[str]) -> int:
         raise Error("there is no CUDA device here; --cluster FILE submits to a node that has one")
     launcher = launch.find_launcher(target.program("train"))
     phases = option_value(options, "--phases") or GPU_TIMING_PHASES
-    if re.search("tests|sanitizer", phases) and not target.dry_run:
-        gtest_programs.write_gpu_list(target.build)
 
     # Tests run side by side, so there are more ranks than cores. gpu_day adds -np.
     mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)

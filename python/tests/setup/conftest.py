@@ -14,7 +14,7 @@ NOT_INHERITED = re.compile(
     r"MAKE|MFLAGS|SKEWBENCH_(BUILD|WORK|PYTHON)|(BUILD|ONLY|NVCC|CUDA_ARCH|DEPS|DATA|SANITIZE|UNITY|V|CI|PIP|PYTHONPATH)$"
 )
 DEFAULTS = {"NVCC": "", "CONDA": "no"}  # probing nvcc takes a second, and conda would download
-SOURCES = "analysis bench comm jobs kernels partitions results/published results/stored results/summaries"
+SOURCES = "bench comm jobs kernels partitions python results/published results/stored results/summaries"
 
 
 @pytest.fixture
@@ -70,8 +70,8 @@ def compiler_without(tmp_path):
 
     def write(library):
         script = tmp_path / f"without_{library}"
-        refusal = f'*-l{library}*) echo "cannot find -l{library}"; exit 1 ;;'
-        script.write_text(f'#!/bin/sh\ncase "$*" in {refusal} esac\nexec c++ "$@"\n')
+        failure = f'*-l{library}*) echo "cannot find -l{library}"; exit 1 ;;'
+        script.write_text(f'#!/bin/sh\ncase "$*" in {failure} esac\nexec c++ "$@"\n')
         script.chmod(0o755)
         return str(script)
 

@@ -11,7 +11,6 @@ import pytest
 
 from skewbench import __version__
 from skewbench.paths import BUILD
-from tools.setup import layout
 
 TINY_SWEEP = """name = "tiny"
 reason = "a test"
@@ -43,18 +42,24 @@ def revision(clone, call):
 
 
 @pytest.fixture
-def pip_install(clone, call, python, tmp_path):
-    """Runs `pip install` without a network, into the environment of the fixture `python`."""
+def path_for_pip(tmp_path):
+    """A PATH whose make compiles nothing."""
     versions = [package.version for package in metadata.distributions(name="setuptools")]
     if not versions or int(versions[0].split(".")[0]) < 77 or not list(metadata.distributions(name="pip")):
         pytest.skip("this Python lacks pip or setuptools 77")
-    next(clone.glob("build/venv/lib/*/site-packages/skewbench.pth")).unlink()
     make = tmp_path / "bin/make"
     make.parent.mkdir()
     make.write_text(MAKE.format(make=shlex.quote(shutil.which("make")), train=shlex.quote(str(BUILD / "bin/train"))))
     make.chmod(0o755)
+    return f"{make.parent}:{os.environ['PATH']}"
+
+
+@pytest.fixture
+def pip_install(clone, call, python, path_for_pip):
+    """Runs `pip install` without a network, into the environment of the fixture `python`."""
+    next(clone.glob("build/venv/lib/*/site-packages/skewbench.pth")).unlink()
     command = [python, *"-m pip install --no-index --no-deps --no-build-isolation --no-compile".split()]
-    return lambda *words, **options: call(*command, *words, PATH=f"{make.parent}:{os.environ['PATH']}", **options)
+    return lambda *words, **options: call(*command, *words, PATH=path_for_pip, **options)
 
 
 def use_elsewhere(call, command, work, revision):
@@ -80,17 +85,18 @@ def use_elsewhere(call, command, work, revision):
     task_python = skewbench("--bin-dir").strip() + "/python"
     root = call(task_python, "-c", "import skewbench.paths as p; print(p.ROOT)", cwd=work)
     assert task_python == root.strip() + "/build/bin/python"
+    script = re.search(r"\S+/pytorch\.py", skewbench("bench gpu --phases pytorch --list"))[0]
+    assert os.path.exists(os.path.join(root.strip(), script))
 
 
-def test_make_installs_a_prefix_that_can_be_moved_and_removed(clone, call, python, revision, tmp_path):
-    (clone / "build/bin").mkdir()
-    (clone / "build/bin/train").symlink_to(BUILD / "bin/train")
-    call("jobs/setup/install_programs.sh", clone / "staged", "build")
+def test_make_installs_a_prefix_that_can_be_moved_and_removed(clone, call, python, path_for_pip, revision, tmp_path):
+    call("jobs/setup/install_programs.sh", clone / "staged", "build", PATH=path_for_pip)
+    assert not (clone / "build-pip/bin").exists(), "the programs of build/ are reused"
     prefix = (clone / "staged").rename(clone / "prefix")
-    shutil.rmtree(clone / "analysis")
+    shutil.rmtree(clone / "python")
     use_elsewhere(call, prefix / "bin/skewbench", tmp_path / "work", revision)
 
-    added = prefix / "libexec/skewbench/added"
+    added = prefix / "bin/another_program"
     added.touch()
     call("make", "uninstall", f"DESTDIR={clone}", "PREFIX=/prefix")
     assert [path for path in prefix.rglob("*") if not path.is_dir()] == [added]
@@ -103,14 +109,17 @@ def test_pip_installs_without_google_benchmark(clone, call, pip_install, revisio
 
     site = next(clone.glob("build/venv/lib/*/site-packages"))
     assert "Tag: py3-none-linux_" in next(site.glob("skewbench-*/WHEEL")).read_text()
-    assert not [*site.rglob("*_test.*"), *site.rglob("tests"), *site.rglob("*.cc")]
-    shutil.rmtree(clone / "analysis")
+    assert not [*site.rglob("*_test.*"), *site.rglob("tests"), *site.rglob("tools"), *site.rglob("*.cc")]
+    for source in (clone / "python/skewbench").rglob("*"):
+        if source.is_file() and source.suffix not in (".cc", ".md", ".pyc"):
+            assert (site / source.relative_to(clone / "python")).exists(), "see package-data in pyproject.toml"
+    shutil.rmtree(clone / "python")
     command = clone / "build/venv/bin/skewbench"
     use_elsewhere(call, command, tmp_path / "work", revision)
     assert re.fullmatch(r"skewbench: Google Benchmark was missing.*\n", call(command, "bench", "kernels", fails=True))
 
 
-def test_pip_names_a_missing_library_in_one_sentence(pip_install, compiler_without):
+def test_pip_names_a_missing_library_in_one_line(pip_install, compiler_without):
     said = pip_install(".", CXX=compiler_without("fmt"), fails=True)
     assert re.search(r"\[1 lines? of output\]\s+skewbench: building needs fmt; .* libfmt-dev", said), said
 
@@ -119,9 +128,3 @@ def test_an_editable_package_runs_from_the_clone(clone, call, pip_install):
     pip_install("-e", ".")
     assert call(clone / "build/venv/bin/skewbench", "--bin-dir") == f"{clone}/build/bin\n"
     assert (clone / "build/bin/train").exists()
-
-
-def test_the_package_has_our_pages_without_their_scripts(tmp_path):
-    layout.copy_package(tmp_path / "skewbench", tmp_path / "build")
-    suffixes = {path.suffix for path in tmp_path.glob("skewbench/results/*/*")}
-    assert ".md" in suffixes and ".py" not in suffixes

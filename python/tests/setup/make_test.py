@@ -77,9 +77,9 @@ def test_only_the_compilers_dependency_files_are_read(clone, call):
 
 
 def test_of_the_package_only_what_serves_a_task_identifies_the_driver(plan):
-    hashed = set(re.findall(r"python/skewbench/(?:tasks/)?(\w+)\.py", plan("build/obj/driver_sources.o")))
+    hashed = set(re.findall(r"python/skewbench/(?:\w+/)*(\w+)\.py", plan("build/obj/driver_sources.o")))
     assert {"serve", "torch_task"} <= hashed
-    assert not {"__init__", "__main__", "paths", "runs"} & hashed
+    assert not {"__init__", "__main__", "paths", "api"} & hashed
 
 
 def test_changed_flags_trigger_a_rebuild(call):

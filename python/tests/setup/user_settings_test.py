@@ -7,7 +7,9 @@ import sys
 
 import pytest
 
+from skewbench import user_sources
 from skewbench.cli import COMMANDS
+from tests.fixture import write_file
 from tests.report.example_results import write_example
 
 ASCII_LOCALE = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
@@ -31,11 +33,27 @@ def skewbench(tmp_path):
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_starts_among_foreign_modules(skewbench, tmp_path, name):
     (tmp_path / "cluster").mkdir()
-    for module in ("jobs", "analysis", "click", "rich", "numpy", "h5py", "matplotlib", "argparse"):
+    for module in ("tools", "tests", "analysis", "click", "rich", "numpy", "h5py", "matplotlib", "argparse"):
         for folder in (tmp_path, tmp_path / "cluster"):
             (folder / f"{module}.py").write_text("raise ImportError('a foreign module')")
     path = f"{tmp_path}/cluster:{os.environ['PYTHONPATH']}"
     assert skewbench(name, "--help", PYTHONPATH=path, MPLBACKEND="unknown", **ASCII_LOCALE)
+
+
+@pytest.mark.parametrize("layout", ["module", "package", "namespace package"])
+def test_user_modules_may_have_the_names_of_our_folders(tmp_path, layout):
+    modules = ["tools", "tests", "examples"] if layout == "module" else ["tools.docs", "tests.fixture", "examples.gpt"]
+    files = [write_file(tmp_path / f"{module.replace('.', '/')}.py", "") for module in modules]
+    if layout == "package":
+        files += [write_file(file.with_name("__init__.py"), "") for file in files]
+    script = f"""
+from skewbench.user_sources import RECORDER
+RECORDER.start("task", "task.py")
+import {", ".join(modules)}
+print(*RECORDER.words())
+"""
+    recorded = subprocess.check_output([sys.executable, "-Bc", script], cwd=tmp_path, text=True)
+    assert set(map(str, files)) <= {source.path for source in user_sources.parse(recorded)}
 
 
 def test_a_report_does_not_depend_on_user_settings(skewbench, tmp_path):

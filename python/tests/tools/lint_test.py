@@ -58,16 +58,15 @@ def test_the_package_has_no_type_errors():
 @needs_mypy
 def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
-    for package in ("python/skewbench", *lint.SUBPACKAGES):
-        write_file(tmp_path / package / "__init__.py", "")
-    write_file(tmp_path / "partitions/sizes.py", "def double(size: int) -> int: return 2 * size\n")
-    wrong_call = "from skewbench.partitions.sizes import double\ndef without_hints(): double('one')\n"
-    for path in ("python/skewbench/call.py", "jobs/gpu/call.py", "python/tests/call_test.py"):
+    write_file(tmp_path / "python/skewbench/__init__.py", "")
+    write_file(tmp_path / "python/skewbench/sizes.py", "def double(size: int) -> int: return 2 * size\n")
+    wrong_call = "from skewbench.sizes import double\ndef without_hints(): double('one')\n"
+    for path in ("python/skewbench/call.py", "python/tools/gpu/call.py", "python/tests/call_test.py"):
         write_file(tmp_path / path, wrong_call)
-    write_file(tmp_path / "analysis/lost.py", "import skewbench.partitions.absent\n")
+    write_file(tmp_path / "jobs/reframe/lost.py", "import skewbench.absent\n")
     (printed,) = lint.check_types(tmp_path, tmp_path / "build/mypy")
     places = {line.partition(": error: ")[0] for line in printed.splitlines() if ": error: " in line}
-    assert places == {"python/skewbench/call.py:2", "jobs/gpu/call.py:2", "analysis/lost.py:1"}
+    assert places == {"python/skewbench/call.py:2", "python/tools/gpu/call.py:2", "jobs/reframe/lost.py:1"}
 
 
 @pytest.mark.parametrize(
@@ -119,22 +118,19 @@ def test_an_include_starts_at_the_top():
 @pytest.mark.parametrize(
     "path, line, message",
     [
-        ("python/skewbench/run/a.py", "from skewbench.analysis.papers import b", None),
-        ("python/skewbench/papers/a.py", "from skewbench.analysis.runs import b", None),
+        ("python/skewbench/run/a.py", "from skewbench.papers import b", None),
+        ("python/skewbench/papers/a.py", "from skewbench import Error, results", None),
         ("python/tests/report/a_test.py", "from tools import testing", None),
-        ("python/skewbench/papers/a.py", "import skewbench.jobs.run", "analysis must not import jobs"),
-        ("python/skewbench/papers/a.py", "def f(): from skewbench import jobs", "analysis must not import jobs"),
-        ("python/skewbench/results/a.py", "import subprocess", "analysis must not start programs"),
-        ("python/skewbench/cases/a.py", "from skewbench.jobs.run import b", "jobs.cases must not import jobs.run"),
-        ("python/skewbench/data/a.py", "from skewbench.analysis import b", "partitions must not import analysis"),
-        ("python/skewbench/sweeps/a.py", "from skewbench.analysis import runs", "sweeps must not import analysis.runs"),
-        (
-            "python/skewbench/report/a.py",
-            "from skewbench.analysis.papers.b import c",
-            "must not import analysis.papers",
-        ),
-        ("python/tests/a_test.py", "from skewbench.jobs.tests.b_test import c", "b_test is a test"),
-        ("python/tests/a_test.py", "from skewbench.analysis.tests import b_test", "b_test is a test"),
+        ("python/skewbench/papers/a.py", "import skewbench.run.launch", "papers must not import run"),
+        ("python/skewbench/cases/a.py", "def f(): from skewbench import run", "cases must not import run"),
+        ("python/skewbench/results/a.py", "import subprocess", "results must not start programs"),
+        ("python/skewbench/report/a.py", "from skewbench.papers.b import c", "report must not import papers"),
+        ("python/skewbench/measure/a.py", "from tools import b", "must not import tools"),
+        ("python/skewbench/__init__.py", "import analysis.b", "must not import analysis"),
+        ("python/skewbench/cli.py", "from tests.fixture import b", "must not import tests"),
+        ("python/skewbench/new/a.py", "", "add new to IMPORTS"),
+        ("python/tests/a_test.py", "from tests.run.b_test import c", "b_test is a test"),
+        ("python/tests/a_test.py", "from tests.run import b_test", "b_test is a test"),
     ],
 )
 def test_imports(path, line, message):
@@ -143,14 +139,14 @@ def test_imports(path, line, message):
 
 
 def test_an_import_cycle_is_found_even_inside_a_function():
-    sources = {"jobs/a.py": "from skewbench.jobs import b", "jobs/b.py": "def f(): from skewbench.jobs.a import g"}
+    sources = {"python/tools/a.py": "from tools import b", "python/tools/b.py": "def f(): from tools.a import g"}
     (violation,) = layers.check_imports(sources)
-    assert violation.startswith("import cycle: jobs.")
+    assert violation.startswith("import cycle: tools.")
 
 
 @pytest.mark.git
 @pytest.mark.parametrize("path", ["comm/gossip/gossip.h", "kernels/mix/mix.cu"])
-def test_long_lines_are_refused(clone, path):
+def test_long_lines_are_rejected(clone, path):
     longest = "// " + "x" * 117
     write_file(clone / path, f"{longest}\n{longest}x\n")
     assert lint.check_rules(clone) == [f"{path}:2: has 121 columns, but the limit is 120"]

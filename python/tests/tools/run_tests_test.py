@@ -120,7 +120,7 @@ def test_single_tests_can_be_selected(project):
     source = "TEST(Sum, IsExact) {\nTEST_P(Sum,\n       OfNothing) {\nTEST(Mean, IsExact) {\n"
     project.add("kernels/a_test", 'echo "$*" > arguments\n' + PASSES, source)
     project.add("kernels/b_test", source="TEST(Other, Test) {\n")
-    write_file(project.root / "jobs/c_test.py", "def test_good(): pass\ndef test_bad(): assert False\n")
+    write_file(project.root / "python/tests/c_test.py", "def test_good(): pass\ndef test_bad(): assert False\n")
     assert project.run("--only", "Sum.*OfNothing|Mean") == "1 passed, 0 failed, 0 skipped"
     assert project.read("arguments") == "--gtest_filter=*Sum.OfNothing*:*Mean.IsExact*\n"
     assert project.run("--only", "good") == "1 passed, 0 failed, 0 skipped"
@@ -139,7 +139,7 @@ def test_single_tests_can_be_selected(project):
         ("Mean/0.B:", "--gtest_filter=Mean/0.B:"),
         ("Made.C/v1", "--gtest_filter=Made.C/v1:"),
         ("failed: kernels/b_test", "kernels/b_test"),
-        ("FAILED jobs/c_test.py::Group::test_a[(] - assert 1 == 2", "c_test.py -k test_a"),
+        ("FAILED python/tests/c_test.py::Group::test_a[(] - assert 1 == 2", "c_test.py -k test_a"),
         ("All/Sum.Unknown/0", None),
     ],
 )
@@ -147,7 +147,8 @@ def test_names_can_be_pasted_from_the_log(project, pasted, selected):
     project.add("kernels/a_test", source='TEST_P(Sum, A) {\nTYPED_TEST(Mean, B) {\nadd_tests("Made", v);\n')
     project.add("kernels/b_test", source="TEST(Other, Test) {\n")
     write_file(
-        project.root / "jobs/c_test.py", "class Group:\n    def test_a(self): pass\n    def test_b(self): pass\n"
+        project.root / "python/tests/c_test.py",
+        "class Group:\n    def test_a(self): pass\n    def test_b(self): pass\n",
     )
     only = run_tests.parse_only(pasted)
     invocations = [
@@ -241,12 +242,12 @@ class Subtests(unittest.TestCase):
 
 
 def test_python_tests_are_counted_the_same_way(project):
-    write_file(project.root / "analysis/a_test.py", PYTHON_TESTS)
-    write_file(project.root / "analysis/broken_test.py", "import no_such_module\n")
-    write_file(project.root / "analysis/empty_test.py", "")
-    write_file(project.root / "analysis/exit_test.py", "import os\ndef test_exit(): os._exit(0)\n")
-    write_file(project.root / "analysis/skipped_test.py", "import pytest\npytest.importorskip('a_printer')\n")
-    write_file(project.root / "bench/python/task_test.py", "def test_good(): pass\n")
+    write_file(project.root / "python/tests/a_test.py", PYTHON_TESTS)
+    write_file(project.root / "python/tests/broken_test.py", "import no_such_module\n")
+    write_file(project.root / "python/tests/empty_test.py", "")
+    write_file(project.root / "python/tests/exit_test.py", "import os\ndef test_exit(): os._exit(0)\n")
+    write_file(project.root / "python/tests/skipped_test.py", "import pytest\npytest.importorskip('a_printer')\n")
+    write_file(project.root / "python/tests/pytorch/task_test.py", "def test_good(): pass\n")
     assert (project.run(), project.code) == ("1 passed, 6 failed, 3 skipped", 1)
     failures = ("KeyError: 'gone'", "no disk", "1 == 1", "no_such_module", "has no tests", "ended before its last test")
     for words in failures:

@@ -27,8 +27,6 @@ SOURCES = (
     "python/skewbench",
     "python/tools/bundle/start.sh",
     "jobs/gpu/gpu_day",
-    "python/skewbench/measure/pytorch.py",
-    "python/skewbench/measure/pytorch_steps.py",
 )
 GLIBC = re.compile(r"lib(c|m|mvec|dl|rt|pthread|util|resolv)\.so")
 # NVIDIA's driver loads these, and must not get those of another glibc.

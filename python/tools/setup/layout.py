@@ -1,4 +1,4 @@
-"""What an installed package holds, for pip and for `make install`. It needs only the standard library."""
+"""The data and programs of an installed package, in skewbench/share/. Needs only the standard library."""
 
 from __future__ import annotations
 
@@ -20,9 +20,7 @@ SOURCES = (
     "results/stored",
     "results/summaries",
 )
-_LEFT_OUT = shutil.ignore_patterns(
-    ".*", "__pycache__", "tests", "conftest.py", "*_test.py", "*_fixture.py", "*.cc", "*.h", "*.partial", "*.lock"
-)
+_LEFT_OUT = shutil.ignore_patterns(".*", "__pycache__", "*.cc", "*.partial", "*.lock")
 
 # The driver starts the `python` beside it, unless SKEWBENCH_PYTHON is set.
 _TASK_PYTHON = """#!/bin/sh
@@ -42,7 +40,7 @@ def write_revision(folder: Path) -> None:
 
 
 def copy_sources(names: tuple[str, ...], target: Path) -> None:
-    """Copies files and folders of this clone to the same paths below `target`, without tests and C++."""
+    """Copies files and folders of this clone to the same paths below `target`, without C++."""
     for name in names:
         if (ROOT / name).is_dir():
             shutil.copytree(ROOT / name, target / name, ignore=_LEFT_OUT)
@@ -51,11 +49,10 @@ def copy_sources(names: tuple[str, ...], target: Path) -> None:
             shutil.copy(ROOT / name, target / name)
 
 
-def copy_package(package: Path, build: Path) -> None:
-    """Makes the new folder `package` from this clone, and from the programs of the folder `build`."""
-    shutil.copytree(ROOT / "python/skewbench", package, ignore=_LEFT_OUT)
-    copy_sources(SOURCES, package / "share")
-    programs = package / "share/build/bin"
+def copy_share(share: Path, build: Path) -> None:
+    """Creates the folder `share` from this clone's data and the programs of the folder `build`."""
+    copy_sources(SOURCES, share)
+    programs = share / "build/bin"
     programs.mkdir(parents=True)
     for name in PROGRAMS:
         if (build / "bin" / name).exists():

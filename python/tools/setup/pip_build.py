@@ -19,7 +19,8 @@ from skewbench.paths import ROOT
 from tools.setup import layout
 
 # Folders for make, relative to ROOT. An editable package runs from the clone, and so uses the clone's programs.
-WHEEL_BUILD, EDITABLE_BUILD = "build-pip", "build"
+EDITABLE_BUILD = "build"
+WHEEL_BUILD = os.environ.get("SKEWBENCH_WHEEL_BUILD", "build-pip")  # `make install` passes its own
 
 # The other hooks that pip calls.
 get_requires_for_build_wheel = build_meta.get_requires_for_build_wheel
@@ -75,14 +76,15 @@ def compile_programs(build: str) -> None:
 
 
 class BuildPackage(build_py):
-    """Fills the wheel as layout.py says."""
+    """Adds skewbench/share/ to the modules that setuptools finds."""
 
     def run(self) -> None:
         if self.editable_mode:
             return
         package = Path(self.build_lib, "skewbench")
-        shutil.rmtree(package, ignore_errors=True)
-        layout.copy_package(package, ROOT / WHEEL_BUILD)
+        shutil.rmtree(package, ignore_errors=True)  # an earlier build may have modules that no longer exist
+        super().run()
+        layout.copy_share(package / "share", ROOT / WHEEL_BUILD)
 
 
 class PlatformWheel(bdist_wheel):
