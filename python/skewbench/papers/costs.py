@@ -5,11 +5,11 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from skewbench.paths import ROOT
+from skewbench.paths import PACKAGE
 from skewbench.sweeps.option_values import task_name
 from skewbench.sweeps.toml_file import read_toml
 
-PATH = ROOT / "python/skewbench/papers/training_costs.toml"
+PATH = PACKAGE / "papers/training_costs.toml"
 
 
 @dataclass
