@@ -64,7 +64,7 @@ CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(o
 # Targets compile in a second make, which sees the packages that set-up has installed. It uses every CPU, unless -j was given.
 PARALLEL_MAKE = $(HEARTBEAT) $(MAKE) --no-print-directory HEARTBEAT= $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
 
-.PHONY: help run test test-more test-full test-gpu setup deps build python install uninstall bundle format lint docs clean
+.PHONY: help run test test-more test-full test-gpu setup deps build python install uninstall bundle format lint docs site site-tools clean
 
 ## Start
 help: ## list these targets
@@ -166,6 +166,14 @@ lint: tools ## check the repository's rules and formatting
 
 docs: venv $(SKEWBENCH) ## regenerate the tables in the pages; CHECK=1 only compares
 	$(HEARTBEAT) $(PYTHON) -m tools.docs $(if $(CHECK),--check)
+
+site: ## build the searchable manual into build/site
+	$(call set_up,gtest fashion_mnist tools) site
+	+$(PARALLEL_MAKE) programs
+	$(HEARTBEAT) $(PYTHON) -m tools.website.build
+
+site-tools: ## install what test-more needs to test the site
+	$(call set_up,all_but_python) development site browser
 
 clean: ## remove the build folder
 	rm -rf $(BUILD)

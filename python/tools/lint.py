@@ -1,4 +1,4 @@
-"""Checks the formatting, the types, the layers and the links of the pages: `make lint`."""
+"""Checks the formatting, the types, the layers and the paths that pages name: `make lint`."""
 
 from __future__ import annotations
 
@@ -19,9 +19,7 @@ TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "ana
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
 MAX_COLUMNS = 120
-INDEX = "docs/index.md"
 
-LINK = re.compile(r"\]\((?!\w+:)(?P<file>[^)#\s]*)(?:#(?P<anchor>[^)\s]*))?\)")
 # A path from the top in backticks. Capitals mark a placeholder, as in jobs/sweeps/NAME.toml.
 NAMED_FILE = re.compile(rf"`((?:{'|'.join(TOP_FOLDERS)})/[a-z0-9_./-]*(?:README\.md)?)`")
 # Commands create these.
@@ -42,36 +40,14 @@ def check_columns(path: str, text: str) -> Iterator[str]:
             yield f"{path}:{number}: has {len(line)} columns, but the limit is {MAX_COLUMNS}"
 
 
-def anchors(page: Path) -> set[str]:
-    """Returns the anchors that GitHub gives to the headings of a page."""
-    headings = re.findall(r"^#+ (.*)", page.read_text(encoding="utf-8"), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-def check_links(root: Path, path: str, text: str) -> Iterator[str]:
-    """Yields the links and named files of a page that do not exist."""
+def check_named_files(root: Path, path: str, text: str) -> Iterator[str]:
+    """Yields the paths in backticks that do not exist. `make site` checks the links."""
     page = root / path
     for number, line in enumerate(text.splitlines(), 1):
-        for link in LINK.finditer(re.sub(r"`[^`]*`", "", line)):
-            target = page.parent / link["file"] if link["file"] else page
-            if not target.exists():
-                yield f"{path}:{number}: the link to {link['file']} is broken"
-            elif link["anchor"] and target.suffix == ".md" and link["anchor"] not in anchors(target):
-                yield f"{path}:{number}: {target.name} has no heading #{link['anchor']}"
         for name in NAMED_FILE.findall(line):
             exists = (root / name).exists() or (page.parent / name).exists()
             if not exists and not name.startswith(CREATED_FOLDERS):
                 yield f"{path}:{number}: there is no {name}"
-
-
-def check_index(root: Path, texts: dict[str, str]) -> Iterator[str]:
-    """Yields the pages that the index of pages lacks."""
-    if INDEX not in texts:
-        return
-    linked = {((root / INDEX).parent / link["file"]).resolve() for link in LINK.finditer(texts[INDEX])}
-    for path in texts:
-        if path.endswith(".md") and path != INDEX and (root / path).resolve() not in linked:
-            yield f"{path}: is missing from {INDEX}"
 
 
 def check_rules(root: Path) -> list[str]:
@@ -79,14 +55,14 @@ def check_rules(root: Path) -> list[str]:
     paths = repository.files(root)
     sources = [path for path in paths if path.endswith((*CPP_SUFFIXES, ".py", ".md"))]
     texts = {path: (root / path).read_text(encoding="utf-8") for path in sources}
-    violations = [*check_top_level(paths), *check_index(root, texts)]
+    violations = list(check_top_level(paths))
     violations += layers.check_imports({path: text for path, text in texts.items() if path.endswith(".py")})
     for path, text in texts.items():
         if path.endswith(CPP_SUFFIXES):
             violations += layers.check_includes(path, text)
             violations += check_columns(path, text)
         elif path.endswith(".md"):
-            violations += check_links(root, path, text)
+            violations += check_named_files(root, path, text)
     return violations
 
 

@@ -25,7 +25,7 @@ def plan(call):
 def test_help_and_plans_write_nothing(clone, call, plan):
     before = set(clone.rglob("*"))
     assert max(map(len, call("make", "help").splitlines())) <= 80
-    for words in (["run"], ["test", "ONLY=x"], ["install"], ["deps"], ["compile_commands.json"], ["docs"]):
+    for words in (["run"], ["test", "ONLY=x"], ["install"], ["deps"], ["compile_commands.json"], ["docs"], ["site"]):
         plan(*words)
     assert set(clone.rglob("*")) == before
 
@@ -34,7 +34,7 @@ def test_run_leaves_cuda_out_and_build_compiles_the_same_objects(call, plan):
     if [*Path("/dev").glob("nvidia[0-9]*"), *Path("/dev").glob("dxg")]:
         pytest.skip("this machine has a GPU")
     run, build = plan("run"), plan("build")
-    assert not re.search(r"\.cu\.o|-lcud|python_setup", run)
+    assert not re.search(r"\.cu\.o|-lcud|python_setup|\bsite\b", run)
     assert ".cu.o" in build
     compiles = re.compile(r".*(?: -c |>build/stamps/compile).*")
     assert len(compiles.findall(run)) > 20

@@ -152,24 +152,16 @@ def test_long_lines_are_rejected(clone, path):
     assert lint.check_rules(clone) == [f"{path}:2: has 121 columns, but the limit is 120"]
 
 
-def test_the_index_has_every_page(tmp_path):
-    texts = {lint.INDEX: "[a](a.md#part), [b](../comm/b.md)", "jobs/a.md": "", "comm/b.md": "", "comm/a.md": ""}
-    assert list(lint.check_index(tmp_path, texts)) == [f"comm/a.md: is missing from {lint.INDEX}"]
-
-
 @pytest.mark.parametrize(
     "text, message",
     [
-        ("[a](b.md#the-first-run) [b](../jobs/) [c](https://example.org/c.md) `x[i](y)`", None),
         ("`jobs/b.md`, `jobs/NAME.toml` and `results/runs/first`", None),
-        ("[a](c.md)", "the link to c.md is broken"),
-        ("[`a`](b.md#the-last-run)", "b.md has no heading #the-last-run"),
         ("`jobs/c.py`", "there is no jobs/c.py"),
     ],
 )
-def test_links_and_named_files_exist(tmp_path, text, message):
-    write_file(tmp_path / "jobs/b.md", "## The first `run`\n")
-    assert list(lint.check_links(tmp_path, "jobs/a.md", text)) == ([f"jobs/a.md:1: {message}"] if message else [])
+def test_named_files_exist(tmp_path, text, message):
+    write_file(tmp_path / "jobs/b.md", "")
+    assert list(lint.check_named_files(tmp_path, "jobs/a.md", text)) == ([f"jobs/a.md:1: {message}"] if message else [])
 
 
 @pytest.mark.git

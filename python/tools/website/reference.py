@@ -1,0 +1,82 @@
+"""Generates the reference pages from the code, as Markdown."""
+
+from __future__ import annotations
+
+import itertools
+import re
+
+import click
+
+import skewbench
+from skewbench import cli, paths
+from skewbench.commands.list import PARAMETER, Entry, read_entries
+from skewbench.run import launch
+
+ALGORITHMS = "bench/train/algorithms"
+
+
+def code_block(text: str, language: str = "text") -> str:
+    """Returns a fenced block. The text may contain shorter fences."""
+    return f"``````{language}\n{text.rstrip()}\n``````\n\n"
+
+
+def _escape(text: str) -> str:
+    return re.sub(r"[\\*_<|$\[]", r"\\\g<0>", text)
+
+
+def _command_sections(context: click.Context, level: int) -> str:
+    """Returns the help of a command and of its subcommands, without the hidden aliases."""
+    text = f"{'#' * max(level, 2)} {context.command_path}\n\n{code_block(context.get_help())}"
+    if isinstance(context.command, click.Group):
+        for name in context.command.list_commands(context):
+            command = context.command.get_command(context, name)
+            if command and not command.hidden:
+                text += _command_sections(click.Context(command, context, name), level + 1)
+    return text
+
+
+def command_line() -> str:
+    """Returns the help of every command, and all options of the driver."""
+    context = click.Context(cli.skewbench, info_name="skewbench", terminal_width=80, **cli.skewbench.context_settings)
+    text = _command_sections(context, level=1) + "## All training options\n\n"
+    driver_help = launch.output(paths.program("train"), "--help-all")
+    for title, options in re.findall(r"^(\S.*):\n((?: .*\n)+)", driver_help, re.MULTILINE):
+        text += f"### {title}\n\n{code_block(options)}"
+    return text
+
+
+def python_api() -> str:
+    """Returns autodoc directives for the package's public names, and for the worker of an algorithm."""
+    text = ""
+    for path in [*sorted(skewbench.__all__, reverse=True), "worker.Worker"]:
+        name = path.rpartition(".")[2]
+        if name[0].isupper():
+            directive = f".. autoclass:: skewbench.{path}\n   :members:"
+        else:
+            directive = f".. autofunction:: skewbench.{path}"
+        text += f"## {name}\n\n{code_block(directive, '{eval-rst}')}"
+    return text
+
+
+def _algorithm_section(entry: Entry) -> str:
+    source = f"{ALGORITHMS}/{entry.name}.cc"
+    lines = (paths.ROOT / source).read_text(encoding="utf-8").splitlines()
+    header = itertools.takewhile(lambda line: line.startswith("//"), lines)
+    text = f"## {entry.name}\n\n{_escape(entry.description[0].upper() + entry.description[1:])}.\n\n"
+    if entry.paper:
+        text += f"[Paper]({entry.paper}) · "
+    text += f"[Source](../../{source})\n\n"
+    text += code_block("\n".join(line[len("// ") :] for line in header))
+    if entry.parameters:
+        text += "| parameter | default | range | meaning |\n|---|---|---|---|\n"
+    for name, description in entry.parameters.items():
+        parts = PARAMETER.fullmatch(description)
+        assert parts, description
+        cells = map(_escape, parts.group("default", "range", "help"))
+        text += f"| `{name}` | {' | '.join(cells)} |\n"
+    return text
+
+
+def algorithms() -> str:
+    """Returns each algorithm's description and parameters, and the comment that opens its source file."""
+    return "\n".join(_algorithm_section(entry) for entry in read_entries() if entry.key == "algorithm")
