@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from docutils import nodes
 from latex2mathml.converter import convert
 from sphinx.application import Sphinx
@@ -42,6 +44,12 @@ def write_mathml(translator: HTML5Translator, node: nodes.Element) -> None:
     raise nodes.SkipNode
 
 
+def link_pages(_app: Sphinx, _kind: str, _name: str, _object: object, _options: object, lines: list[str]) -> None:
+    """Turns each docs/NAME.md in the lines of a docstring into a link."""
+    lines[:] = [re.sub(r"\b(docs/[\w/]+)\.md", r":doc:`/\1`", line) for line in lines]
+
+
 def setup(app: Sphinx) -> None:
-    """Registers the formula renderer."""
+    """Registers the two functions above."""
+    app.connect("autodoc-process-docstring", link_pages)
     app.add_html_math_renderer("mathml", (write_mathml, None), (write_mathml, None))

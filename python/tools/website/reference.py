@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import itertools
 import re
+import textwrap
 
 import click
 
 import skewbench
 from skewbench import cli, paths
-from skewbench.commands.list import PARAMETER, Entry, read_entries
+from skewbench.commands.list import Entry, read_entries
 from skewbench.run import launch
 
 ALGORITHMS = "bench/train/algorithms"
@@ -21,7 +22,8 @@ def code_block(text: str, language: str = "text") -> str:
 
 
 def _escape(text: str) -> str:
-    return re.sub(r"[\\*_<|$\[]", r"\\\g<0>", text)
+    """Escapes Markdown's special characters, except in backticks."""
+    return re.sub(r"(`[^`]*`)|[\\*_<|$\[]", lambda match: match[1] or f"\\{match[0]}", text)
 
 
 def _command_sections(context: click.Context, level: int) -> str:
@@ -58,22 +60,27 @@ def python_api() -> str:
     return text
 
 
+def _header_comment(source: str) -> str:
+    """Returns the comment that opens a C++ file. Its indented lines are formulas, and keep their layout."""
+    lines = (paths.ROOT / source).read_text(encoding="utf-8").splitlines()
+    comment = itertools.takewhile(lambda line: line.startswith("//"), lines)
+    text = ""
+    for is_formula, group in itertools.groupby(comment, key=lambda line: line.startswith("//  ")):
+        block = textwrap.dedent("\n".join(line.removeprefix("//") for line in group))
+        text += code_block(block) if is_formula else f"{_escape(block)}\n\n"
+    return text
+
+
 def _algorithm_section(entry: Entry) -> str:
     source = f"{ALGORITHMS}/{entry.name}.cc"
-    lines = (paths.ROOT / source).read_text(encoding="utf-8").splitlines()
-    header = itertools.takewhile(lambda line: line.startswith("//"), lines)
-    text = f"## {entry.name}\n\n{_escape(entry.description[0].upper() + entry.description[1:])}.\n\n"
+    text = f"## {entry.name}\n\n*{_escape(entry.description)}*\n\n"
     if entry.paper:
         text += f"[Paper]({entry.paper}) · "
-    text += f"[Source](../../{source})\n\n"
-    text += code_block("\n".join(line[len("// ") :] for line in header))
+    text += f"[Source](../../{source})\n\n{_header_comment(source)}"
     if entry.parameters:
-        text += "| parameter | default | range | meaning |\n|---|---|---|---|\n"
+        text += "**Parameters**\n\n"
     for name, description in entry.parameters.items():
-        parts = PARAMETER.fullmatch(description)
-        assert parts, description
-        cells = map(_escape, parts.group("default", "range", "help"))
-        text += f"| `{name}` | {' | '.join(cells)} |\n"
+        text += f"- `{name}`: {_escape(description)}\n"
     return text
 
 
