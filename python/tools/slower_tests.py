@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 PATTERNS = (
     # These need PyTorch, further tools, or the driver on the emulator. `make test` sets up none of that.
     "python/tests/pytorch/*",
+    "python/tests/*_browser_test.py",
     "python/tests/measure/bench_kernels_test.py",
     "python/tests/measure/bench_train_test.py",
     "python/tests/measure/commands_test.py",
@@ -25,7 +26,7 @@ PATTERNS = (
     "python/tests/run/papers_test.py",
     "python/tests/run/store_test.py",
     "kernels/cuda_on_cpu/*",
-    # These take long, and shorter tests try the parts that they combine.
+    # These take long, and shorter tests cover the parts that they combine.
     "bench/*_cuda_*test*",
     "bench/comm/* on 16 ranks",
     "bench/train/algorithms/algorithms_mpi_test on 3 ranks",

@@ -12,7 +12,7 @@ import pytest
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import capture, wait_for, write_file
 from tools import gtest_programs, run_tests, slower_tests
-from tools.tally import count_gtest
+from tools.counts import count_gtest
 
 RUN = "[ RUN      ] {}".format
 OK = "[       OK ] {} (1 ms)".format
@@ -90,15 +90,15 @@ def project(tmp_path):
     ],
 )
 def test_googletest_output_is_counted(lines, exit_code, expected):
-    tally = count_gtest("\n".join(lines), exit_code)
-    assert (tally.passed, tally.failures, tally.problem) == expected
+    counts = count_gtest("\n".join(lines), exit_code)
+    assert (counts.passed, counts.failures, counts.problem) == expected
 
 
 def test_skips_carry_their_reason():
     lines = [RUN("A.a"), "a_test.cc:3: Skipped", "no CUDA", "device", "", SKIP("A.a"), RUN("A.b"), SKIP("A.b"), RAN(2)]
-    tally = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
-    assert tally.skips == ["A.a: no CUDA device", "A.b: no reason given", "a disabled test: disabled in its source"]
-    assert (tally.passed, tally.failures) == (0, 0)
+    counts = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
+    assert counts.skips == ["A.a: no CUDA device", "A.b: no reason given", "a disabled test: disabled in its source"]
+    assert (counts.passed, counts.failures) == (0, 0)
 
 
 def test_the_last_line_and_the_exit_code(project):
@@ -120,7 +120,7 @@ def test_single_tests_can_be_selected(project):
     source = "TEST(Sum, IsExact) {\nTEST_P(Sum,\n       OfNothing) {\nTEST(Mean, IsExact) {\n"
     project.add("kernels/a_test", 'echo "$*" > arguments\n' + PASSES, source)
     project.add("kernels/b_test", source="TEST(Other, Test) {\n")
-    write_file(project.root / "jobs/c_test.py", "def test_good(): pass\ndef test_bad(): assert False\n")
+    write_file(project.root / "python/tests/c_test.py", "def test_good(): pass\ndef test_bad(): assert False\n")
     assert project.run("--only", "Sum.*OfNothing|Mean") == "1 passed, 0 failed, 0 skipped"
     assert project.read("arguments") == "--gtest_filter=*Sum.OfNothing*:*Mean.IsExact*\n"
     assert project.run("--only", "good") == "1 passed, 0 failed, 0 skipped"
@@ -139,7 +139,7 @@ def test_single_tests_can_be_selected(project):
         ("Mean/0.B:", "--gtest_filter=Mean/0.B:"),
         ("Made.C/v1", "--gtest_filter=Made.C/v1:"),
         ("failed: kernels/b_test", "kernels/b_test"),
-        ("FAILED jobs/c_test.py::Group::test_a[(] - assert 1 == 2", "c_test.py -k test_a"),
+        ("FAILED python/tests/c_test.py::Group::test_a[(] - assert 1 == 2", "c_test.py -k test_a"),
         ("All/Sum.Unknown/0", None),
     ],
 )
@@ -147,7 +147,8 @@ def test_names_can_be_pasted_from_the_log(project, pasted, selected):
     project.add("kernels/a_test", source='TEST_P(Sum, A) {\nTYPED_TEST(Mean, B) {\nadd_tests("Made", v);\n')
     project.add("kernels/b_test", source="TEST(Other, Test) {\n")
     write_file(
-        project.root / "jobs/c_test.py", "class Group:\n    def test_a(self): pass\n    def test_b(self): pass\n"
+        project.root / "python/tests/c_test.py",
+        "class Group:\n    def test_a(self): pass\n    def test_b(self): pass\n",
     )
     only = run_tests.parse_only(pasted)
     invocations = [
@@ -241,12 +242,12 @@ class Subtests(unittest.TestCase):
 
 
 def test_python_tests_are_counted_the_same_way(project):
-    write_file(project.root / "analysis/a_test.py", PYTHON_TESTS)
-    write_file(project.root / "analysis/broken_test.py", "import no_such_module\n")
-    write_file(project.root / "analysis/empty_test.py", "")
-    write_file(project.root / "analysis/exit_test.py", "import os\ndef test_exit(): os._exit(0)\n")
-    write_file(project.root / "analysis/skipped_test.py", "import pytest\npytest.importorskip('a_printer')\n")
-    write_file(project.root / "bench/python/task_test.py", "def test_good(): pass\n")
+    write_file(project.root / "python/tests/a_test.py", PYTHON_TESTS)
+    write_file(project.root / "python/tests/broken_test.py", "import no_such_module\n")
+    write_file(project.root / "python/tests/empty_test.py", "")
+    write_file(project.root / "python/tests/exit_test.py", "import os\ndef test_exit(): os._exit(0)\n")
+    write_file(project.root / "python/tests/skipped_test.py", "import pytest\npytest.importorskip('a_printer')\n")
+    write_file(project.root / "python/tests/pytorch/task_test.py", "def test_good(): pass\n")
     assert (project.run(), project.code) == ("1 passed, 6 failed, 3 skipped", 1)
     failures = ("KeyError: 'gone'", "no disk", "1 == 1", "no_such_module", "has no tests", "ended before its last test")
     for words in failures:
@@ -289,7 +290,7 @@ def test_the_two_parts_share_the_tests_between_them(project):
 
 
 def test_a_long_test_is_named_while_it_runs(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(run_tests, "SILENT_SECONDS", 0)
+    monkeypatch.setattr(run_tests, "HEARTBEAT_SECONDS", 0)
     run_tests.run_all([run_tests.Invocation("long", ["sleep", "0.1"])], tmp_path, cores=1, timeout=60)
     assert re.search(r"running +\d+ s  long", capsys.readouterr().out)
 
@@ -303,13 +304,13 @@ def test_make_test_has_no_file_that_needs_what_only_test_more_sets_up():
 
 
 def test_the_files_of_a_shared_program_have_each_of_its_tests_once():
-    def tests_of(program):
+    def listed_tests(program):
         listing = subprocess.run([program, "--gtest_list_tests"], capture_output=True, text=True, check=True).stdout
         return re.findall(r"^  (\S+)", listing, re.MULTILINE)
 
     links = [program.path(BUILD) for program in gtest_programs.find(ROOT) if program.name.startswith("partitions/")]
-    by_file = [test for link in links for test in tests_of(link)]
-    by_program = [test for program in {link.resolve() for link in links} for test in tests_of(program)]
+    by_file = [test for link in links for test in listed_tests(link)]
+    by_program = [test for program in {link.resolve() for link in links} for test in listed_tests(program)]
     assert by_file and sorted(by_file) == sorted(by_program)
 
 
