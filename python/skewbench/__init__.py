@@ -5,7 +5,9 @@ from typing import TYPE_CHECKING
 
 # Names are imported on first use: a task needs no pandas, and reading results needs no PyTorch.
 _MODULES = {"TorchTask": "pytorch.tasks.torch_task", "train": "api", "read": "api", "load": "pytorch.saved_model"}
-__all__ = ["Error", *_MODULES]
+__all__ = ["Error", "is_replica", *_MODULES]
+
+is_replica = False  # True in the process that repeats the user's code to detect hidden state
 
 
 class Error(Exception):

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from skewbench import Error
-from skewbench.pytorch.contents import Contents
+from skewbench.pytorch import contents
 from skewbench.pytorch.rank import Connection
 
 MEAN_CODECS = ("none", "bf16", "int8")  # in the order of Yield::Kind in python_algorithm.cc
@@ -27,7 +27,7 @@ class Run:
     result: Tensor  # the rank's answer
     logs: tuple[str, ...] = ()
     tensors: dict[str, tuple[int, int, int]] = field(default_factory=dict)  # offset, rows and columns
-    twins: dict[int, Twin] = field(default_factory=dict)  # of the workers whose present step may be repeated
+    records: dict[int, StepRecord] = field(default_factory=dict)  # of the current step, by worker
     step: int = 0
     lr: float = 0.0
 
@@ -71,7 +71,7 @@ class Worker:
     _state: dict[str, Tensor]
     _calls: set[str]
     _model: Tensor  # the rank's memory, of which `x` is a copy during a step
-    _unchanged: dict[str, float]  # the states that still hold the one number they began with
+    _unchanged: dict[str, float]  # the states that still have their constant initial value
 
     def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
         parameters = len(run.argument)
@@ -117,7 +117,7 @@ class Worker:
         """Returns the gradient on this step's batch, with weight decay, at `x` or at any other point.
 
         A step has one batch. The first gradient on it gives the training loss and updates the running statistics.
-        Each one takes time on the virtual clock.
+        Each one takes simulated time.
 
         Raises:
             Error: if `at` is not like `x`, or if it is omitted twice in a step, as if there were a second batch.
@@ -127,10 +127,10 @@ class Worker:
             at = self.x
         _require_like(self._model, at, "the point of w.gradient()")
         self._run.argument.copy_(at.detach())
-        return self._ask("gradient")
+        return self._request("gradient")
 
     def local_step(self, gradient: Tensor | None = None) -> Tensor:
-        """Returns where one step of the run's optimiser leads from `x`. It updates the momentum, but not `x`.
+        """Returns the parameters after one optimiser step from `x`. It updates the momentum, but not `x`.
 
         The step follows the worker's gradient at `x`, or the given one, which must include the weight decay.
 
@@ -140,10 +140,10 @@ class Worker:
         self._once("w.local_step()", "take one optimiser step")
         self._store_model()
         if gradient is None:
-            return self._ask("local_step")
+            return self._request("local_step")
         _require_like(self._model, gradient, "the gradient of w.local_step()")
         self._run.argument.copy_(gradient.detach())
-        return self._ask("step_along")
+        return self._request("step_along")
 
     def state(self, name: str, initial: Tensor | float | None = None) -> Tensor:
         """Returns a tensor that this worker keeps between steps and in checkpoints. Change it in place.
@@ -166,7 +166,7 @@ class Worker:
     def mean(self, *tensors: Tensor, codec: str = "none") -> Mean:
         """`yield w.mean(h)` returns the mean of h over all workers, by an all-reduce on any topology.
 
-        Several tensors travel together, and come back as a tuple. They may have any shape, but the type of `x`.
+        Several tensors are sent together, and returned as a tuple. They may have any shape, but the type of `x`.
 
         Args:
             codec: "bf16" or "int8" rounds the messages and the mean. int8 joins the tensors and shares a scale among
@@ -180,7 +180,7 @@ class Worker:
         return Mean(tensors[0] if len(tensors) == 1 else tensors, codec)
 
     def log(self, name: str, value: Tensor | float) -> None:
-        """Notes a number. Each evaluation stores the worker's latest as logged_NAME.
+        """Logs a number. Each evaluation stores the worker's latest as logged_NAME.
 
         Raises:
             Error: if the name is not declared, as in `algorithm.logs = ["norm"]` below the function.
@@ -222,60 +222,56 @@ class Worker:
             )
         self._calls.add(call)
 
-    def _ask(self, question: str) -> Tensor:
-        twin = self._run.twins.get(self.id)
-        if twin:
-            twin.note_question(self, question)
-        self._run.rank.ask(question, self.id)
-        if twin:
-            twin.note_answer(self)
+    def _request(self, request: str) -> Tensor:
+        record = self._run.records.get(self.id)
+        if record:  # before the rank zeroes the padding of the vectors
+            record.checksums.append(self._request_checksum(request))
+        self._run.rank.ask(request, self.id)
+        if record:
+            record.replies.append((self._run.result.clone(), self.statistics.clone()))
         return self._run.result.clone()
 
+    def _request_checksum(self, request: str) -> int:
+        point = None if request == "gradient" else self._model
+        argument = None if request == "local_step" else self._run.argument
+        return contents.checksum((point, argument))
 
-class Twin(Worker):
-    """A copy of a worker at the start of a step. It notes that step, and can then take it without the rank.
+    def _output_checksum(self, message: list[Tensor] | None) -> int:
+        """Covers a message, or the worker's state at the end of a step. It omits logs, which may hold wall times."""
+        tensors = message or [self._model, self.statistics, *self._state.values()]
+        return contents.checksum([tensor.detach() for tensor in tensors])
 
-    Attributes:
-        inboxes: (senders, what was received) for each turn of the worker.
-        noted: checksums of what the worker has asked, yielded and kept.
-        repeated: the same for the twin.
-    """
 
-    inboxes: list[tuple[tuple[int, ...], object]]
-    noted: list[int]
-    repeated: list[int]
-    _answers: list[tuple[Tensor, Tensor]]
+class StepRecord:
+    """The inputs of one worker's step, with which the replica can repeat it, and the checksums of its outputs."""
 
     def __init__(self, worker: Worker) -> None:
-        vector = torch.cat([worker._model, worker.statistics])
-        super().__init__(worker._run, worker.id, worker.samples, vector, worker._logged.clone())
-        state = {name: copy.deepcopy(kept if kept.is_leaf else kept.detach()) for name, kept in worker._state.items()}
-        vars(self).update(_state=state, inboxes=[], noted=[], repeated=[], _answers=[])
+        self.id, self.samples, self.step, self.lr = worker.id, worker.samples, worker.step, worker.lr
+        self.vector = torch.cat([worker._model, worker.statistics])
+        self.state = {}
+        for name, tensor in worker._state.items():
+            self.state[name] = copy.deepcopy(tensor if tensor.is_leaf else tensor.detach())
+        self.inboxes: list[tuple[tuple[int, ...], object]] = []  # the senders and the received value of each round
+        self.replies: list[tuple[Tensor, Tensor]] = []  # the rank's result and the statistics after each request
+        self.checksums: list[int] = []  # of each request, each message and the final state
 
-    def note_question(self, worker: Worker, question: str) -> None:
-        """Call it before the rank answers, which clears the gaps of the vectors."""
-        self.noted.append(_of_question(worker, question))
 
-    def note_answer(self, worker: Worker) -> None:
-        """Keeps the rank's result, and the running statistics that it may have changed."""
-        self._answers.append((self._run.result.clone(), worker.statistics.clone()))
+class ReplayWorker(Worker):
+    """A worker in the replica. It takes gradients from a record, and appends its requests to `checksums`."""
 
-    def _ask(self, question: str) -> Tensor:
-        self.repeated.append(_of_question(self, question))
-        result, self.statistics = self._answers.pop(0)
+    _replies: list[tuple[Tensor, Tensor]]
+    _checksums: list[int]
+
+    def __init__(self, run: Run, record: StepRecord, checksums: list[int]) -> None:
+        super().__init__(run, record.id, record.samples, record.vector, torch.zeros(len(run.logs), dtype=torch.float64))
+        vars(self).update(_state=record.state, _replies=record.replies, _checksums=checksums)
+
+    def _request(self, request: str) -> Tensor:
+        self._checksums.append(self._request_checksum(request))
+        if not self._replies:  # an additional request, so the checksums already differ
+            return torch.zeros_like(self._model)
+        result, self.statistics = self._replies.pop(0)
         return result
-
-
-def _of_question(worker: Worker, question: str) -> int:
-    point = None if question == "gradient" else worker._model
-    argument = None if question == "local_step" else worker._run.argument
-    return Contents((point, argument)).checksum
-
-
-def checksum_of_turn(worker: Worker, yielded: list[Tensor] | None) -> int:
-    """Covers a message, or at the end of a step all that the worker keeps. Its logs may hold measured times."""
-    tensors = yielded or [worker._model, worker.statistics, *worker._state.values()]
-    return Contents([tensor.detach() for tensor in tensors]).checksum
 
 
 def _require_like(model: Tensor, value: object, what: str) -> None:

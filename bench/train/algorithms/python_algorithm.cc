@@ -1,5 +1,5 @@
 // Python advances the generators of this rank's workers to their next `yield`, and asks for gradients on the way.
-// The ranks then check that all workers yield alike, and carry the messages as they do for any other algorithm.
+// The ranks then check that all workers yield the same shapes, and send the messages as for any other algorithm.
 // This repeats until the generators end.
 #include "bench/train/algorithms/python_algorithm.h"
 
@@ -24,7 +24,7 @@ void one_lane_with_weights(const topology::Topology& topology) {
 
 /// What a worker yields.
 struct Yield {
-  // As in skewbench/algorithm_runner.py.
+  // As in python/skewbench/pytorch/algorithm_runner.py.
   enum Kind : int64_t { end_of_step, to_neighbours, mean, bf16_mean, int8_mean };
   int64_t kind = end_of_step;
   int64_t bytes = 0;
@@ -45,13 +45,13 @@ class LocalWork {
   Buffer<T> result;
 
   void end_step() {
-    ctx_.for_each_worker([&](int i) { zero_gaps(ctx_.x(i)); });
+    ctx_.for_each_worker([&](int i) { zero_padding(ctx_.x(i)); });
     batches_.clear();
   }
 
   /// result <- the gradient at `argument`, with weight decay.
   void gradient(int i) {
-    zero_gaps(argument.data());
+    zero_padding(argument.data());
     ctx_.copy_unexchanged(ctx_.x(i), argument.data());
     differentiate(i, argument.data());
     ctx_.combine_parameters({{1, ctx_.gradient()}, {1, argument.data(), Context<T>::Times::decay}}, result.data());
@@ -59,7 +59,7 @@ class LocalWork {
 
   /// result <- one optimiser step from x_i, along its gradient or along `argument`.
   void local_step(int i, bool has_argument) {
-    zero_gaps(ctx_.x(i));
+    zero_padding(ctx_.x(i));
     if (has_argument) return local_.update_from(i, ctx_.x(i), argument.data(), result.data());
     differentiate(i, ctx_.x(i));
     local_.update(i, ctx_.gradient(), result.data());
@@ -67,7 +67,7 @@ class LocalWork {
 
  private:
   /// Undoes what the user's code has written between the tensors, such as noise.
-  void zero_gaps(T* vector) const {
+  void zero_padding(T* vector) const {
     int64_t end = 0;
     for (const Tensor& tensor : ctx_.layout().tensors()) {
       std::fill(vector + end, vector + tensor.offset, T(0));
@@ -99,7 +99,8 @@ class PythonAlgorithm : public Algorithm {
  public:
   PythonAlgorithm(Context<T>& ctx, const Settings& settings)
       : ctx_(ctx), settings_(settings), file_(settings.algorithm_file->file),
-        python_(file_, {"algorithm", file_, settings.algorithm_file->arguments}, settings.threads) {
+        python_(file_, {"algorithm", file_, settings.algorithm_file->arguments, settings.replica_check},
+                settings.threads) {
     std::istringstream reply = call(fmt::format("load {} {} {} {} {} {} {} {}", ctx.hyper().seed, settings.threads,
                                                 ctx.workers(), 8 * sizeof(T), ctx.exchanged(), ctx.layout().size(),
                                                 address(work_.argument.data()), address(work_.result.data())));
@@ -119,7 +120,7 @@ class PythonAlgorithm : public Algorithm {
     });
     ctx.state().declare_growing(
         {"python_state", [this](int i) { return save(i); }, [this](int i, auto words) { restore(i, words); }});
-    ctx.meter().seconds.mix = 0;  // starting Python is no part of a step
+    ctx.meter().seconds.mix = 0;  // starting Python is not part of a step
   }
 
   void step() override {
@@ -130,7 +131,7 @@ class PythonAlgorithm : public Algorithm {
   }
 
   std::string closing_warning() override {
-    const std::string optimizer = warn_of_unused_optimizer(), state = warn_of_unchanged_state();
+    const std::string optimizer = unused_optimizer_warning(), state = unchanged_state_warning();
     return optimizer.empty() || state.empty() ? optimizer + state : optimizer + "; " + state;
   }
 
@@ -139,10 +140,9 @@ class PythonAlgorithm : public Algorithm {
  private:
   /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum.
   /// Worker 0's rank reports it.
-  std::string warn_of_unchanged_state() {
+  std::string unchanged_state_warning() {
     std::string state;
     on_all_ranks([&] {
-      call("require_nothing_shared");  // in the last steps
       if (ctx_.exchange().placement().hosts(0)) std::getline(call("unchanged 0") >> std::ws, state);
     });
     if (state.empty()) return "";
@@ -151,7 +151,7 @@ class PythonAlgorithm : public Algorithm {
   }
 
   /// Collective.
-  std::string warn_of_unused_optimizer() {
+  std::string unused_optimizer_warning() {
     const std::vector<int64_t> uses = ctx_.collect([&](int i) { return has_used_optimizer(i); });
     const Hyperparameters& hyper = ctx_.hyper();
     if (std::ranges::max(uses) > 0 || (hyper.momentum == 0 && !hyper.is_adam)) return "";
@@ -161,7 +161,7 @@ class PythonAlgorithm : public Algorithm {
   }
 
   /// Collective. Runs every local worker up to its next `yield`.
-  /// All ranks throw if one fails, or if the workers do not yield alike.
+  /// All ranks throw if one fails, or if the workers yield different shapes.
   Yield advance(const std::string& request) {
     std::istringstream reply;
     on_all_ranks([&] { reply = call(request); });
@@ -171,12 +171,12 @@ class PythonAlgorithm : public Algorithm {
       return yield;
     });
     const auto other = std::ranges::find_if(yields, [&](const Yield& yield) { return yield != yields.front(); });
-    if (other != yields.end()) fail_as_unlike(static_cast<int>(other - yields.begin()));
+    if (other != yields.end()) fail_with_mismatch(static_cast<int>(other - yields.begin()));
     return yields.front();
   }
 
   /// Collective. Throws with the tracebacks of worker 0 and of one that yields something else.
-  [[noreturn]] void fail_as_unlike(int other) {
+  [[noreturn]] void fail_with_mismatch(int other) {
     std::string tracebacks;
     std::vector<std::string> actions;
     for (const int i : {0, other}) {
@@ -191,8 +191,9 @@ class PythonAlgorithm : public Algorithm {
         actions.push_back(text.substr(end + 1));
       }
     }
-    throw CollectiveError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks,
-                                      kEndOfTraceback, file_, ctx_.step() + 1, fmt::join(actions, " and ")));
+    throw CollectiveError(fmt::format("{}{}all workers of {} must yield the same shapes and types, but in step {}, {}",
+                                      tracebacks, kEndOfTraceback, file_, ctx_.step() + 1,
+                                      fmt::join(actions, " and ")));
   }
 
   /// Has Python write each worker's message. They start at aligned addresses.
@@ -201,16 +202,16 @@ class PythonAlgorithm : public Algorithm {
     outbox_.at_least(stride_ * (ctx_.last() - ctx_.first()));
     on_all_ranks([&] { call(fmt::format("pack {} {} {}", address(outbox_.data()), outbox_.size(), stride_)); });
   }
-  const std::byte* message_of(int i) const { return outbox_.data() + stride_ * (i - ctx_.first()); }
+  const std::byte* message(int i) const { return outbox_.data() + stride_ * (i - ctx_.first()); }
 
-  /// Collective. Carries out a round on the topology. Returns the request that hands every worker its inbox.
+  /// Collective. Runs a round on the topology. Returns the request that hands every worker its inbox.
   std::string send(int64_t bytes) {
     fill_outbox(bytes);
     exchange::Exchange& exchange = ctx_.exchange();
     if (channel_ < 0) channel_ = agreed([&] { return exchange.open({.name = "yield", .bound = bytes}); });
     exchange.resize(channel_, bytes);
     const int64_t phase = exchange.rounds();
-    ctx_.for_each_worker([&](int i) { exchange.post(channel_, i, {message_of(i), bytes}); });
+    ctx_.for_each_worker([&](int i) { exchange.post(channel_, i, {message(i), bytes}); });
     exchange.run(phase, {channel_});
     std::string request = "receive";
     ctx_.for_each_worker([&](int i) {
@@ -225,7 +226,7 @@ class PythonAlgorithm : public Algorithm {
     return request;
   }
 
-  /// Collective. Carries out an all-reduce. Returns the request that hands every worker the mean.
+  /// Collective. Runs an all-reduce. Returns the request that hands every worker the mean.
   std::string average(const Yield& yield) {
     fill_outbox(yield.bytes);
     const int64_t count = yield.bytes / int64_t{sizeof(T)};
@@ -239,12 +240,12 @@ class PythonAlgorithm : public Algorithm {
   template <class Cache, class Format>
   std::string average_with(Cache& cache, const typename Cache::key_type& key, const Format& format) {
     exchange::Exchange& exchange = ctx_.exchange();
-    if (cache.size() >= kMaxLengths) cache.clear();
+    if (cache.size() >= kMaxCachedAllReduces) cache.clear();
     auto& all_reduce =
         cache.try_emplace(key, exchange.transport(), exchange.placement(), ctx_.meter(), format).first->second;
     const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
     return "mean " +
-           address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message_of(i)); }));
+           address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message(i)); }));
   }
 
   /// A checkpoint holds a worker's w.state() as Python has serialised it.
@@ -290,7 +291,7 @@ class PythonAlgorithm : public Algorithm {
 
   int64_t& has_used_optimizer(int i) { return ctx_.state().template worker<int64_t>(uses_optimizer_, i)[0]; }
 
-  static constexpr std::size_t kMaxLengths = 8;  // each has buffers of its own
+  static constexpr std::size_t kMaxCachedAllReduces = 8;  // each has buffers of its own
   Context<T>& ctx_;
   const Settings& settings_;
   const std::string file_;
@@ -298,7 +299,7 @@ class PythonAlgorithm : public Algorithm {
   const int uses_optimizer_ = ctx_.state().declare_worker("uses_optimizer", ScalarType::i64, 1, Location::host);
   Buffer<std::byte> outbox_{ctx_.memory()};
   int64_t stride_ = 0;  // of the messages in the outbox
-  int channel_ = -1;    // opened at first use, since a large complete graph has only the mean
+  int channel_ = -1;    // opened at first use, since a large complete graph supports only all-reduce
   std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
   std::map<std::pair<int64_t, low_precision::NumberType>, all_reduce::EncodedAllReduce<T>> encoded_all_reduces_;
   PythonProcess python_;

@@ -13,6 +13,7 @@ class PythonProcess;
 /// Collective. Returns a word for each file that any rank has read so far, sorted, each after a blank.
 /// The files of an `earlier` such text count as read, with their present content.
 /// `processes` are this rank's; null pointers are skipped, and must be null on all ranks.
+/// Python also completes its replica check, so call this before writing a checkpoint or a result.
 std::string gather_user_sources(const exchange::Communicator& communicator,
                                 const std::vector<PythonProcess*>& processes, const std::string& earlier);
 

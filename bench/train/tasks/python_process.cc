@@ -62,7 +62,7 @@ std::vector<char*> null_terminated(std::vector<std::string>& texts) {
   const int child = vfork();
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    std::signal(SIGUSR1, SIG_IGN);  // launchers signal whole process groups, but these two are the rank's business
+    std::signal(SIGUSR1, SIG_IGN);  // launchers signal whole process groups, but only the rank handles these two
     std::signal(SIGINT, SIG_IGN);
     sigset_t none;
     sigemptyset(&none);
@@ -107,15 +107,15 @@ PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& a
 
 PythonProcess::~PythonProcess() {
   shutdown(socket_, SHUT_WR);
-  await_end();
+  wait_for_exit();
   close(socket_);
 }
 
 std::istringstream PythonProcess::call(const std::string& request, const Answer& answer,
-                                       const std::function<void()>& meanwhile) {
+                                       const std::function<void()>& on_poll) {
   send(request);
   while (true) {
-    std::istringstream words(receive(meanwhile));
+    std::istringstream words(receive(on_poll));
     std::string kind;
     words >> kind;
     if (kind == "done") return words;
@@ -136,41 +136,41 @@ void PythonProcess::send(const std::string& line) {
 }
 
 // Waking up takes a little processor time, which also tells the watchdog that this rank is at work.
-std::string PythonProcess::receive(const std::function<void()>& meanwhile) {
+std::string PythonProcess::receive(const std::function<void()>& on_poll) {
   std::string message;
   while (!message.ends_with('\0')) {
     if (pollfd readable{socket_, POLLIN, 0}; poll(&readable, 1, kPollMilliseconds) <= 0) {
-      meanwhile();
-      if (!has_ended()) continue;  // Python's own children may keep the socket open
+      on_poll();
+      if (!has_exited()) continue;  // Python's own children may keep the socket open
     }
     char piece[1 << 14];
     const ssize_t count = recv(socket_, piece, sizeof piece, MSG_DONTWAIT);
-    if (count <= 0) fail_after_end(message);
+    if (count <= 0) fail_after_exit(message);
     message.append(piece, static_cast<std::size_t>(count));
   }
   message.pop_back();
   return message;
 }
 
-bool PythonProcess::has_ended() {
+bool PythonProcess::has_exited() {
   if (int status = 0; !status_ && waitpid(process_, &status, WNOHANG) != 0) status_ = status;
   return status_.has_value();
 }
 
-void PythonProcess::await_end() {
-  for (int waited = 0; !has_ended(); waited += kPollMilliseconds) {
+void PythonProcess::wait_for_exit() {
+  for (int waited = 0; !has_exited(); waited += kPollMilliseconds) {
     if (waited >= kExitMilliseconds) kill(process_, SIGKILL);
     poll(nullptr, 0, kPollMilliseconds);
   }
 }
 
-/// `last_words` is the traceback that Python's fault handler has written to the socket, if any.
-void PythonProcess::fail_after_end(const std::string& last_words) {
-  await_end();
+/// `traceback` is the traceback that Python's fault handler has written to the socket, if any.
+void PythonProcess::fail_after_exit(const std::string& traceback) {
+  wait_for_exit();
   const int number = WIFSIGNALED(*status_) ? WTERMSIG(*status_) : 0;
   // If the whole job is being terminated, the watchdog ends this rank with the proper code.
   if (number == SIGTERM) sleep(2);
-  fail("{}{}the Python process of {} {}{}", last_words, kEndOfTraceback, name_,
+  fail("{}{}the Python process of {} {}{}", traceback, kEndOfTraceback, name_,
        number ? fmt::format("was ended by signal {} ({})", number, strsignal(number))
               : fmt::format("exited with code {}", WEXITSTATUS(*status_)),
        number == SIGKILL ? ", perhaps for lack of memory" : "");

@@ -1,4 +1,4 @@
-// The Python process beside a rank, and the socket to it. python/skewbench/pytorch/README.md lists the messages.
+// The Python process of a rank, and the socket to it. python/skewbench/pytorch/README.md lists the messages.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 
 namespace skewbench::train {
 
-/// In the text of an Error, this separates a Python traceback from the sentence that follows it.
+/// In the text of an Error, this separates a Python traceback from the error message that follows it.
 inline constexpr char kEndOfTraceback = '\f';
 
 /// Returns the word by which Python maps memory of an arena.
@@ -32,18 +32,18 @@ class PythonProcess {
   using Answer = std::function<std::string(const std::string& question, std::istream& words)>;
 
   /// Sends a request and returns the words of its reply. Until then it sleeps,
-  /// and calls `meanwhile` every few milliseconds. Throws with the user's traceback if Python fails or ends.
+  /// and calls `on_poll` every few milliseconds. Throws with the user's traceback if Python fails or ends.
   std::istringstream call(
-      const std::string& request, const Answer& answer, const std::function<void()>& meanwhile = [] {});
+      const std::string& request, const Answer& answer, const std::function<void()>& on_poll = [] {});
 
   std::string python_version, pytorch_version;  ///< from the first reply
 
  private:
   void send(const std::string& line);
-  std::string receive(const std::function<void()>& meanwhile);
-  bool has_ended();
-  void await_end();
-  [[noreturn]] void fail_after_end(const std::string& last_words);
+  std::string receive(const std::function<void()>& on_poll);
+  bool has_exited();
+  void wait_for_exit();
+  [[noreturn]] void fail_after_exit(const std::string& traceback);
 
   std::string name_;
   int socket_ = -1, process_ = -1;

@@ -27,10 +27,10 @@ class PythonTask : public Task<float> {
 
   PythonProcess& process() { return python_; }
   /// Checksums of the layout and of what Python holds outside the vector.
-  const std::string& digits() const { return digits_; }
+  const std::string& digits() const { return fingerprint_; }
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
-  /// Sentences for the log about what the task's numbers mean, or why one is missing.
+  /// Log messages about what the task's numbers mean, or why one is missing.
   const std::vector<std::string>& notes() const { return notes_; }
 
   const Layout& layout() const override { return layout_; }
@@ -38,8 +38,10 @@ class PythonTask : public Task<float> {
   bool has_classes() const override { return has_accuracy_; }
   std::vector<std::string> metric_names() const override { return metric_names_; }
   bool evaluations_add_up() const override { return evaluations_add_up_; }
-  std::string why_no_batch_of_one() const override { return why_not_train_one_; }
-  std::string why_no_evaluation_of(int64_t samples) const override { return samples == 1 ? why_not_evaluate_one_ : ""; }
+  std::string why_no_batch_of_one() const override { return single_sample_train_error_; }
+  std::string why_no_evaluation_of(int64_t samples) const override {
+    return samples == 1 ? single_sample_test_error_ : "";
+  }
   double decay_of_statistics() const override;
   Memory memory() const override { return memory_; }
   void use_memory(Memory memory) override { memory_ = memory; }
@@ -58,7 +60,7 @@ class PythonTask : public Task<float> {
   std::vector<int64_t> read_groups(const std::string& part);
 
   int64_t vector_bytes() const { return layout_.size() * int64_t{sizeof(float)}; }
-  std::string address_of(const void* data) const;
+  std::string shared_address(const void* data) const;
   std::string share_parameters(const float* parameters);
   std::string share_samples(const Batch& batch, int64_t first, int64_t count);
 
@@ -72,8 +74,8 @@ class PythonTask : public Task<float> {
   mutable bool uses_images_ = false;
   mutable PythonProcess python_;
   Layout layout_;
-  std::string digits_;
-  std::string why_not_train_one_, why_not_evaluate_one_;  // empty if the model takes a batch of one sample
+  std::string fingerprint_;
+  std::string single_sample_train_error_, single_sample_test_error_;  // empty if the model takes a batch of one sample
   mutable uint64_t initial_checksum_ = 0;
   std::vector<std::string> metric_names_, notes_;
   bool evaluations_add_up_ = true, has_accuracy_ = false, takes_images_ = false;

@@ -1,18 +1,13 @@
 """Runs a user's algorithm for the workers of one rank: one generator for each worker and step.
 
-Each public method of AlgorithmRunner is a request of bench/train/algorithms/python_algorithm.cc, and takes its words.
+The public methods of AlgorithmRunner handle the requests of bench/train/algorithms/python_algorithm.cc.
 
-An algorithm must keep nothing outside its worker. A rank's workers would share it, and a restart would lose it.
-Three checks look for such state:
-
-1. SharedVariables compares the variables in memory with those before the first step.
-2. SharedFiles notices a file that steps read, and that is written during the run.
-3. A Twin repeats some steps, which must give the same bits. That finds what the others cannot see, but cannot name it.
+An algorithm must keep its state in w.state(). A rank's workers would share any other state, and a restart would lose
+it. ReplicaCheck detects it by repeating recorded steps in another process.
 """
 
 from __future__ import annotations
 
-import copy
 import functools
 import hashlib
 import inspect
@@ -28,19 +23,20 @@ from torch import Tensor
 
 from skewbench import Error
 from skewbench.pytorch.rank import bytes_at, tensor_at
-from skewbench.pytorch.shared_files import SharedFiles
-from skewbench.pytorch.shared_variables import SharedVariables
-from skewbench.worker import MEAN_CODECS, Mean, Run, Twin, Worker, checksum_of_turn, describe_value
+from skewbench.pytorch.replica import Replica
+from skewbench.worker import MEAN_CODECS, Mean, ReplayWorker, Run, StepRecord, Worker, describe_value
 
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)  # a mean adds the index of its codec
-CHECKED_PER_TURN = 20  # objects of the shared state for each turn of a worker, so that large tables cost little
+EARLY_STEPS = 64  # after a start or restart
+EARLY_SAMPLE_RATE, LATE_SAMPLE_RATE = 3 / 4, 1 / 16  # fractions of the steps in which one worker is repeated
+MAX_DEFERRED_STEPS = 7  # a prime, unlike the usual periods of algorithms
 WORD = 8  # bytes; a checkpoint stores words
 
 Step = Generator[object, object, None]  # one worker's step: it yields messages, and receives the answers
 
 
 class Message:
-    """The tensors that a worker has yielded. They travel as their bytes, without padding."""
+    """The tensors that a worker has yielded. They are sent as raw bytes, without padding."""
 
     def __init__(self, value: object, mean_type: torch.dtype) -> None:
         self.kind = TO_NEIGHBOURS
@@ -87,10 +83,67 @@ class Message:
         return [views[index] for index in range(len(views))]
 
 
-class AlgorithmRunner:
-    """Advances all workers from one `yield` to the next."""
+class ReplicaCheck:
+    """Selects the steps that the replica repeats, and compares the results.
 
-    def __init__(self, function: Callable, arguments: dict[str, object], run: Run) -> None:
+    The replica must not see a worker's steps completely and in order, or it would build up the same hidden state.
+    Steps that communicate are counted separately, because they may be rare.
+    """
+
+    def __init__(self, replica: Replica, run: Run, check_all: bool) -> None:
+        self._replica, self._run, self._check_all = replica, run, check_all
+        # Both are indexed by whether a step has communicated.
+        self._step_counts = {False: 0, True: 0}
+        self._deferred: dict[bool, list[StepRecord]] = {False: [], True: []}
+
+    def begin_step(self, workers: list[Worker]) -> None:
+        """Starts recording the workers whose step may be repeated."""
+        if not self._check_all:
+            if not any(map(_is_sampled, self._step_counts.values())):
+                return
+            workers = [random.Random(f"step {self._run.step}").choice(workers)]
+        self._run.records = {worker.id: StepRecord(worker) for worker in workers}
+
+    def end_step(self, has_communicated: bool) -> None:
+        """Repeats the recorded steps in reverse worker order. With `check_all`, it defers those of the first worker."""
+        records = list(self._run.records.values())
+        self._run.records = {}
+        if self._check_all:
+            deferred = self._deferred[has_communicated]
+            deferred.append(records.pop(0))
+            self._repeat_in_reverse(records)
+            if len(deferred) == MAX_DEFERRED_STEPS:
+                self._repeat_in_reverse(deferred)
+        elif _is_sampled(self._step_counts[has_communicated]):
+            self._repeat_in_reverse(records)
+        self._step_counts[has_communicated] += 1
+
+    def flush(self) -> None:
+        """Repeats the deferred steps."""
+        for records in self._deferred.values():
+            self._repeat_in_reverse(records)
+
+    def _repeat_in_reverse(self, records: list[StepRecord]) -> None:
+        """Empties the list. Raises Error at the first mismatch."""
+        while records:
+            record = records.pop()
+            if self._replica.call("repeat", record, self._run.tensors) != record.checksums:
+                raise Error(
+                    f"step {record.step} of worker {record.id} gives a different result in the replica process, so "
+                    "the algorithm depends on hidden state, such as a global variable, a file or its own random "
+                    "generator; keep state in w.state(), and draw from w.generator"
+                )
+
+
+def _is_sampled(earlier_steps: int) -> bool:
+    rate = EARLY_SAMPLE_RATE if earlier_steps < EARLY_STEPS else LATE_SAMPLE_RATE
+    return earlier_steps > 0 and random.Random(earlier_steps).random() < rate
+
+
+class AlgorithmRunner:
+    """Advances all workers from one `yield` to the next. `check` is None in the replica."""
+
+    def __init__(self, function: Callable, arguments: dict[str, object], run: Run, check: ReplicaCheck | None) -> None:
         self._function = functools.partial(function, **arguments)
         while isinstance(function, functools.partial) and not hasattr(function, "logs"):
             function = function.func
@@ -101,12 +154,7 @@ class AlgorithmRunner:
         self._generators: dict[int, Step] = {}
         self._messages: dict[int, Message] = {}  # of the workers that have not ended their step
         self._round = 0
-        self._steps_here = 0
-        self._sending_steps_here = 0
-        self._unchecked_turns = 0
-        self._cost_of_check = 0
-        self._variables = SharedVariables(self._function)
-        self._files = SharedFiles()
+        self._check = check
 
     def tensor(self, name: str, offset: str, rows: str, columns: str) -> None:
         """Adds a tensor of the model."""
@@ -122,13 +170,11 @@ class AlgorithmRunner:
         """Starts a step. Returns the kind, bytes and checksum of what each worker yields."""
         self._run.step, self._run.lr = int(step), float(lr)
         self._round = 0
-        self._steps_here += 1
-        if _is_power_of_two(self._steps_here) or _is_power_of_two(self._sending_steps_here + 1):  # it may send
-            ends = sorted({min(self._workers), max(self._workers)})
-            self._run.twins = {number: Twin(self._workers[number]) for number in ends}
+        if self._check:
+            self._check.begin_step(list(self._workers.values()))
         for number, worker in self._workers.items():
             self._generators[number] = _as_generator(self._function, worker)
-        return self._advance(lambda number: None)
+        return self._advance(lambda number, read: None)
 
     def pack(self, outbox: str, size: str, stride: str) -> None:
         """Writes the workers' messages."""
@@ -143,15 +189,15 @@ class AlgorithmRunner:
             receiver, sender, weight, address = words[at : at + 4]
             edges[int(receiver)].append((int(sender), float(weight), address))
 
-        def inbox(number: int) -> list:
+        def inbox(number: int, read: Callable) -> list:
             vars(self._workers[number])["senders"] = tuple(sender for sender, _, _ in edges[number])
-            return [(weight, self._messages[number].read(address)) for _, weight, address in edges[number]]
+            return [(weight, read(address)) for _, weight, address in edges[number]]
 
         return self._advance(inbox)
 
     def mean(self, address: str) -> list[int]:
         """Resumes each worker with the mean."""
-        return self._advance(lambda number: self._messages[number].read(address))
+        return self._advance(lambda number, read: read(address))
 
     def interrupt(self, number: str) -> None:
         """Raises an Error that says what a worker yields, from the line where it waits."""
@@ -162,30 +208,12 @@ class AlgorithmRunner:
         self._generators[int(number)].throw(error)
         raise error
 
-    def require_nothing_shared(self) -> None:
-        """Raises Error if the steps so far have kept anything outside w.state()."""
-        self._compare_shared()
-        self._files.require_no_flags()
-
-    def _compare_shared(self) -> None:
-        if not self._unchecked_turns:
-            return
-        self._unchecked_turns = 0
-        changed = self._files.changed() + self._variables.changed()
-        self._cost_of_check = self._variables.cost + len(self._files.read)
-        if changed:
-            raise Error(
-                f"the algorithm changes `{changed[0]}`, which the workers of a rank share and no checkpoint holds; "
-                "keep values in w.state(), draw from w.generator, and fill a package's caches at the top of the file"
-            )
-
     def unchanged(self, number: str) -> list[str]:
-        """Returns the names of a worker's states that hold one number, and that no step has written."""
+        """Returns the names of a worker's states that still have their constant initial value."""
         return [", ".join(f"w.state({name!r})" for name in self._workers[int(number)]._unchanged)]
 
     def serialise(self, number: str) -> list[int]:
         """Prepares a worker's state for write(), and returns its length in words."""
-        self.require_nothing_shared()
         file = io.BytesIO()
         worker = self._workers[int(number)]
         torch.save((worker._state, worker._unchanged), file)
@@ -205,12 +233,38 @@ class AlgorithmRunner:
         state, unchanged = torch.load(io.BytesIO(content), weights_only=True)
         vars(self._workers[int(number)]).update(_state=state, _unchanged=unchanged)
 
-    def _advance(self, received: Callable[[int], object]) -> list[int]:
+    def repeat(self, record: StepRecord, tensors: dict[str, tuple[int, int, int]]) -> list[int]:
+        """Runs a recorded step in the replica, and returns its checksums. `tensors` is Run.tensors."""
+        self._run.step, self._run.lr, self._run.tensors = record.step, record.lr, tensors
+        checksums: list[int] = []
+        worker = ReplayWorker(self._run, record, checksums)
+        generator = _as_generator(self._function, worker)
+        for round_index, (senders, inbox) in enumerate(record.inboxes):
+            self._seed(worker.id, round_index)
+            vars(worker)["senders"] = senders
+            message = self._resume(generator, inbox)
+            checksums.append(worker._output_checksum(message.tensors if message else None))
+            if checksums != record.checksums[: len(checksums)]:
+                break
+        return checksums
+
+    def _advance(self, inbox: Callable[[int, Callable], object]) -> list[int]:
+        """Resumes each worker with inbox(worker, read), where read(address) copies a message."""
+
+        def read(address):
+            return next(iter(self._messages.values())).read(address)  # all have the same shapes and types
+
+        read_for_record = functools.cache(read)  # the records of a message's receivers share one copy
         reply = []
         messages = {}
         for number, generator in self._generators.items():
             self._seed(number, self._round)
-            message = self._take_turn(self._workers[number], generator, received(number))
+            message = self._resume(generator, inbox(number, read))
+            record = self._run.records.get(number)
+            if record:
+                worker = self._workers[number]
+                record.inboxes.append((worker.senders, inbox(number, read_for_record)))
+                record.checksums.append(worker._output_checksum(message.tensors if message else None))
             if message is None:
                 reply += [END_OF_STEP, 0, 0]
             else:
@@ -218,77 +272,30 @@ class AlgorithmRunner:
                 reply += [message.kind, message.bytes, zlib.crc32(str(message).encode())]
         self._messages = messages
         self._round += 1
-        self._unchecked_turns += len(self._generators)
-        if _is_power_of_two(self._steps_here) or self._unchecked_turns * CHECKED_PER_TURN >= self._cost_of_check:
-            self._compare_shared()
-        if not messages:
-            self._end_step()
+        if self._check and not messages:
+            self._check.end_step(has_communicated=self._round > 1)
         return reply
 
-    def _take_turn(self, worker: Worker, generator: Step, inbox: object) -> Message | None:
-        twin = self._run.twins.get(worker.id)
-        if twin:
-            twin.inboxes.append((worker.senders, copy.deepcopy(inbox)))
-        message = self._resume(generator, inbox)
-        if twin:
-            twin.noted.append(checksum_of_turn(worker, message.tensors if message else None))
-        return message
-
-    def _end_step(self) -> None:
-        """Repeats steps 1, 2, 4 and so on, and likewise among those that send, which may be rare."""
-        twins, self._run.twins = self._run.twins, {}
-        has_sent = self._round > 1
-        self._sending_steps_here += has_sent
-        if twins and (has_sent or _is_power_of_two(self._steps_here)):
-            self._compare_shared()  # first, because it can name the variable
-            with self._files.without_logs(self._variables.open_files):
-                for twin in twins.values():
-                    self._repeat(twin)
-
-    def _repeat(self, twin: Twin) -> None:
-        generator = _as_generator(self._function, twin)
-        try:
-            for turn, (senders, inbox) in enumerate(twin.inboxes):
-                self._seed(twin.id, turn)
-                vars(twin)["senders"] = senders
-                message = self._resume(generator, inbox)
-                twin.repeated.append(checksum_of_turn(twin, message.tensors if message else None))
-        except Exception:  # a log may refuse a second entry for the step; what came before must still agree
-            del twin.noted[len(twin.repeated) :]
-        if twin.repeated != twin.noted:
-            raise Error(
-                f"step {self._run.step} of worker {twin.id} gives another result when it is repeated, so the algorithm "
-                "depends on something outside the worker, such as a file, the time or a generator without a seed; "
-                "keep values in w.state(), and draw from w.generator"
-            )
-
     def _resume(self, generator: Step, value: object) -> Message | None:
-        self._files.is_in_step = True
         try:
             yielded = generator.send(value)
         except StopIteration:
             return None
-        finally:
-            self._files.is_in_step = False
         try:
             return Message(yielded, self._run.argument.dtype)
         except Error as error:
-            fault = Error(str(error))
-        generator.throw(fault)  # for a traceback that shows the `yield`
-        raise fault
+            invalid_yield = Error(str(error))
+        generator.throw(invalid_yield)  # for a traceback that shows the `yield`
+        raise invalid_yield
 
-    def _seed(self, number: int, turn: int) -> None:
-        """Workers take turns with the global generators, so each turn starts from a seed of its own."""
-        key = f"{self._run.seed} {number} {self._run.step} {turn}".encode()
+    def _seed(self, number: int, round_index: int) -> None:
+        """Seeds the global generators, which the workers share, for one worker and round."""
+        key = f"{self._run.seed} {number} {self._run.step} {round_index}".encode()
         seed = int.from_bytes(hashlib.blake2b(key, digest_size=8).digest(), "little")
         torch.default_generator.manual_seed(seed)
         random.seed(seed)
         if "numpy.random" in sys.modules:
             sys.modules["numpy.random"].seed(seed >> 32)  # PyTorch uses the lower half
-
-
-def _is_power_of_two(count: int) -> bool:
-    return count & (count - 1) == 0
 
 
 def _as_generator(function: Callable, worker: Worker) -> Step:

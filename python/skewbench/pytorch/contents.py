@@ -1,13 +1,12 @@
-"""Makes a checksum of all that a Python object holds, whatever its type.
+"""Computes a checksum of the contents of any Python object, and tells the user's modules from libraries.
 
-An object is asked as pickle would ask it. If it cannot be pickled, the garbage collector tells what it refers to.
-Results record such a checksum of their task, so another way to compute it outdates them.
+Objects are traversed by the pickle protocol, or else through the garbage collector. Results record such a checksum of
+their task, so a change of the method makes them outdated.
 """
 
 from __future__ import annotations
 
 import ctypes
-import dis
 import functools
 import gc
 import io
@@ -22,106 +21,71 @@ import torch
 
 from skewbench import user_sources
 
-_BYTES_PER_OBJECT = 2000  # a checksum of these takes about as long as a visit to an object
-LOGGERS = ("tqdm", "tensorboard")  # packages whose objects change with every entry, and feed nothing back
 _ATOMS = (type(None), bool, int, float, complex, str)
 
 
-class Contents:
-    """The contents of a value. Modules, open files, LOGGERS and the global random generators count as empty.
-
-    Attributes:
-        checksum: is the same for equal contents, wherever they lie in memory.
-        cost: the work that it took, in objects.
-        caches: the functions with a functools.lru_cache that were met. The checksum leaves out their entries.
-        objects: all that were met, apart from numbers, strings and tuples.
-    """
-
-    def __init__(self, value: object) -> None:
-        self.checksum = 0
-        self.cost = 0
-        self.caches: list[functools._lru_cache_wrapper] = []
-        numpy_generator = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
-        empty = (torch.default_generator, vars(random)["_inst"], numpy_generator, os.environ)
-        seen: dict[int, tuple[int, object]] = {id(each): (0, each) for each in empty}  # keeps the ids in use
-        waiting = [value]
-        while waiting:
-            value = waiting.pop()
-            if type(value) in _ATOMS:
-                self._add(ascii(value).encode())
-            elif type(value) is bytes:
-                self._add(value)
-            elif type(value) is tuple:  # whether equal tuples are one object is chance
-                self._add(b"(%d" % len(value))
-                waiting += value
-            elif id(value) in seen:
-                self._add(b"@%d" % seen[id(value)][0])
+def checksum(value: object) -> int:
+    """Returns a CRC-32 that is independent of addresses. Modules, files and the global generators count as empty."""
+    numpy_generator = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
+    empty = (torch.default_generator, vars(random)["_inst"], numpy_generator, os.environ)
+    seen: dict[int, tuple[int, object]] = {id(item): (0, item) for item in empty}  # keeps the ids in use
+    crc = 0
+    stack = [value]
+    while stack:
+        value = stack.pop()
+        if type(value) in _ATOMS:
+            crc = zlib.crc32(ascii(value).encode(), crc + 1)
+        elif type(value) is bytes:
+            crc = zlib.crc32(value, crc + 1)
+        elif type(value) is tuple:  # equal tuples may or may not be one object
+            crc = zlib.crc32(b"(%d" % len(value), crc + 1)
+            stack += value
+        elif id(value) in seen:
+            crc = zlib.crc32(b"@%d" % seen[id(value)][0], crc + 1)
+        else:
+            seen[id(value)] = len(seen), value
+            if isinstance(value, torch.Tensor):
+                crc, children = _visit_tensor(value, crc)
             else:
-                seen[id(value)] = len(seen), value
-                waiting.append(tuple(self._parts(value)))
-        self.objects = [each for _, each in seen.values()][len(empty) :]
-
-    def _add(self, content: bytes | memoryview) -> None:
-        self.checksum = zlib.crc32(content, self.checksum + 1)
-        self.cost += 1 + len(content) // _BYTES_PER_OBJECT
-
-    def _parts(self, value: object) -> list:
-        if isinstance(value, (types.ModuleType, types.CodeType, io.IOBase)):
-            return []
-        if str(type(value).__module__).partition(".")[0] in LOGGERS:
-            return []
-        if isinstance(value, torch.Tensor):
-            return self._parts_of_tensor(value)
-        if isinstance(value, type):
-            if is_library(sys.modules.get(value.__module__)):
-                return [value.__qualname__]
-            return [*value.__bases__, *variables(value).items()]
-        if isinstance(value, types.FunctionType):
-            return _parts_of_function(value)
-        if isinstance(value, types.MethodType):
-            return [value.__self__, value.__func__]
-        if isinstance(value, functools._lru_cache_wrapper):
-            self.caches.append(value)
-            return [vars(value)]
-        try:
-            reduced = value.__reduce_ex__(4)
-            items = [tuple(part) if isinstance(part, Iterator) else part for part in reduced[3:]]
-            return [*reduced[:3], *items]
-        except Exception:  # an object's own __reduce__ may raise anything
-            position = getattr(getattr(value, "gi_frame", None), "f_lasti", None)  # of a generator
-            return [position, *gc.get_referents(value)]
-
-    def _parts_of_tensor(self, tensor: torch.Tensor) -> list:
-        if torch.nn.parameter.is_lazy(tensor) or tensor.is_meta or tensor.is_nested:
-            return []
-        if tensor.layout != torch.strided:
-            sparse = tensor.detach().to_sparse().coalesce()
-            return [sparse.indices(), sparse.values()]
-        dense = tensor.detach().cpu().contiguous()
-        if dense.data_ptr():
-            size = dense.numel() * dense.element_size()
-            self._add(memoryview((ctypes.c_char * size).from_address(dense.data_ptr())))
-        return [f"{tensor.dtype}{tensor.shape}", tensor.grad if tensor.is_leaf else None]
+                children = _children(value)
+            stack.append(tuple(children))
+    return crc
 
 
-def _parts_of_function(function: types.FunctionType) -> list:
-    home = function.__globals__
-    if home.get("__name__", "").partition(".")[0] in ("torch", "functools"):  # their decorators keep harmless caches
-        return [function.__qualname__, getattr(function, "__wrapped__", None)]
-    parts = [function.__qualname__, function.__defaults__, function.__kwdefaults__, function.__closure__]
-    parts += vars(function).items()
-    module = sys.modules.get(home.get("__name__", ""))
-    if is_library(module):
-        return parts
-    names = names_in(function.__code__)
-    assigned = _assigned_in(function.__code__)
-    if getattr(module, "__dict__", None) is not home:  # a function from a notebook brings its own globals
-        parts += [home.get(name) for name in names]
-    for name in names:  # such as `torch.kept = ...`
-        owner = home.get(name, sys.modules.get(name))
-        if isinstance(owner, types.ModuleType) and is_library(owner):
-            parts += [vars(owner)[attribute] for attribute in assigned if attribute in vars(owner)]
-    return parts
+def _children(value: object) -> list:
+    if isinstance(value, (types.ModuleType, types.CodeType, io.IOBase)):
+        return []
+    if isinstance(value, type):
+        if is_library(sys.modules.get(value.__module__)):
+            return [value.__qualname__]
+        return [*value.__bases__, *variables(value).items()]
+    if isinstance(value, types.FunctionType):
+        if value.__globals__.get("__name__", "").partition(".")[0] in ("torch", "functools"):  # they keep caches
+            return [value.__qualname__, getattr(value, "__wrapped__", None)]
+        return [value.__qualname__, value.__defaults__, value.__kwdefaults__, value.__closure__, *vars(value).items()]
+    if isinstance(value, types.MethodType):
+        return [value.__self__, value.__func__]
+    try:
+        reduced = value.__reduce_ex__(4)
+        items = [tuple(part) if isinstance(part, Iterator) else part for part in reduced[3:]]
+        return [*reduced[:3], *items]
+    except Exception:  # an object's own __reduce__ may raise anything
+        position = getattr(getattr(value, "gi_frame", None), "f_lasti", None)  # of a generator
+        return [position, *gc.get_referents(value)]
+
+
+def _visit_tensor(tensor: torch.Tensor, crc: int) -> tuple[int, list]:
+    """Returns the CRC after the tensor's bytes, and the tensor's children."""
+    if torch.nn.parameter.is_lazy(tensor) or tensor.is_meta or tensor.is_nested:
+        return crc, []
+    if tensor.layout != torch.strided:
+        sparse = tensor.detach().to_sparse().coalesce()
+        return crc, [sparse.indices(), sparse.values()]
+    dense = tensor.detach().cpu().contiguous()
+    if dense.data_ptr():
+        size = dense.numel() * dense.element_size()
+        crc = zlib.crc32((ctypes.c_char * size).from_address(dense.data_ptr()), crc + 1)
+    return crc, [f"{tensor.dtype}{tensor.shape}", tensor.grad if tensor.is_leaf else None]
 
 
 @functools.cache
@@ -132,18 +96,6 @@ def names_in(code: types.CodeType) -> list[str]:
         if isinstance(inner, types.CodeType):
             names += names_in(inner)
     return names
-
-
-@functools.cache
-def _assigned_in(code: types.CodeType) -> list[str]:
-    """Returns the attributes that code may assign to."""
-    assigned = [step.argval for step in dis.get_instructions(code) if step.opname == "STORE_ATTR"]
-    if {"setattr", "vars", "__dict__"} & set(code.co_names):
-        assigned += [constant for constant in code.co_consts if isinstance(constant, str)]
-    for inner in code.co_consts:
-        if isinstance(inner, types.CodeType):
-            assigned += _assigned_in(inner)
-    return assigned
 
 
 def variables(owner: object) -> dict[str, object]:

@@ -1,15 +1,13 @@
-"""The rank beside this process: its messages and its memory. See python/skewbench/pytorch/README.md."""
+"""The connection to this process's rank: messages and shared memory. See README.md."""
 
 from __future__ import annotations
 
 import ctypes
-import faulthandler
 import functools
 import mmap
 import os
 import socket
 import threading
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from skewbench import Error
@@ -34,7 +32,7 @@ class Connection:
         self.lock = threading.RLock()
 
     def send(self, *words: object) -> None:
-        """Sends words, separated by blanks."""
+        """Sends words, separated by spaces."""
         message = " ".join(map(str, words)).replace("\0", "")
         self._socket.sendall(message.encode(errors="replace") + b"\0")
 
@@ -53,27 +51,9 @@ class Connection:
             self.send(*words)
             return self.receive()
 
-    def in_copy(self, compute: Callable[[], str]) -> str:
-        """Returns what `compute` gives in a silent copy of this process, or "" if it fails. The copy may ask the rank.
-
-        Call it before PyTorch has computed anything: its threads and a GPU do not survive a fork.
-        """
-        reading, writing = os.pipe()
-        child = os.fork()
-        if child == 0:
-            try:
-                self._process = os.getpid()
-                faulthandler.disable()  # it writes to the rank
-                for output in (1, 2):
-                    os.dup2(os.open(os.devnull, os.O_WRONLY), output)
-                os.write(writing, compute().encode())
-            finally:
-                os._exit(0)
-        os.close(writing)
-        os.waitpid(child, 0)
-        os.set_blocking(reading, False)  # a process that the copy has started may hold the other end
-        with open(reading, "rb") as answer:
-            return (answer.read() or b"").decode()
+    def use_in_this_process(self) -> None:
+        """Allows ask() in a forked process. The parent must wait for that process."""
+        self._process = os.getpid()
 
 
 class _ManagedTensor(ctypes.Structure):
@@ -125,7 +105,7 @@ def open_ipc_handle(handle: str, library: str = "libcuda.so.1") -> int:
 
 
 def bytes_at(address: str, count: int) -> torch.Tensor:
-    """Returns a tensor of bytes at `host:FILE:OFFSET`. Unlike tensor_at(), it remembers nothing of each call."""
+    """Returns a tensor of bytes at `host:FILE:OFFSET`. Unlike tensor_at(), it does not cache the tensor."""
     kind, file, offset = address.split(":")
     whole = tensor_at(f"{kind}:{file}:0", _file_size(file), "uint8")
     return whole[int(offset) : int(offset) + count]

@@ -1,6 +1,6 @@
 """A module's state_dict in a result file: --save-model writes it, and load() and --init file:PATH read it.
 
-docs/schema.md describes the format. bench/train/io/saved_model.cc writes the same for the built-in networks.
+docs/schema.md describes the format. bench/train/io/saved_model.cc writes the same for the built-in models.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     import pandas
 
 MODELS = "saved_model"
-REST = ":rest"  # a dataset with what is no dense tensor. Quoted names have no colon.
+REST = ":rest"  # a dataset with the entries that are not dense tensors. Quoted names have no colon.
 LOSS = ":loss"  # a group with the state_dict of a loss module
 _NUMPY_TYPES = {
     *(torch.float16, torch.float32, torch.float64, torch.complex64, torch.complex128, torch.bool),
@@ -43,7 +43,7 @@ def load(
     """Returns the trained model of a run with --save-model, as a state_dict on the CPU.
 
     `model.load_state_dict(skewbench.load(result))` gives a task's module the loss of the run's last evaluation. Frozen
-    parameters and buffers are included. docs/schema.md has the names and shapes of the built-in networks.
+    parameters and buffers are included. docs/schema.md has the names and shapes of the built-in models.
 
     Args:
         result: a result file, or rows of one run from skewbench.train or skewbench.read.
@@ -54,10 +54,10 @@ def load(
     Raises:
         Error: if the result does not hold that model, or if the rows do not end with its last evaluation.
     """
-    path = _path_of(result)
+    path = _result_path(result)
     try:
         with open_hdf5(path, "r") as file:
-            group = _group_of(file, worker)
+            group = _model_group(file, worker)
             if hasattr(result, "iloc"):
                 _require_last_evaluation(result, file)
             if of_loss and LOSS not in group:
@@ -67,7 +67,7 @@ def load(
         raise Error(f"{path} cannot be read as a result: {' '.join(str(error).split())}") from None
 
 
-def _path_of(result: str | os.PathLike | pandas.DataFrame | pandas.Series) -> str:
+def _result_path(result: str | os.PathLike | pandas.DataFrame | pandas.Series) -> str:
     if not isinstance(result, (str, os.PathLike)):
         if not hasattr(result, "iloc"):
             raise Error(f"a result is a file name or rows of skewbench.train, not a {type(result).__name__}")
@@ -102,7 +102,7 @@ def _require_last_evaluation(rows: pandas.DataFrame | pandas.Series, file: h5py.
         )
 
 
-def _group_of(file: h5py.File, worker: int | None) -> h5py.Group:
+def _model_group(file: h5py.File, worker: int | None) -> h5py.Group:
     if file.attrs.get("verdict") == "DIVERGED":
         raise Error(f"{file.filename} holds no model, because its run diverged")
     if MODELS not in file:
@@ -140,7 +140,7 @@ def _is_dense(value: object) -> bool:
 
 
 def _pack_rest(state: Mapping) -> bytes:
-    """Returns the entries that are no dense tensors, and the layers' versions, which load_state_dict() reads."""
+    """Returns the entries that are not dense tensors, and the layers' versions, which load_state_dict() reads."""
     others = {name: value for name, value in state.items() if not _is_dense(value)}
     packed = io.BytesIO()
     torch.save((others, getattr(state, "_metadata", None)), packed)
@@ -153,11 +153,6 @@ def _unpack(packed: bytes) -> tuple[dict, dict | None]:
 
 def require_savable(module: torch.nn.Module, prefix: str, statistics: set[str]) -> None:
     """Raises Error unless load() could restore a module. `statistics` names the buffers that training changes."""
-    for path, layer in module.named_modules(prefix=prefix):
-        for key in sorted(layer._non_persistent_buffers_set):
-            name = f"{path}.{key}" if path else key
-            if name in statistics:
-                raise Error(f"--save-model: training changes buffer {name}, so register it with persistent=True")
     state = module.state_dict(prefix=prefix and f"{prefix}.")
     for name in sorted(statistics - state.keys()):
         if not prefix and not name.startswith("loss."):

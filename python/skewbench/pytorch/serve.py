@@ -1,7 +1,7 @@
 """Serves a user's task or algorithm to one rank of the driver, which starts one of these:
 
-    python -m skewbench.pytorch.serve task FILE ARGUMENTS FOLDER
-    python -m skewbench.pytorch.serve algorithm FILE ARGUMENTS
+    python -m skewbench.pytorch.serve task FILE ARGUMENTS FOLDER sample|all
+    python -m skewbench.pytorch.serve algorithm FILE ARGUMENTS sample|all
 
 README.md lists the requests. The first one imports PyTorch, so that the rank can report a failure.
 """
@@ -12,6 +12,7 @@ import contextlib
 import ctypes
 import faulthandler
 import gc
+import importlib
 import io
 import os
 import platform
@@ -24,15 +25,18 @@ import traceback
 import types
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
+import skewbench
 from skewbench import Error, user_sources
 from skewbench.pytorch.rank import Connection, tensor_at
+from skewbench.pytorch.replica import Replica, protect_files
 from skewbench.pytorch.user_file import load_function, parse_arguments
 
 if TYPE_CHECKING:
     from skewbench.pytorch.saved_model import Writer
+    from skewbench.pytorch.tasks.flat_module import Reference
 
 SOCKET = 3  # kPythonSocket in bench/train/tasks/python_process.cc
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3  # from malloc.h
@@ -78,7 +82,8 @@ def seed_generators(seed: int) -> None:
 class TaskServer:
     """Has one method for each request. It takes the request's words and returns those of the reply."""
 
-    def __init__(self, rank: Connection, file: str, arguments: str, folder: str) -> None:
+    def __init__(self, rank: Connection, file: str, arguments: str, folder: str, replica_check: str = "sample") -> None:
+        self._check_all = replica_check == "all"
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
@@ -88,26 +93,37 @@ class TaskServer:
         self._model_writer: Writer | None = None
 
     def answer(self, request: str, *words: str) -> Sequence:
-        """Carries out a request, and waits for the device. The rank may then use the vectors on its own stream."""
+        """Handles a request, and waits for the device. The rank may then use the vectors on its own stream."""
         reply = getattr(self, "_" + request)(*words)
         self._synchronise()
         return reply or ()
+
+    def check(self) -> None:
+        """Completes the check for hidden state."""
+        self._runner.check()
 
     def _start_from(self, path):
         self._initial_model = os.fsdecode(bytes.fromhex(path))
 
     def _load(self, seed, threads, device, precision="fp32"):
-        def build_common():
-            threading.Thread(target=exit_with_rank, daemon=True).start()
-            return self._build(user_sources.COMMON_SEED, int(threads), device, precision)
-
-        torch = configure_pytorch(int(threads), "cpu", precision)
-        is_common = int(seed) == user_sources.COMMON_SEED
-        common = ""
-        if not is_common and user_sources.ANSWER_FILE not in os.environ:
-            common = self._rank.in_copy(build_common)  # so that the user's code leaves no trace in this process
-        digits = self._build(int(seed), int(threads), device, precision)
-        user_sources.RECORDER.note_task(digits, digits if is_common else common)
+        seed, options = int(seed), (int(threads), device, precision)
+        torch = configure_pytorch(int(threads), "cpu", precision)  # CUDA must not be initialised before a fork
+        importlib.import_module("skewbench.pytorch.tasks.task_runner")  # once for all processes
+        is_common = seed == user_sources.COMMON_SEED
+        common, reference, replica_error = "", None, None
+        if user_sources.ANSWER_FILE not in os.environ:
+            if not is_common:
+                with contextlib.suppress(Error), contextlib.closing(Replica(self)) as replica:
+                    common = replica.call("_build", user_sources.COMMON_SEED, *options)
+            try:
+                with contextlib.closing(Replica(self)) as replica:
+                    reference = replica.call("_reference", seed, *options)
+            except Error as error:
+                replica_error = error  # if this process fails too, it has the traceback
+        checksum = self._build(seed, *options, reference)
+        if replica_error:
+            raise replica_error
+        user_sources.RECORDER.note_task(checksum, checksum if is_common else common)
         return (
             platform.python_version(),
             torch.__version__,
@@ -117,12 +133,11 @@ class TaskServer:
             self._runner.eval_batch,
         )
 
-    def _build(self, seed: int, threads: int, device: str, precision: str) -> str:
-        """Calls the user's task(), and returns the checksum of its samples and its model."""
+    def _make_task(self, seed: int, threads: int, device: str, precision: str) -> tuple[Any, int]:
+        """Calls the user's task(). Returns its result, and the checksum of its modules before --init."""
         torch = configure_pytorch(threads, device, precision)
         from skewbench.pytorch.tasks import task_checksum
         from skewbench.pytorch.tasks.suite_data import Data
-        from skewbench.pytorch.tasks.task_runner import TaskRunner
         from skewbench.pytorch.tasks.torch_task import TorchTask
 
         if device != "cpu":
@@ -130,21 +145,39 @@ class TaskServer:
         self._seed = seed
         seed_generators(self._seed)
 
+        self._rank.use_in_this_process()
         self._data = Data(self._rank, self._seed, self._folder)
         with user_sources.RECORDER.loading():
             task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
-        of_modules = task_checksum.of_modules(task) if isinstance(task, TorchTask) else 0
+        modules_checksum = task_checksum.modules_checksum(task) if isinstance(task, TorchTask) else 0
         if self._initial_model and isinstance(task, TorchTask):
             from skewbench.pytorch import saved_model
 
             saved_model.start_from(self._initial_model, task.model, task.loss)
-        self._runner = TaskRunner(task, device)
+        if skewbench.is_replica:
+            protect_files()
+        return task, modules_checksum
+
+    def _reference(self, seed: int, threads: int, device: str, precision: str) -> Reference:
+        from skewbench.pytorch.tasks.task_runner import ModelRunner
+
+        task, _ = self._make_task(seed, threads, device, precision)
+        return ModelRunner(task, device).reference()
+
+    def _build(self, seed: int, threads: int, device: str, precision: str, reference: Reference | None = None) -> str:
+        """Creates the TaskRunner, and returns the checksum of the task's samples and model."""
+        from skewbench.pytorch.tasks import task_checksum
+        from skewbench.pytorch.tasks.task_runner import TaskRunner
+
+        task, modules_checksum = self._make_task(seed, threads, device, precision)
+        self._runner = TaskRunner(task, device, reference, self._check_all)
         seed_generators(self._seed)
-        of_samples = task_checksum.of_samples(task, self._runner.samples_repeat)
+        samples_checksum = task_checksum.samples_checksum(task, self._runner.samples_repeat)
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None
         self._train_count = len(task.train)
-        return f"{of_modules ^ of_samples ^ task_checksum.of_behaviour(self._runner.first_results):08x}"
+        results_checksum = task_checksum.results_checksum(self._runner.first_results)
+        return f"{modules_checksum ^ samples_checksum ^ results_checksum:08x}"
 
     def _metrics(self):
         return [int(self._runner.evaluations_add_up), *self._runner.metric_names]
@@ -221,29 +254,58 @@ class TaskServer:
 class AlgorithmServer:
     """Loads the algorithm, and leaves all further requests to an AlgorithmRunner."""
 
-    def __init__(self, rank: Connection, file: str, arguments: str) -> None:
+    def __init__(self, rank: Connection, file: str, arguments: str, replica_check: str) -> None:
+        self._check_all = replica_check == "all"
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
 
     def answer(self, request: str, *words: str) -> Sequence:
-        """Carries out a request, and returns the words of the reply."""
+        """Handles a request, and returns the words of the reply."""
         if request == "load":
             return self._load(*words)
         return getattr(self._runner, request)(*words) or ()
 
+    def check(self) -> None:
+        """Completes the check for hidden state."""
+        self._check.flush()
+
+    def repeat(self, *arguments: Any) -> list[int]:
+        """Runs AlgorithmRunner.repeat() in the replica."""
+        return self._runner.repeat(*arguments)
+
     def _load(self, seed, threads, workers, bits, parameters, size, argument, result):
         torch = configure_pytorch(int(threads), "cpu", "fp32")
-        from skewbench.pytorch.algorithm_runner import AlgorithmRunner
+        from skewbench.pytorch.algorithm_runner import ReplicaCheck
         from skewbench.worker import Run
 
-        seed_generators(int(seed))
+        argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
+        self._run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
+        self._replica = Replica(self)
+        self._check = ReplicaCheck(self._replica, self._run, self._check_all)
+        replica_error = None
+        try:
+            self._replica.call("_build_replica", int(threads))  # first, as the user's file may truncate its logs
+        except Error as error:
+            replica_error = error  # if this process fails too, it has the traceback
+        self._build(self._check)
+        if replica_error:
+            raise replica_error
+        return platform.python_version(), torch.__version__, *self._run.logs
+
+    def _build_replica(self, threads):
+        configure_pytorch(threads, "cpu", "fp32")
+        self._run.argument = self._run.argument.clone()  # the original is the rank's memory
+        self._build(check=None)
+        protect_files()
+
+    def _build(self, check):
+        from skewbench.pytorch.algorithm_runner import AlgorithmRunner
+
+        seed_generators(self._run.seed)
         with user_sources.RECORDER.loading():
             function = load_function(self._file, "algorithm", self._arguments)
-        argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
-        run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
-        self._runner = AlgorithmRunner(function, self._arguments, run)
-        return platform.python_version(), torch.__version__, *run.logs
+        self._runner = AlgorithmRunner(function, self._arguments, self._run, check)
 
 
 def describe(error: BaseException, file: str) -> str:
@@ -300,7 +362,8 @@ def main(kind: str, file: str, *more: str) -> None:
     while True:
         request = rank.receive()
         try:
-            if request[0] == "sources":
+            if request[0] == "sources":  # precedes every checkpoint and the result
+                server.check()
                 reply = "done", *user_sources.RECORDER.words(user_sources.parse(" ".join(request[1:])))
             else:
                 reply = "done", *server.answer(*request)

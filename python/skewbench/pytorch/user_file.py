@@ -36,7 +36,7 @@ def parse_arguments(text: str) -> dict[str, object]:
 
 
 def load_function(file: str, name: str, arguments: dict[str, object]) -> Callable:
-    """Runs the file as a module that can import its neighbours, and returns its function "task" or "algorithm".
+    """Runs the file as a module that can import the files beside it, and returns its function "task" or "algorithm".
 
     Raises Error unless that function takes one value by position, and the arguments by name.
     """

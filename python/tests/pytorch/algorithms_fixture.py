@@ -7,6 +7,10 @@ import time
 
 import torch
 
+import skewbench
+
+RESIDUALS = {}
+
 
 def d_psgd(w):
     h = w.local_step()
@@ -51,8 +55,10 @@ def int8_all_reduce(w):
 def everything(w):
     """Uses all that a worker has, and never the optimiser. It asks for a checkpoint in step $SKEWBENCH_STOP_AT."""
     if os.environ.get("SKEWBENCH_STOP_AT") == str(w.step):
-        os.kill(os.getppid(), signal.SIGUSR1)
-        time.sleep(1.1)  # ranks look for the request about once a second
+        os.kill(os.getpid(), signal.SIGTERM)  # a scheduler signals every process, including the replica
+        if not skewbench.is_replica:
+            os.kill(os.getppid(), signal.SIGUSR1)
+            time.sleep(1.1)  # ranks look for the request about once a second
     w.log("gaps", w.x.count_nonzero() - sum(part.count_nonzero() for part in w.tensors(w.x).values()))
     momentum, count = w.state("momentum"), w.state("count", 0)
     ahead = w.x + 0.01 * w.gradient() + 1e-4  # also in the gaps
@@ -87,6 +93,13 @@ def one_ends_early(w):
 def one_raises(w):
     yield w.x
     w.x[:] = 1 / (w.id - 6)
+
+
+def hidden_residual(w):
+    if w.id == 0:
+        RESIDUALS[w.id] = RESIDUALS.get(w.id, 0) + w.gradient()
+        w.x -= w.lr * RESIDUALS[w.id]
+    yield w.x
 
 
 def algorithm(w, rule):

@@ -1,9 +1,9 @@
 """Tests --algorithm FILE.py: against the algorithms in C++, and on wrong input."""
 
+import contextlib
 import gzip
 import re
 import sys
-import types
 import zlib
 from pathlib import Path
 
@@ -13,7 +13,7 @@ import torch
 
 from skewbench import Error, user_sources
 from skewbench.cases.expansion import expand
-from skewbench.pytorch import algorithm_runner
+from skewbench.pytorch import algorithm_runner, replica
 from skewbench.report import methods
 from skewbench.results import results_file
 from skewbench.sweeps import sweep_file
@@ -25,8 +25,8 @@ UNEVEN = {"sample-time": "uniform:0.001:0.01", "latency": "uniform:0.001:0.02", 
 BATCH_NORM = {**SMALL, "dataset": "synthetic:16x16x1,4,84,40", "model": "lenet5", "norm": "batch", "lr": "0.01"}
 
 
-class Twins(RunTest):
-    def assert_twins(self, rule, algorithm, options, ranks, tolerance, codec="none"):
+class AgainstBuiltIn(RunTest):
+    def assert_matches(self, rule, algorithm, options, ranks, tolerance, codec="none"):
         runs = []
         for method in ({"algorithm": f"{FILE}:rule={rule}"}, {"algorithm": algorithm, "codec": codec}):
             out = self.folder / f"{rule}{len(runs)}.h5"
@@ -40,24 +40,26 @@ class Twins(RunTest):
             np.testing.assert_array_equal(got[name], want[name], err_msg=name)
 
     def test_d_psgd_on_a_graph_that_changes_with_batch_norm(self):
-        self.assert_twins("d_psgd", "d_psgd", {**BATCH_NORM, "topology": "exponential"}, 2, 1e-5)
+        self.assert_matches("d_psgd", "d_psgd", {**BATCH_NORM, "topology": "exponential"}, 2, 1e-5)
 
     def test_gradient_tracking_of_updates(self):
         # With seed 1 and AVX-512, a few weights jump apart in step 5, as when rounding flips a ReLU.
-        self.assert_twins("gradient_tracking", "gradient_tracking", {**SMALL, "topology": "star", "seed": "2"}, 1, 1e-5)
+        self.assert_matches(
+            "gradient_tracking", "gradient_tracking", {**SMALL, "topology": "star", "seed": "2"}, 1, 1e-5
+        )
 
     def test_gradient_tracking_of_gradients_in_double(self):
         options = {**QUADRATICS, "lr": "0.01", "weight-decay": "0.1"}
-        self.assert_twins("tracking_of_gradients", "gradient_tracking:form=qg", options, 1, 1e-12)
+        self.assert_matches("tracking_of_gradients", "gradient_tracking:form=qg", options, 1, 1e-12)
 
     def test_fedavg_with_adam(self):
         options = {**SMALL, "topology": "complete", "optimizer": "adam", "lr": "0.01", "lr-schedule": "warmup:1"}
-        self.assert_twins("fedavg", "fedavg:every=3", options, 1, 1e-5)
+        self.assert_matches("fedavg", "fedavg:every=3", options, 1, 1e-5)
 
     def test_an_encoded_mean_has_the_values_bytes_and_times_of_the_option(self):
         for codec, ranks in (("bf16", 1), ("int8", 2)):
             options = {**SMALL, "topology": "complete", "weight-decay": "0"}
-            self.assert_twins(f"{codec}_all_reduce", "all_reduce_sgd", options, ranks, 1e-6, codec)
+            self.assert_matches(f"{codec}_all_reduce", "all_reduce_sgd", options, ranks, 1e-6, codec)
 
 
 class WithATask(RunTest):
@@ -82,14 +84,14 @@ class WithATask(RunTest):
         again, out = {"case": whole.case, "task": task, "algorithm": str(FILE)}, self.folder / "resumed.h5"
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("SKEWBENCH_STOP_AT", "3")
-            process = self.start(again, 2, out)
+            process = self.start({**again, "replica-check": "all"}, 2, out)
         output, _ = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 42, output)
         self.assertIn("resuming after step", self.run_train(again, 1, out))
         self.assert_same_bits(contents(out)[0], contents(self.folder / "whole.h5")[0])
 
 
-class Slips(RunTest):
+class Warnings(RunTest):
     def test_steps_without_a_gradient_have_no_loss_and_a_lost_state_is_named(self):
         options = {**SMALL, "dataset": "synthetic:4x4x1,4,84,40", "model": "logistic", "norm": "none"}
         self.run_train({**options, "algorithm": f"{FILE}:rule=idle_and_forgetful"}, 1, self.folder / "idle.h5")
@@ -98,11 +100,11 @@ class Slips(RunTest):
         self.assertIn("never changed w.state('momentum')", run.environment["warning"])
 
 
-class Refusals(TrainTest):
+class Errors(TrainTest):
     seconds = SECONDS
 
-    def errors_on_two_ranks(self, rule):
-        options = words({**SMALL, "algorithm": f"{FILE}:rule={rule}", "out": str(self.out / "x.h5")})
+    def errors_on_two_ranks(self, rule, **more):
+        options = words({**SMALL, "algorithm": f"{FILE}:rule={rule}", "out": str(self.out / "x.h5"), **more})
         codes, _, errors = self.run_train(*options, ranks=2)
         self.assertEqual(codes, [1, 1], errors)
         self.assertEqual(len(re.findall("^train: ", errors, re.M)), 1, errors)
@@ -117,19 +119,25 @@ class Refusals(TrainTest):
         errors = self.errors_on_two_ranks("one_raises")
         self.assertRegex(errors, r"(?s)in one_raises\n.*train: .*fixture.py raised ZeroDivisionError")
 
+    def test_hidden_state_in_a_deferred_step_is_found_before_the_result_is_written(self):
+        errors = self.errors_on_two_ranks("hidden_residual", **{"replica-check": "all", "epochs": "3steps"})
+        self.assertIn("step 2 of worker 0 gives a different result", errors)
+        self.assertFalse((self.out / "x.h5").exists())
+
     def test_what_it_cannot_honour(self):
-        for option, value, sentence in (
+        for option, value, message in (
             ("codec", "sign", "decides itself what is sent"),
             ("drop", "0.1", "no rule for lost messages"),
             ("topology", "double_binary_trees", "sends whole vectors"),
             ("running-stats", "mixed", "yield w.statistics"),
             ("eval-point", "before_mixing", "keeps no model"),
             ("all-reduce", "library", "--all-reduce library"),
+            ("replica-check", "none", "must be sample or all"),
             ("device", "cuda", "on the host only"),
             ("algorithm", "absent.py", "absent.py is missing"),
             ("algorithm", f"{FILE}@00000000", "does not match"),
         ):
-            self.assert_refused(sentence, *small(**{"algorithm": str(FILE), option: value}))
+            self.assert_refused(message, *small(**{"algorithm": str(FILE), option: value}))
 
 
 def test_a_sweep_pins_the_file_and_a_table_shows_its_name(tmp_path):
@@ -144,17 +152,38 @@ class SilentRank:
         return []
 
 
-def take_steps(source, steps=1):
-    """Runs the source's algorithm(w) in this process, for one worker with 16 parameters and no neighbours."""
-    module = {"__name__": "mine"}
-    exec(f"import functools, random, numpy, torch\n{source}", module)
-    run = Run(SilentRank(), seed=1, workers=1, size=16, argument=torch.zeros(16), result=torch.zeros(16))
-    runner = algorithm_runner.AlgorithmRunner(module["algorithm"], {}, run)
-    runner._workers[0] = Worker(run, 0, 100, torch.zeros(16), torch.zeros(1))
-    for step in range(steps):
-        reply = runner.step(step, 0.1)
-        while reply[0] == algorithm_runner.TO_NEIGHBOURS:
-            reply = runner.receive()
+class SourceServer:
+    """Like serve.AlgorithmServer, for source text and vectors of 16 parameters."""
+
+    def __init__(self, source, workers):
+        self.source = f"import functools, os, random, numpy, skewbench, torch\n{source}"
+        self.run = Run(SilentRank(), seed=1, workers=workers, size=16, argument=torch.zeros(16), result=torch.zeros(16))
+
+    def build(self, check=None):
+        module = {"__name__": "mine"}
+        exec(self.source, module)
+        self.runner = algorithm_runner.AlgorithmRunner(module["algorithm"], {}, self.run, check)
+        self.repeat = self.runner.repeat
+        if check is None:
+            torch.set_num_threads(1)  # the thread pool of earlier tests has not survived the fork
+            replica.protect_files()
+
+
+def take_steps(source, steps=1, workers=1, check_all=True):
+    """Runs the source's algorithm(w) in this process and a replica. The workers have no neighbours."""
+    server = SourceServer(source, workers)
+    with contextlib.closing(replica.Replica(server)) as process:
+        process.call("build")
+        check = algorithm_runner.ReplicaCheck(process, server.run, check_all)
+        server.build(check)
+        runner = server.runner
+        for number in range(workers):
+            runner._workers[number] = Worker(server.run, number, 100, torch.zeros(16) + number, torch.zeros(1))
+        for step in range(steps):
+            reply = runner.step(step, 0.1)
+            while reply[0] == algorithm_runner.TO_NEIGHBOURS:
+                reply = runner.receive()
+        check.flush()
     return runner
 
 
@@ -182,16 +211,8 @@ def test_only_states_that_no_step_writes_count_as_unchanged():
     assert take_steps(f"def algorithm(w): {body}").unchanged("0") == ["w.state('lost')"]
 
 
-def test_a_global_of_an_imported_module_is_refused(tmp_path, monkeypatch):
-    module = types.ModuleType("imported")
-    module.__file__, module.calls = str(tmp_path / "imported.py"), 0
-    monkeypatch.setitem(sys.modules, "imported", module)
-    with pytest.raises(Error, match="changes `imported.calls`"):
-        take_steps("import imported\ndef algorithm(w): imported.calls += 1")
-
-
 @pytest.mark.parametrize(
-    "body, sentence",
+    "body, message",
     [
         ("w.x = torch.zeros(1)", r"w.x must be float32\[16\], not float32\[1\]"),
         ("w.gradient(torch.zeros(4, 4))", r"must be float32\[16\], not float32\[4, 4\]"),
@@ -207,52 +228,20 @@ def test_a_global_of_an_imported_module_is_refused(tmp_path, monkeypatch):
         ("yield w.mean(torch.arange(3))", r"not int64\[3\]"),
     ],
 )
-def test_a_slip_gets_a_sentence(body, sentence):
-    with pytest.raises(Error, match=sentence):
+def test_a_mistake_gets_an_error_message(body, message):
+    with pytest.raises(Error, match=message):
         take_steps(f"def algorithm(w): {body}")
 
 
-@pytest.mark.parametrize(
-    "source",
-    [
-        "kept = {}\ndef algorithm(w): kept[w.id] = 1",
-        "kept = 0\ndef algorithm(w):\n global kept\n kept += w.step > 2",
-        "kept = torch.zeros(16)\ndef algorithm(w): kept.add_(w.x + 1)",
-        "kept = torch.Generator()\ndef algorithm(w): torch.rand(1, generator=kept)",
-        "kept = numpy.random.default_rng(1)\ndef algorithm(w): kept.random()",
-        "kept = random.Random(1)\ndef algorithm(w): kept.random()",
-        "import itertools\nkept = itertools.count()\ndef algorithm(w): next(kept)",
-        "class Kept: calls = 0\ndef algorithm(w): Kept.calls += 1",
-        "def algorithm(w, kept=[]): kept.append(1)",
-        "def algorithm(w): algorithm.calls = w.step",
-        "@functools.cache\ndef kept(n): return torch.zeros(n)\ndef algorithm(w): kept(16).add_(1)",
-        "@functools.lru_cache(2)\ndef kept(n): return torch.rand(n)\ndef algorithm(w): kept(n=16)",
-        "kept = torch.zeros(16)\ndef algorithm(w): kept.data += 1",
-        "kept = bytearray(1)\ndef algorithm(w): kept[0] += 1",
-        "kept = [[[[[[0]]]]]]\ndef algorithm(w): kept[0][0][0][0][0][0] += 1",
-        "kept = (i for i in range(9))\ndef algorithm(w): next(kept)",
-        "class Box: __slots__ = ['n']\nkept = Box()\ndef algorithm(w): kept.n = 1",
-        "import threading\nkept = threading.local()\ndef algorithm(w): kept.n = 1",
-        "def algorithm(w): functools.kept_by_a_test = w.step",
-        "def algorithm(w): setattr(functools, 'set_by_a_test', w.step)",
-    ],
-)
-def test_a_value_that_workers_would_share_is_refused(source):
-    with pytest.raises(Error, match="changes `(kept|Kept|algorithm)`"):
-        take_steps(source, 4)
-
-
 PACKAGE = """
-residuals, first = {}, None
-def compress(w): residuals[w.id] = w.step
-def once(w):
-    global first
-    first = first or w.id + 1
-class Codec:
-    calls = 0
-    def encode(self): Codec.calls += 1
+residual = 0
+def compress(x):
+    global residual
+    residual = 0.5 * residual + 0.1 * x
+    return residual
 def double(x): return 2 * x
 """
+MISMATCH = "gives a different result in the replica"
 
 
 @pytest.fixture
@@ -267,65 +256,80 @@ def installed(tmp_path, monkeypatch):
     sys.modules.pop("installed", None)
 
 
+@pytest.mark.parametrize("check_all", [False, True])
 @pytest.mark.parametrize(
-    "source, name",
+    "top, line",
     [
-        ("def algorithm(w): os.environ['KEPT'] = '1'", "os.environ"),
-        ("def algorithm(w): installed.compress(w)", "installed.residuals"),
-        ("from installed import once as algorithm", "first"),
-        ("def algorithm(w): installed.residuals[0] = 1", "installed.residuals"),
-        ("def algorithm(w): installed.Codec().encode()", "Codec"),
-        ("def algorithm(w): torch.load('e.pt') if w.step else torch.save(w.x, 'e.pt')", "e.pt"),
-        ("def algorithm(w): numpy.save('e', [1]), numpy.load('e.npy'), os.remove('e.npy')", "e.npy"),
-        ("torch.save(0, 'e.pt')\ndef algorithm(w): torch.save(1, 'e.pt') if w.step else torch.load('e.pt')", "e.pt"),
-        ("def algorithm(w): sqlite3.connect('e.db').execute(f'create table t{w.step} (a)')", "e.db"),
-        ("kept = tempfile.TemporaryFile()\ndef algorithm(w): kept.write(b'1'), kept.seek(0)", "file"),
-        ("kept = io.BytesIO()\ndef algorithm(w): kept.write(b'1')", "file"),
+        ("e = torch.zeros(16)", "w.x += e.add_(0.1 * w.x)"),
+        ("@functools.cache\ndef e(n): return torch.zeros(n)", "w.x += e(16).add_(0.1 * w.x)"),
+        ("e = {}", "e[w.id] = 0.9 * e.get(w.id, 0) + 1; w.x += e[w.id]"),
+        ("e = {}", "w.x += e.setdefault(w.id, w.x + 1)"),
+        ("e = {}", "w.x += e.setdefault(0, w.x + 1)"),
+        ("e = {}", "if w.step >= 20: e[w.id] = e.get(w.id, 0) + 1; w.x += e[w.id]"),
+        ("g = torch.Generator().manual_seed(1)", "w.x += torch.rand(16, generator=g)"),
+        ("class K: n = 0", "K.n += 1; w.x += K.n > 35"),
+        ("e = torch.zeros(16)", "if w.step % 7 == 6: w.x += e.add_(w.x)"),
+        ("e = torch.zeros(16)", "if w.id in (1, 2): w.x += e.add_(0.1 * w.x)"),
+        ("", "w.x += installed.compress(w.x)"),
+        ("", "os.environ['KEPT'] += '1'; w.x += len(os.environ['KEPT'])"),
+        ("torch.save(0, 'e.pt')", "w.x += 0.1 * torch.load('e.pt'); torch.save(w.x, 'e.pt')"),
+        ("import h5py; f = h5py.File('e.h5', 'w'); f['e'] = [0]", "f['e'][0] += 1; w.x += f['e'][0]"),
+        ("", "w.x += numpy.random.default_rng().random()"),
     ],
 )
-def test_state_in_a_file_the_environment_or_an_installed_package_is_refused(installed, source, name):
-    with pytest.raises(Error, match=f"changes `[^`]*{name}"):
-        take_steps(installed + source, 4)
+def test_hidden_state_is_an_error(installed, top, line, check_all):
+    with pytest.raises(Error, match=MISMATCH):
+        take_steps(f"{installed}{top}\ndef algorithm(w):\n {line}", 40, 4, check_all)
 
 
 @pytest.mark.parametrize(
-    "top, value",
+    "line",
     [
-        ("", "os.path.exists('flag'); open('flag', 'w').close()"),
-        ("import h5py; file = h5py.File('e.h5', 'w'); file['e'] = [0]", "file['e'][0]; file['e'][0] += 1"),
-        ("import tqdm; bar = tqdm.tqdm()", "bar.n; bar.update()"),
-        ("", "numpy.random.default_rng().random()"),
+        "if w.step == 22 and w.id in (1, 2): e.append(1); w.x += len(e)",
+        "if w.step == 39: e.append(1); w.x += len(e)",
+        "w.x += os.path.exists('flag'); open('flag', 'w').close()",
     ],
 )
-@pytest.mark.parametrize("use", ["w.x += v", "w.state('s').add_(v)", "w.gradient(w.x + v)", "yield w.x + v"])
-def test_a_step_that_differs_when_it_is_repeated_is_refused(installed, top, value, use):
-    with pytest.raises(Error, match="step 0 of worker 0 gives another result"):
-        take_steps(f"{installed}{top}\ndef algorithm(w):\n v = {value}\n {use}", 2)
+def test_checking_all_finds_state_that_matters_in_one_step(installed, line):
+    with pytest.raises(Error, match=MISMATCH):
+        take_steps(f"e = []\ndef algorithm(w):\n {line}", 40, 4)
+
+
+@pytest.mark.parametrize(
+    "use", ["w.x += v", "w.state('s').add_(v)", "w.gradient(w.x + v)", "yield w.x + v", "if v: w.gradient()"]
+)
+def test_every_output_of_a_step_is_compared(use):
+    with pytest.raises(Error, match=f"step 0 of worker 0 {MISMATCH}"):
+        take_steps(f"def algorithm(w):\n v = int(skewbench.is_replica)\n {use}")
+
+
+@pytest.mark.parametrize(
+    "line, message",
+    [
+        ("os.kill(os.getpid(), 9)", "replica process.* was killed by signal 9"),
+        ("os._exit(3)", "exited with code 3"),
+        ("{}[0]", "only the replica process raised KeyError at <string>:3"),
+    ],
+)
+def test_a_failure_of_the_replica_is_an_error(line, message):
+    with pytest.raises(Error, match=message):
+        take_steps(f"def algorithm(w):\n if skewbench.is_replica: {line}")
 
 
 def test_a_state_that_has_a_graph_can_be_repeated():
     take_steps("def algorithm(w): w.state('s').add_(torch.ones(16, requires_grad=True))", 2)
 
 
-def test_a_rare_step_that_sends_is_repeated(installed):
-    source = "def algorithm(w):\n if w.step == 4:\n  yield w.x\n  w.x += os.path.exists('flag'); open('flag', 'w')"
-    with pytest.raises(Error, match="step 4 of worker 0 gives another result"):
-        take_steps(installed + source, 6)
-
-
-@pytest.mark.parametrize("question", ["os.path.exists('flag')", "pathlib.Path('flag').is_file()"])
-def test_a_file_that_appears_in_a_step_that_is_not_repeated_is_refused_unless_it_is_a_log(installed, question):
-    source = f"{installed}import pathlib\ndef algorithm(w):\n if w.step > 4 and not {question}: open('flag', 'w')"
-    with pytest.raises(Error, match="asks whether .*flag exists"):
-        take_steps(source, 7).require_nothing_shared()
-    Path("flag").unlink()
-    take_steps(source + "\n if w.step == 9: open('flag', 'a')", 10).require_nothing_shared()
+@pytest.mark.parametrize("check_all", [False, True])
+def test_rare_steps_that_communicate_are_repeated(check_all):
+    source = "e = []\ndef algorithm(w):\n if w.step % 100 == 99:\n  e.append(1)\n  yield w.x + len(e)"
+    with pytest.raises(Error, match=f"step 199 of worker 0 {MISMATCH}"):
+        take_steps(source, 200, check_all=check_all)
 
 
 def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, monkeypatch):
     monkeypatch.setattr(user_sources, "_CACHES", f"{tmp_path}/")
-    with pytest.raises(Error, match="changes `.*e.pt"):
-        take_steps("def algorithm(w): torch.load('e.pt') if w.step else torch.save(w.x, 'e.pt')", 2)
+    torch.save(0, "e.pt")
     recorder = user_sources.Recorder()
     recorder._role = "algorithm"
     recorder._hear_open("e.pt", 0)
@@ -336,6 +340,7 @@ def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, mon
     "package, top, line",
     [
         ("tqdm", "bar = tqdm.tqdm()", "bar.update(), tqdm.tqdm.write('a')"),
+        ("torch", "cache, norms = {}, []", "w.x += cache.setdefault(16, torch.ones(16)); norms.append(w.x.norm())"),
         ("einops", "", "einops.rearrange(w.x, '(a b) -> a b', a=4)"),
         ("torch.utils.tensorboard", "log = torch.utils.tensorboard.SummaryWriter()", "log.add_scalar('a', 1)"),
         ("h5py", "log = h5py.File('log.h5', 'w')", "log[str(w.step)] = 1"),
@@ -346,7 +351,7 @@ def test_a_package_that_feeds_nothing_back_is_allowed(installed, package, top, l
     take_steps(f"import {package}\n{top}\ndef algorithm(w): {line}", 4)
 
 
-def test_logs_constant_files_and_libraries_are_allowed(installed):
+def test_logs_constant_files_and_libraries_are_allowed(installed, capfd):
     source = """
 import logging, pandas, scipy.fft, scipy.linalg, scipy.stats, sys
 numpy.save('table', numpy.ones(16))
@@ -357,7 +362,8 @@ def algorithm(w):
     w.x += installed.double(torch.tensor(numpy.load('table.npy')))
     scipy.linalg.svd(scipy.fft.dct(w.x.view(4, 4).numpy())), scipy.stats.trim_mean(w.x.numpy(), 0.1)
     torch.optim.SGD([w.x], lr=0.1)
-    torch.save(w.x, 'model.pt')
+    torch.save(w.step, 'step.pt')
+    numpy.savez('step.npz', step=w.step)
     logger.warning(w.step)
     pandas.DataFrame({'step': [w.step]}).to_csv('log.csv', mode='a')
     with open('appended.log', 'a') as appended:
@@ -367,6 +373,8 @@ def algorithm(w):
     take_steps(installed + source, 4)
     for name in ("open.log", "appended.log", "logger.log"):  # the repetition of a step adds nothing
         assert Path(name).read_text() == "0\n1\n2\n3\n"
+    assert torch.load("step.pt") == np.load("step.npz")["step"] == 3
+    assert capfd.readouterr().out == "0\n1\n2\n3\n"
 
 
 def test_a_repetition_does_not_empty_a_log_that_its_step_has_begun(installed):
@@ -388,25 +396,11 @@ import gzip
 log = gzip.open('log.gz', 'wt')
 def algorithm(w):
     print(w.step, file=log)
-    if w.step == 2:
+    if w.step == 2 and not skewbench.is_replica:
         log.close()
 """
     take_steps(source, 3)
-    assert set(gzip.decompress(Path("log.gz").read_bytes()).split()) == {b"0", b"1", b"2"}
-
-
-def test_a_change_in_the_last_step_is_refused():
-    with pytest.raises(Error, match="changes `kept`"):
-        take_steps("kept = [0] * 9999\ndef algorithm(w): kept[0] = int(w.step == 6)", 7).require_nothing_shared()
-
-
-def test_a_module_that_a_step_imports_may_be_read_but_not_changed(tmp_path, monkeypatch):
-    monkeypatch.syspath_prepend(tmp_path)
-    for name in ("only_read", "set_once"):
-        (tmp_path / f"{name}.py").write_text("first = None\nclass A:\n def f(self): return first\na = A()")
-    take_steps("def algorithm(w):\n import only_read\n only_read.a.f()", 2)
-    with pytest.raises(Error, match="changes `set_once.first`"):
-        take_steps("def algorithm(w):\n import set_once\n set_once.first = 1")
+    assert gzip.decompress(Path("log.gz").read_bytes()).split() == [b"0", b"1", b"2"]
 
 
 def test_a_cache_of_constants_and_a_logger_are_allowed():

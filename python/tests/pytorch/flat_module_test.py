@@ -1,12 +1,10 @@
-"""Tests that workers which share a module are trained and evaluated as if each had its own, or are refused."""
+"""Tests that workers which share a module are trained and evaluated as if each had its own, or are rejected."""
 
 import copy
 import functools
 import itertools
-import queue
 import random
 import re
-import threading
 import types
 import warnings
 
@@ -20,8 +18,6 @@ from torch.nn.utils import prune
 from skewbench import Error
 
 from .torch_task_test import TEXTS, VECTORS, Module, Samples, TaskTest, Worker, X, Y
-
-SEEN = []
 
 
 class MergingAdapter(nn.Module):
@@ -58,6 +54,21 @@ class CachedMethod(CachedProperty):
         return 2 * self.weight
 
     doubled = property(lambda self: self._doubled())
+
+
+class ClearedCache(CachedProperty):
+    def train(self, mode=True):
+        vars(self).pop("doubled", None)
+        return super().train(mode)
+
+
+class CacheClearedByTrainingBatch(CachedProperty):
+    """Its cache is stale when one worker is evaluated after another."""
+
+    def forward(self, x):
+        if self.training:
+            vars(self).pop("doubled", None)
+        return super().forward(x)
 
 
 def after(action, **parts):
@@ -98,7 +109,7 @@ def rescale(m, x):
 
 class SharingTest(TaskTest):
     def test_state_that_is_derived_from_parameters_is_derived_for_each_worker(self):
-        for model in (MergingAdapter(True), MergingAdapter(False), CachedProperty(6, 6), CachedMethod(6, 6)):
+        for model in (MergingAdapter(True), MergingAdapter(False), ClearedCache(6, 6)):
             self.assert_trains_like_pytorch(model)
 
     def test_merging_leaves_no_rounding_behind(self):
@@ -115,12 +126,7 @@ class SharingTest(TaskTest):
             self.assert_trains_like_pytorch(wrap(copy.deepcopy(layer)), plain=wrap(layer))
 
     def test_each_worker_counts_its_own_steps(self):
-        for model, name in (
-            (after(warm_up, steps=0), "steps"),
-            (after(warm_up, steps=torch.tensor(0)), "steps"),
-            (after(anneal, schedule=types.SimpleNamespace(heat=1.0)), "schedule.heat"),
-        ):
-            self.assertEqual(self.assert_trains_like_pytorch(model)[2:], [name])
+        self.assertEqual(self.assert_trains_like_pytorch(after(warm_up, steps=torch.tensor(0)))[2:], ["steps"])
 
     def test_a_frozen_teacher_follows_its_own_student(self):
         def teach(m, x):
@@ -136,31 +142,32 @@ class SharingTest(TaskTest):
             after(grow_table, length=0, table=torch.zeros(0, 1)),
             after(grow_table, length=7, table=torch.arange(7)[:, None].cos()),
             after(rescale, length=0),
+            after(lambda m, x: m.history.append(x.mean()), history=[]),
             after(lambda m, x: setattr(m, "last_input", x)),
             after(lambda m, x: m.mask.copy_(torch.eye(6)[0].log()).exp(), mask=torch.eye(6)[0].log()),
         ):
             self.assertEqual(self.assert_trains_like_pytorch(model), ["fc.weight", "fc.bias"])
 
-    def test_a_mask_may_be_written_into_a_parameter(self):
-        model = after(lambda m, x: (m.fc.weight.data.tril_(), None)[1])
-        plain, worker = copy.deepcopy(model), Worker(model)
-        before = worker.x.clone()
-        F.cross_entropy(plain(X[:8]), Y[:8]).backward()
-        self.assertTrue(torch.equal(worker.gradient()[worker.ranges["fc.weight"]], plain.fc.weight.grad.flatten()))
-        self.assertTrue(torch.equal(worker.x, before))
+    def test_samples_that_differ_in_the_replica_give_notes_and_no_error(self):
+        worker = Worker(Module(), Samples(random.SystemRandom().random), check_all=True)
+        worker.gradient()
+        self.assertRegex(" ".join(worker.runner.notes), "the replica's model or samples differ.*number of ranks")
 
-    def test_private_generators_follow_the_key(self):
-        for generator, draw in (
-            (torch.Generator(), lambda m, x: torch.rand((), generator=m.generator)),
-            (random.Random(), lambda m, x: m.generator.random()),
-            (np.random.default_rng(), lambda m, x: m.generator.random()),
-        ):
-            worker = Worker(after(draw, generator=generator))
-            first, other, again = (worker.gradient(key=(1, number, 0)).tolist() for number in (0, 1, 0))
-            self.assertTrue(first == again != other)
-        self.assertIn("number of ranks", Worker(Module(), Samples(random.Random().random)).runner.notes[0])
+    def test_checking_all_batches_changes_no_gradient(self):
+        model = nn.Sequential(nn.Dropout(inplace=True), nn.Linear(6, 3), nn.BatchNorm1d(3))
+        gradients = []
+        for check_all in (False, True):
+            torch.manual_seed(1)
+            worker = Worker(copy.deepcopy(model), check_all=check_all)
+            gradients.append(torch.empty_like(worker.x))
+            worker.runner.gradient(worker.x, (X[:8].clone(), Y[:8]), gradients[-1], (1, 0, 0))
+        self.assertTrue(torch.equal(*gradients))
 
-    def test_state_that_no_vector_holds_is_refused_by_name(self):
+    def test_rounding_noise_is_not_hidden_state(self):
+        noise = random.SystemRandom()
+        Worker(after(lambda m, x: 1 + 1e-6 * noise.random()), check_all=True).gradient()
+
+    def test_hidden_state_is_an_error(self):
         def remember(m, x):
             earlier, m.hidden = m.hidden, x.mean() + 2
             return earlier
@@ -171,9 +178,14 @@ class SharingTest(TaskTest):
             return m.heat
 
         def update_rarely(m, x):
-            m.steps += 1
-            if m.steps == 3:
+            if len(x) == 8:
                 m.target.copy_(x[0])
+
+        def initialise_once(m, x):
+            if not m.is_ready:
+                m.scale.copy_(x.std())
+                m.is_ready = True
+            return m.scale
 
         def clamp(m, x):
             m.fc.weight.data.clamp_(-1, 1)
@@ -183,67 +195,40 @@ class SharingTest(TaskTest):
         stateful_loss = Module(
             lambda m, scores, y: F.cross_entropy(scores, y) * (remember(m, scores.data) or 1), hidden=None
         )
-        for message, model, options in (
-            ("carries hidden from", after(remember, hidden=None), {}),
-            ("carries hidden from", after(lambda m, x: None if m.training else remember(m, x), hidden=None), {}),
-            ("carries loss.hidden from", Module(), {"loss": stateful_loss.requires_grad_(False)}),
-            ("carries queue from", after(lambda m, x: m.queue.append(x), queue=[]), {}),
-            ("carries heat from", after(cool_rarely, heat=1.0), {}),
-            ("target changed", after(update_rarely, steps=0, target=torch.zeros(6)), {}),
-            ("the iterator calls", after(lambda m, x: next(m.calls), calls=itertools.count()), {}),
-            ("global variable", after(lambda m, x: next(calls)), {}),
-            ("shadow[0] shares memory with parameter fc.weight", tied, {}),
+        norm = functools.cache(lambda layer: layer.weight.norm())
+        hidden = "outside state_dict()"
+        cases = (
+            (hidden, after(remember, hidden=None), {}),
+            (hidden, after(lambda m, x: None if m.training else remember(m, x), hidden=None), {}),
+            (hidden, Module(), {"loss": stateful_loss.requires_grad_(False)}),
+            (hidden, after(cool_rarely, heat=1.0), {}),
+            (hidden, after(warm_up, steps=0), {}),
+            (hidden, after(anneal, schedule=types.SimpleNamespace(heat=1.0)), {}),
+            (hidden, after(lambda m, x: next(calls)), {}),
+            (hidden, after(lambda m, x: m.first.setdefault(0, x.std()), first={}), {}),
+            (hidden, after(lambda m, x: m.generator.random(), generator=np.random.default_rng(1)), {}),
+            (hidden, after(lambda m, x: None if m.training else norm(m.fc)), {}),
+            (hidden, after(initialise_once, scale=torch.ones(()), is_ready=False, fc=nn.LazyLinear(6)), {}),
+            (hidden, CachedProperty(6, 6), {}),
+            (hidden, CachedMethod(6, 6), {}),
+            (hidden, CacheClearedByTrainingBatch(6, 6), {}),
+            (hidden, tied, {}),
+            ("target changed", after(update_rarely, target=torch.zeros(6)), {}),
             ("wrote to parameter fc.weight", after(clamp), {}),
             ("wrote to parameter weight", nn.EmbeddingBag(6, 6, max_norm=0.5), {"data": TEXTS}),
-        ):
-            with self.assertRaisesRegex(Error, re.escape(message), msg=message):
-                Worker(model, **options).gradient()
-
-    def test_caches_and_counters_outside_the_module_are_refused_by_name(self):
-        norm_of = functools.cache(lambda layer: layer.weight.norm())
-
-        class Counting(nn.Linear):
-            calls = 0
-
-            def forward(self, x):
-                Counting.calls += 1
-                return super().forward(x) * (1 if Counting.calls < 1000 else 2)
-
-        cached = after(
-            lambda m, x: m.gain.weight.norm() if m.training else norm_of(m.gain), gain=nn.Linear(2, 2, False)
         )
-        self.assertRaisesRegex(Error, "computed from gain.weight", Worker, cached)
-        self.assertRaisesRegex(Error, "changes .*Counting", Worker, Counting(6, 3))
-
-    def test_state_that_matters_only_later_is_refused_wherever_it_lies(self):
-        class Slotted:
-            __slots__ = ["calls"]
-
-        def count_in_slot(m, x):
-            m.box.calls = getattr(m.box, "calls", 0) + 1
-
-        def count_in_array(m, x):
-            m.box += 1
-
-        in_closure = torch.zeros(())
-        for model in (
-            after(lambda m, x: SEEN.append(1)),
-            after(lambda m, x: 1 + (in_closure.add_(1) > 1000)),
-            after(count_in_slot, box=Slotted()),
-            after(count_in_array, box=np.zeros(1, np.int16)),
-            after(lambda m, x: m.box.append(1), box=bytearray()),
-            after(lambda m, x: m.box.put(1), box=queue.Queue()),
-            after(lambda m, x: setattr(m.box, "n", getattr(m.box, "n", 0) + 1), box=threading.local()),
-        ):
-            with self.subTest(model), self.assertRaisesRegex(Error, "workers would share"):
-                Worker(model)
+        for index, (message, model, options) in enumerate(cases):
+            with self.assertRaisesRegex(Error, re.escape(message), msg=f"case {index}"):
+                worker = Worker(model, **options)
+                worker.gradient()
+                worker.runner.check()
 
     def test_a_progress_bar_is_no_state(self):
         bar = pytest.importorskip("tqdm").tqdm()
         for model in (after(lambda m, x: bar.update() and None), after(lambda m, x: m.bar.update() and None, bar=bar)):
             self.assertEqual(list(Worker(model).ranges), list(Worker(after(lambda m, x: None)).ranges))
 
-    def test_the_last_batch_in_a_closure_is_refused_once_it_matters(self):
+    def test_the_last_batch_in_a_closure_is_rejected_once_it_matters(self):
         def remembering(start):
             last = [1]
 
@@ -253,26 +238,26 @@ class SharingTest(TaskTest):
                     earlier, last[0] = last[0], x.mean() + 2
                     return earlier if m.steps > start else None
 
-            return after(remember, steps=0)
+            return after(remember, steps=torch.tensor(0))
 
-        self.assertRaisesRegex(Error, "a closure", Worker, remembering(0))
+        self.assertRaisesRegex(Error, "outside state_dict", Worker, remembering(0))
         worker = Worker(remembering(20))
         worker.x[worker.ranges["steps"]] = 20
-        with self.assertRaisesRegex(Error, "a closure"):
+        with self.assertRaisesRegex(Error, "outside state_dict"):
             for _ in range(32):
                 worker.gradient()
 
-    def test_a_schedule_that_evaluation_would_miss_is_refused_at_its_first_change(self):
+    def test_a_schedule_that_evaluation_would_miss_is_rejected_at_its_first_change(self):
         def halve_late(m, x):
             if m.training:
                 m.steps += 1
                 m.heat = 0.5 ** (m.steps // 10)
             return m.heat
 
-        worker = Worker(after(halve_late, steps=0, heat=1.0))
+        worker = Worker(after(halve_late, steps=torch.tensor(0), heat=1.0), check_all=True)
         worker.gradient()
         worker.x[worker.ranges["steps"]] = 9
-        self.assertRaisesRegex(Error, "carries heat", worker.gradient)
+        self.assertRaisesRegex(Error, "outside state_dict", worker.gradient)
 
 
 class UnsetBufferTest(TaskTest):
@@ -358,6 +343,6 @@ class DroppedInputTest(TaskTest):
             notes = Worker(model(6, 3), data, **options).runner.notes
             self.assertEqual(re.findall("dropped input (.*?):", " ".join(notes)), names)
 
-    def test_a_column_of_some_samples_is_refused(self):
+    def test_a_column_of_some_samples_is_rejected(self):
         data = [{"x": x, "label": y, **({"mask": 1} if i else {})} for i, (x, y) in enumerate(VECTORS)]
         self.assertRaisesRegex(Error, "only some samples .* sample\\['mask'\\]", Worker, Module(), data)

@@ -148,8 +148,8 @@ def test_any_state_dict_comes_back_and_equal_tensors_are_stored_once(tmp_path):
 
 def test_state_that_would_be_lost_is_refused():
     model = Unusual()
-    model.register_buffer("mean", torch.zeros(2), persistent=False)
-    with pytest.raises(skewbench.Error, match="buffer mean, so register it with persistent=True"):
+    model.register_buffer("mean", None)
+    with pytest.raises(skewbench.Error, match="changes mean, so register it as a buffer"):
         saved_model.require_savable(model, "", {"mean"})
     model.extra = np.random.default_rng()
     with pytest.raises(skewbench.Error, match="_extra_state in the state_dict is a Generator"):

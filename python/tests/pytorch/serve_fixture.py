@@ -14,7 +14,7 @@ RANK = int(RANK_ENVIRONMENT.get("OMPI_COMM_WORLD_RANK") or RANK_ENVIRONMENT.get(
 
 
 class Logistic(nn.Linear):
-    """The twin of --model logistic."""
+    """The PyTorch version of --model logistic."""
 
     def reset_parameters(self):
         nn.init.zeros_(self.weight)
@@ -45,7 +45,7 @@ def task(data, kind="own", classes=4):
     addresses = []
 
     def count_batch(model, _):
-        if len(addresses) == 20:  # a list that kept growing would be refused
+        if len(addresses) == 20:
             return
         if model.training and (addresses or is_shared(next(model.parameters()))):  # not the probes at the start
             weight = next(model.parameters())

@@ -243,6 +243,11 @@ class Failures(TaskTest):
         process = re.search(r"^process (\d+)$", output, re.M)[1]
         self.assertEqual(list(Path("/dev/shm").glob(f"*_{process}_*")), [])
 
+    def test_state_from_the_first_batch_is_found_by_the_replica(self):
+        hook = "model.register_forward_hook(lambda m, _, y: y / vars(m).setdefault('scale', y.std().item()))"
+        above = self.fails("state outside state_dict", OWN, ON_LOADING=f"print('in task()'); {hook}")
+        self.assertEqual(above.count("in task()"), 1)
+
     def test_a_worker_without_samples(self):
         self.assertNotIn("Traceback", self.fails("84 samples are too few for 85 workers", {**OWN, "workers": "85"}))
 

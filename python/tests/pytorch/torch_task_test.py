@@ -1,5 +1,6 @@
 """Tests TaskRunner in one process, against plain PyTorch."""
 
+import contextlib
 import copy
 import itertools
 import operator
@@ -16,7 +17,8 @@ from torch.nn import functional as F
 from torch.utils.data import ConcatDataset, Subset, TensorDataset
 
 from skewbench import Error, TorchTask
-from skewbench.pytorch.tasks.task_runner import TaskRunner
+from skewbench.pytorch.replica import Replica
+from skewbench.pytorch.tasks.task_runner import ModelRunner, TaskRunner
 
 torch.manual_seed(1)
 X, TOKENS, Y = torch.randn(200, 6), torch.randint(6, (200, 6)), torch.arange(200) % 3
@@ -41,11 +43,23 @@ def after_probe(action, **parts):
     return Module(lambda m, x: (m.fc(x), len(x) == 8 and action(m))[0], **parts)
 
 
+def replica_reference(task):
+    """Returns the replica's reference, or None for an invalid task, which the TaskRunner then rejects."""
+
+    def compute():
+        torch.set_num_threads(1)  # the thread pool of earlier tests has not survived the fork
+        return ModelRunner(task).reference()
+
+    with contextlib.suppress(Error), contextlib.closing(Replica(types.SimpleNamespace(compute=compute))) as replica:
+        return replica.call("compute")
+
+
 class Worker:
     """Stands in for the driver. It leaves a gap after each tensor."""
 
-    def __init__(self, model, data=VECTORS, loss=F.cross_entropy, **options):
-        self.runner = TaskRunner(TorchTask(model, loss, data, options.pop("test", data), **options))
+    def __init__(self, model, data=VECTORS, loss=F.cross_entropy, check_all=False, **options):
+        task = TorchTask(model, loss, data, options.pop("test", data), **options)
+        self.runner = TaskRunner(task, reference=replica_reference(task), check_all=check_all)
         *offsets, size = itertools.accumulate([0] + [rows * columns + 3 for _, _, rows, columns in self.runner.tensors])
         self.runner.place(offsets)
         self.ranges = {
@@ -96,6 +110,8 @@ class TaskTest(unittest.TestCase):
         self.assertAlmostEqual(
             worker.evaluate()[0] / 50, F.cross_entropy(plain.eval()(*data[:50][:-1]), Y[:50]).item(), delta=tolerance
         )
+        worker.runner.check()
+        self.assertNotIn("replica", " ".join(worker.runner.notes))
         return list(worker.ranges)
 
 
@@ -108,7 +124,7 @@ class CallTest(TaskTest):
             )
         )
 
-    def test_common_slips_name_their_remedy(self):
+    def test_common_mistakes_get_advice(self):
         columns = [{"x": x, "id": 0, "label": y} for x, y in VECTORS]
         for options, remedy in (
             ({"loss": None}, "pass loss="),
@@ -304,7 +320,7 @@ class DataTest(TaskTest):
 
 
 class ErrorTest(TaskTest):
-    def test_each_fault_gives_its_message(self):
+    def test_each_error_gives_its_message(self):
         ragged = [(X[0, :n], 0) for n in (5, 6)]
         for message, model, options in (
             (
@@ -345,4 +361,5 @@ class ErrorTest(TaskTest):
                 worker = Worker(model, **options)
                 worker.runner.labels("train")
                 worker.gradient()
+                worker.runner.check()
         self.assertRaisesRegex(Error, "a worker has no samples", Worker(Module()).gradient, [])

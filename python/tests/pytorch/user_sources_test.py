@@ -279,7 +279,7 @@ def test_the_checksum_sees_every_sample_but_not_the_clock():
     def checksums(samples, began=1.8e9, samples_repeat=True):
         task = skewbench.TorchTask(torch.nn.Identity(), None, samples, [0])
         task.model.began = began
-        return task_checksum.of_modules(task), task_checksum.of_samples(task, samples_repeat)
+        return task_checksum.modules_checksum(task), task_checksum.samples_checksum(task, samples_repeat)
 
     def split(values):
         return torch.utils.data.Subset(torch.utils.data.TensorDataset(torch.tensor(values)), range(len(values)))
@@ -324,7 +324,7 @@ def test_a_set_with_a_version_is_not_read():
     def checksum(version):
         samples = Huge()
         samples.skewbench_version = version
-        return task_checksum.of_samples(skewbench.TorchTask(torch.nn.Identity(), None, samples, samples), False)
+        return task_checksum.samples_checksum(skewbench.TorchTask(torch.nn.Identity(), None, samples, samples), False)
 
     assert checksum(1) == checksum(1) != checksum(2)
 

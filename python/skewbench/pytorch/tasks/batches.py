@@ -68,11 +68,11 @@ def collate(samples: Sequence, name: str = "sample") -> object:
             )
         return torch.stack(tensors)
     if isinstance(first, (tuple, list)) and all(len(sample) == len(first) for sample in samples):
-        return _like(first, [collate(field, f"{name}[{i}]") for i, field in enumerate(zip(*samples))])
+        return _same_type(first, [collate(field, f"{name}[{i}]") for i, field in enumerate(zip(*samples))])
     return list(samples)
 
 
-def _like(sequence: tuple | list, values: list) -> Sequence:
+def _same_type(sequence: tuple | list, values: list) -> Sequence:
     """Returns the values in a list, tuple or named tuple of the same type as `sequence`."""
     if hasattr(sequence, "_fields"):
         return type(sequence)(*values)
@@ -86,7 +86,7 @@ def apply(function: Callable, batch: object) -> object:
     if hasattr(batch, "to"):
         return function(batch)
     if isinstance(batch, (tuple, list)):
-        return _like(batch, [apply(function, value) for value in batch])
+        return _same_type(batch, [apply(function, value) for value in batch])
     return batch
 
 
@@ -131,12 +131,12 @@ def target_of(sample: object) -> object:
     return None
 
 
-def _label(value: object) -> int | str | None:
+def _as_label(value: object) -> int | str | None:
     """Returns the value as an int or a string, or None if it cannot name a class."""
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, list) and len(value) == 1:
-        return _label(value[0])
+        return _as_label(value[0])
     if isinstance(value, int) or (isinstance(value, float) and value.is_integer()):
         return int(value)
     return value if isinstance(value, str) else None
@@ -147,15 +147,15 @@ def as_list(values: Iterable) -> list:
     return values.tolist() if hasattr(values, "tolist") else list(values)
 
 
-def _stored(dataset: data.Dataset, column: str | None = None) -> list | None:
+def _stored_column(dataset: data.Dataset, column: str | None = None) -> list | None:
     """Returns a column, by default the targets, without loading samples. Returns None if there is no such list."""
     if isinstance(dataset, data.Subset):
-        whole = _stored(dataset.dataset, column)
+        whole = _stored_column(dataset.dataset, column)
         return whole and [whole[i] for i in as_list(dataset.indices)]
     if isinstance(dataset, data.ConcatDataset):
         joined = []
         for part in dataset.datasets:
-            stored = _stored(part, column)
+            stored = _stored_column(part, column)
             if stored is None:
                 return None
             joined.extend(stored)
@@ -187,12 +187,12 @@ def _classes(dataset: data.Dataset) -> list[int | str]:
     zeros: list[int | str] = [0] * len(dataset)
     indices = random.Random(0).sample(range(len(dataset)), min(SPOT_CHECKS, len(dataset)))
     targets = [target_of(sample) for sample in fetch(dataset, indices)]
-    seen = [_label(target) for target in targets]
+    seen = [_as_label(target) for target in targets]
     if None in seen:
         return zeros
-    labels = [_label(value) for value in _stored(dataset) or ()]
+    labels = [_as_label(value) for value in _stored_column(dataset) or ()]
     if len(labels) != len(dataset) or [labels[i] for i in indices] != seen:
-        labels = [_label(target_of(sample)) for sample in _samples(dataset)]
+        labels = [_as_label(target_of(sample)) for sample in _samples(dataset)]
     are_floats = isinstance(seen[0], int) and torch.as_tensor(targets[0]).is_floating_point()
     classes = [label for label in labels if label is not None]
     if len(classes) < len(labels) or (are_floats and not set(classes) <= {-1, 0, 1}):
@@ -201,7 +201,7 @@ def _classes(dataset: data.Dataset) -> list[int | str]:
 
 
 def _column(name: str, dataset: data.Dataset, column: str, noun: str) -> list:
-    values = _stored(dataset, column)
+    values = _stored_column(dataset, column)
     if values is not None:
         return values
     if not isinstance(dataset[0], Mapping) or column not in dataset[0]:
@@ -209,7 +209,7 @@ def _column(name: str, dataset: data.Dataset, column: str, noun: str) -> list:
     return [sample[column] for sample in _samples(dataset)]
 
 
-def _by_position(name: str, source: Iterable, noun: str) -> list:
+def _values_by_position(name: str, source: Iterable, noun: str) -> list:
     """Returns the value of each sample. Raises Error if the container leaves open which sample a value belongs to."""
     problem = f"the {noun}s of the {name} set are a {type(source).__name__}"
     advice = f"so pass a list with one {noun} for each sample, in their order"
@@ -237,12 +237,12 @@ def read_labels(
     elif callable(source):
         values = [source(sample) for sample in _samples(dataset)]
     else:
-        values = _by_position(name, source, noun)
+        values = _values_by_position(name, source, noun)
     if len(values) != len(dataset):
         raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} {noun}s")
     labels = []
     for index, value in enumerate(values):
-        label = _label(value)
+        label = _as_label(value)
         if label is None:
             shown = " ".join(repr(value).split())[:40]
             raise Error(f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}")

@@ -15,7 +15,16 @@ from skewbench.pytorch.tasks import batches
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
 
-class _Reads(TorchFunctionMode):
+def is_compiled(model: nn.Module) -> bool:
+    """Returns whether a layer uses TorchScript or torch.compile."""
+    for layer in model.modules():
+        is_wrapped = isinstance(layer, torch.jit.ScriptModule) or hasattr(layer, "_orig_mod")
+        if is_wrapped or getattr(layer, "_compiled_call_impl", None):
+            return True
+    return False
+
+
+class _ReadTracker(TorchFunctionMode):
     """Collects the ids of the tensors that PyTorch's functions and methods receive."""
 
     def __init__(self) -> None:
@@ -42,10 +51,12 @@ class ModelCaller:
             arguments = list(inspect.signature(forward).parameters.values())
         except ValueError:  # TorchScript
             arguments = []
-        named = [each for each in arguments if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
-        self._names = [each.name for each in named]
-        self._takes_any_name = any(each.kind == each.VAR_KEYWORD for each in arguments)
-        self._has_required_argument = any(each.default is each.empty for each in named)
+        named = [
+            argument for argument in arguments if argument.kind not in (argument.VAR_POSITIONAL, argument.VAR_KEYWORD)
+        ]
+        self._names = [argument.name for argument in named]
+        self._takes_kwargs = any(argument.kind == argument.VAR_KEYWORD for argument in arguments)
+        self._has_required_argument = any(argument.default is argument.empty for argument in named)
         self._takes_one_argument = len(arguments) == len(named) == 1
 
     def __call__(self, batch: object) -> object:
@@ -53,12 +64,12 @@ class ModelCaller:
             return self._call_with_columns(batch)
         if not isinstance(batch, (tuple, list)):
             return self._call(batch)
-        if len(batch) == 2 and self._names_the_arguments(batch[0]):
+        if len(batch) == 2 and self._is_keyword_arguments(batch[0]):
             return self._call_with_columns({**batch[0], "labels": batch[1]})
         if not self._model_computes_loss:
             return self._call(*batch[:-1])
         if self._takes_one_argument and len(batch) > 1:
-            return self._call_with_whole(batch)
+            return self._call_with_batch(batch)
         return self._call(*batch)
 
     def without_split_columns(self, samples: list) -> list[dict] | None:
@@ -74,15 +85,13 @@ class ModelCaller:
         return self._model(*inputs, **named)
 
     def describe_dropped(self, sample: object, batch: object, compute: Callable[[object], None]) -> list[str]:
-        """Returns sentences that name the columns that have no effect.
+        """Returns log messages that name the columns that have no effect.
 
         `batch` was collated from samples like `sample`. compute(batch) calls this object and the loss.
         """
         columns = {name: value for name, value in batches.columns(batch).items() if name not in self._split_columns}
-        is_opaque = any(
-            isinstance(layer, torch.jit.ScriptModule) or hasattr(layer, "_orig_mod") for layer in self._model.modules()
-        )
-        reads = _Reads()
+        is_opaque = is_compiled(self._model)
+        reads = _ReadTracker()
         self._passed = set(map(id, batches.columns([batches.target_of(batch)]).values()))
         with contextlib.nullcontext() if is_opaque else reads:
             compute(batch)
@@ -102,7 +111,7 @@ class ModelCaller:
         )
         return [f"dropped input {', '.join(map(repr, names))}: {reason}" for names, reason in reasons if names]
 
-    def _names_the_arguments(self, inputs: object) -> bool:
+    def _is_keyword_arguments(self, inputs: object) -> bool:
         return isinstance(inputs, Mapping) and len(self._names) > 1 and self._names[0] in inputs
 
     def _call_with_columns(self, batch: Mapping) -> object:
@@ -114,21 +123,21 @@ class ModelCaller:
             inputs.pop(column, None)
         tensors = {name: value for name, value in inputs.items() if torch.is_tensor(value)}
 
-        if named or (self._takes_any_name and not self._has_required_argument):
+        if named or (self._takes_kwargs and not self._has_required_argument):
             if passes_target:
                 named[batches.target_key(self._names) or target_key] = batch[target_key]
-            if self._takes_any_name:
+            if self._takes_kwargs:
                 named = {**tensors, **named}
             return self._call(**named)
 
         wants_all_columns = self._model_computes_loss or len(tensors) != 1 or self._names == ["batch"]
         if self._takes_one_argument and wants_all_columns:
-            return self._call_with_whole(batch)
+            return self._call_with_batch(batch)
         if passes_target:
             return self._call(*tensors.values(), batch[target_key])
         return self._call(*tensors.values())
 
-    def _call_with_whole(self, batch: Mapping | tuple | list) -> object:
+    def _call_with_batch(self, batch: Mapping | tuple | list) -> object:
         layer = self._model
         while type(layer) is nn.Sequential and len(layer):
             layer = layer[0]

@@ -19,14 +19,15 @@ from torch.overrides import TorchFunctionMode
 
 from skewbench import Error
 from skewbench.pytorch.tasks import batches, loss_terms, model_outputs
-from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Replay
+from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Probe, Reference, compute_reference
 from skewbench.pytorch.tasks.model_inputs import ModelCaller
-from skewbench.pytorch.tasks.module_state import Modes
+from skewbench.pytorch.tasks.modes import Modes
 from skewbench.pytorch.tasks.scorer import ForwardPass, Loader, Scorer
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
-SLOWEST_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
+FIRST_CHECKED_BATCH = 32  # among the training batches of a rank; the interval then doubles
+MAX_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
 
 
 @dataclass
@@ -52,21 +53,8 @@ def _numbering(train: list[int | str], test: list[int | str]) -> dict[int | str,
     return {label: i for i, label in enumerate(ordered)}
 
 
-class TaskRunner:
-    """Computes the gradients and evaluations of all workers of a rank.
-
-    Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
-    method raises Error for a task that the suite cannot train.
-
-    Attributes:
-        tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
-        has_accuracy, metric_names, evaluations_add_up: see Scorer.
-        notes: sentences for the log.
-        first_results: see FlatModule.
-        samples_repeat: whether samples are the same when they are loaded again.
-        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
-        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
-    """
+class ModelRunner:
+    """Loads the batches of a task, and runs its model and loss on them."""
 
     def __init__(self, task: TorchTask, device: str = "cpu") -> None:
         if not isinstance(task, TorchTask):
@@ -78,74 +66,26 @@ class TaskRunner:
             self._modules["loss"] = task.loss.to(device)
         self._call_model = ModelCaller(task)
         self._probe_key = (torch.initial_seed(),)
-        self._seed_own_generators = lambda: None  # until FlatModule has found them
         self._modes = Modes(self._modules)
-        self.notes = list(self._modes.notes)
-        self._share_module()
-        self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
-        if self.why_not_one_sample["test"]:
-            self.notes.append(
-                "evaluation merges a last batch of one sample into the batch before it, "
-                f"because {self.why_not_one_sample['test']}"
-            )
-        self.tensors = self._flat.tensors
-        self.first_results = self._flat.first_results
-        self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
-        self._flat.release()
-        self.notes += self._scorer.notes
-        self.has_accuracy = self._scorer.has_accuracy
-        self.metric_names = self._scorer.metric_names
-        self.evaluations_add_up = self._scorer.adds_up
-        self.eval_batch = task.eval_batch
 
-    def _share_module(self) -> None:
-        """Prepares the module to serve many workers, and notes the input that it does not use."""
-        task = self._task
-        probes = [self._spread_batch(PROBE_SAMPLES), self._spread_batch(PROBE_SAMPLES + 2, shift=1)]
-        self._flat = FlatModule({"": task.model, "loss": task.loss}, self._modes, probes, task.find_unused_parameters)
-        self._seed_own_generators = self._flat.seed_generators
-        self.notes += self._flat.notes
-        self._first_batch = probes[0].load()
+    def reference(self) -> Reference:
+        """Returns the replica's results for a TaskRunner. The model is unusable afterwards."""
+        return compute_reference(self._modules, self._probes())
 
-        def compute(batch):
-            for is_training in (True, False):
-                self._forward(batch, is_training)
-                self._flat.release()
+    def _probes(self) -> list[Probe]:
+        return [self._make_probe(PROBE_SAMPLES), self._make_probe(PROBE_SAMPLES + 2, shift=1)]
 
-        self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
-        self.samples_repeat = batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load())
-        if not self.samples_repeat:
-            self.notes.append(
-                "the same samples differ when they are loaded again, so results depend on the number of ranks "
-                "and may count as outdated "
-                "(let transforms and collate= draw from the global generators of torch, random or numpy)"
-            )
-
-    def _try_one_sample(self, is_training: bool) -> str:
-        try:
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore")
-                self._forward(self._spread_batch(1).load(), is_training)
-        except Exception as error:  # batch norm raises a ValueError, and squeeze() leads to all kinds
-            first_line = str(error).strip().partition("\n")[0]
-            return f"the model fails on one sample ({type(error).__name__}: {first_line})"
-        finally:
-            self._flat.release()
-        return ""
-
-    def _spread_batch(self, count: int, shift: int = 0) -> Replay:
+    def _make_probe(self, count: int, shift: int = 0) -> Probe:
         """Loads training samples that are evenly spread over the set."""
         size = len(self._task.train)
         key = self._probe_key
-        batch, _ = self._load(self.batch("train", [(i * size // count + shift) % size for i in range(count)]), key)
-        return self._replay(batch, key)
+        batch, _ = self._load(Selection("train", [(i * size // count + shift) % size for i in range(count)]), key)
 
-    def _replay(self, batch: object, key: Sequence[int]) -> Replay:
         def load():
             self._seed(key)
             return batches.apply(batches.copy_of, batch)  # forward() may write to its input
 
-        return Replay(load, lambda samples, is_training: self._forward(samples, is_training).loss)
+        return Probe(load, lambda samples, is_training: self._forward(samples, is_training).loss)
 
     def _seed(self, key: Iterable[int]) -> None:
         key_hash = hashlib.blake2b(repr(tuple(key)).encode(), digest_size=7)
@@ -156,7 +96,6 @@ class TaskRunner:
         random.seed(seed)
         if "numpy" in sys.modules:
             sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
-        self._seed_own_generators()
 
     def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
         """Seeds the generators, and returns the batch on the device and its number of samples."""
@@ -209,6 +148,83 @@ class TaskRunner:
         if loss.numel() != 1:
             raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")
         return ForwardPass(loss, output)
+
+
+class TaskRunner(ModelRunner):
+    """Computes the gradients and evaluations of all workers of a rank.
+
+    Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
+    method raises Error for a task that the suite cannot train. `reference` comes from the replica, and `check_all`
+    is --replica-check all.
+
+    Attributes:
+        tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
+        has_accuracy, metric_names, evaluations_add_up: see Scorer.
+        notes: log messages.
+        first_results: see FlatModule.
+        samples_repeat: whether samples are the same when they are loaded again.
+        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
+        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
+    """
+
+    def __init__(
+        self, task: TorchTask, device: str = "cpu", reference: Reference | None = None, check_all: bool = False
+    ) -> None:
+        super().__init__(task, device)
+        self._check_all = check_all
+        self._batch_count = 0
+        self._has_unchecked_batches = False
+        self.notes = list(self._modes.notes)
+        self._share_module(reference)
+        self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
+        if self.why_not_one_sample["test"]:
+            self.notes.append(
+                "evaluation merges a last batch of one sample into the batch before it, "
+                f"because {self.why_not_one_sample['test']}"
+            )
+        self.tensors = self._flat.tensors
+        self.first_results = self._flat.first_results
+        self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
+        self._flat.release()
+        self.notes += self._scorer.notes
+        self.has_accuracy = self._scorer.has_accuracy
+        self.metric_names = self._scorer.metric_names
+        self.evaluations_add_up = self._scorer.adds_up
+        self.eval_batch = task.eval_batch
+
+    def _share_module(self, reference: Reference | None) -> None:
+        """Prepares the module to serve many workers, and notes the input that it does not use."""
+        task = self._task
+        probes = self._probes()
+        self._flat = FlatModule(self._modules, self._modes, probes, task.find_unused_parameters, reference)
+        self.notes += self._flat.notes
+        self._first_batch = probes[0].load()
+
+        def compute(batch):
+            for is_training in (True, False):
+                self._forward(batch, is_training)
+                self._flat.release()
+
+        self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
+        self.samples_repeat = batches.have_equal_values(self._first_batch, self._make_probe(PROBE_SAMPLES).load())
+        if not self.samples_repeat:
+            self.notes.append(
+                "the same samples differ when they are loaded again, so results depend on the number of ranks "
+                "and may count as outdated "
+                "(let transforms and collate= draw from the global generators of torch, random or numpy)"
+            )
+
+    def _try_one_sample(self, is_training: bool) -> str:
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")
+                self._forward(self._make_probe(1).load(), is_training)
+        except Exception as error:  # batch norm raises a ValueError, and squeeze() leads to all kinds
+            first_line = str(error).strip().partition("\n")[0]
+            return f"the model fails on one sample ({type(error).__name__}: {first_line})"
+        finally:
+            self._flat.release()
+        return ""
 
     @functools.cached_property
     def _labels(self) -> dict[str, list[int]]:
@@ -263,13 +279,13 @@ class TaskRunner:
         return f"{checksum:08x}"
 
     def place(self, offsets: Sequence[int]) -> None:
-        """Sets the first element of each of `tensors` in a vector."""
+        """Sets the offset of each of `tensors` in a vector."""
         self._flat.place(offsets)
         statistics = [at for at, (_, kind, _, _) in zip(offsets, self.tensors) if kind == "running_statistic"]
         self._parameter_range = slice(min(statistics, default=None))
 
     def initial_parameters(self, out: Tensor) -> None:
-        """Writes the model's initial values to the vector `out`, with zeros in the gaps."""
+        """Writes the model's initial values to the vector `out`, with zeros as padding."""
         self._flat.write_initial(out)
 
     def modules(self, x: Tensor | None = None) -> dict[str, nn.Module]:
@@ -294,31 +310,62 @@ class TaskRunner:
         drawn earlier). It seeds the global generators of torch, random and numpy. The loss is None if it is a mean
         over no targets.
         """
-        samples, _ = self._load(batch, key)
-        self._flat.bind(x)
-        loss = self._forward(samples, is_training=True).loss
-        self._flat.finish_training(loss, x, out, self._replay(samples, key))
-        if math.isnan(loss.item()) and self._excuse_empty_mean(x, batch, out, key):
+        self._batch_count += 1
+        self._has_unchecked_batches = True
+        count = self._batch_count
+        if self._check_all or (count >= FIRST_CHECKED_BATCH and count & (count - 1) == 0):
+            loss = self._train_and_check(x, batch, out, key)
+        else:
+            samples, _ = self._load(batch, key)
+            loss = self._train(x, samples, out)
+        if math.isnan(loss) and self._excuse_empty_mean(x, batch, out, key):
             return None
+        return loss
+
+    def _train(self, x: Tensor, samples: object, out: Tensor) -> float:
+        self._flat.bind(x, copy=False)
+        loss = self._forward(samples, is_training=True).loss
+        self._flat.finish_training(loss, x, out)
         return loss.item()
 
-    def decay_of_statistics(self, size: int) -> float:
-        """Returns the share of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+    def _train_and_check(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> float:
+        """Trains on the batch before and after check(). That finds state which matters only at the worker's vector."""
+        same_batch = batch if isinstance(batch, Selection) else (batch[0].clone(), batch[1].clone())
+        samples, _ = self._load(batch, key)
+        original_samples = batches.apply(batches.copy_of, samples)  # forward() may write to its input
+        loss = self._train(x, samples, out)
+        results = [loss, out.norm().item()]
+        self.check()
+        samples, _ = self._load(same_batch, key)
+        if self.samples_repeat and batches.have_equal_values(samples, original_samples):
+            self._flat.require_same_results(results, [self._train(x, samples, out), out.norm().item()])
+        return loss
 
-        A moving average that sees one batch again and again moves less each time, by that factor. `size` is the
+    def check(self) -> None:
+        """Raises Error if the batches so far have left hidden state that affects results."""
+        if self._has_unchecked_batches:
+            self._flat.check()
+            self._has_unchecked_batches = False
+
+    def decay_of_statistics(self, size: int) -> float:
+        """Returns the fraction of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+
+        A moving average that sees one batch again and again updates less each time, by that factor. `size` is the
         length of a vector.
         """
-        x, of_batch = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
+        x, gradient = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
         self.initial_parameters(x)
         statistics = slice(self._parameter_range.stop, None)
         batch = self.batch("train", [i * len(self._task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
-        moves = []
+        updates = []
         for _ in range(3):
-            self.gradient(x, batch, of_batch, self._probe_key)
-            moves.append(STATISTIC_MOMENTUM * (of_batch - x)[statistics])
-            x[statistics] += moves[-1]
-        first, second = moves[1] / moves[0], moves[2] / moves[1]
-        is_average = (second < SLOWEST_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
+            self.gradient(x, batch, gradient, self._probe_key)
+            updates.append(STATISTIC_MOMENTUM * (gradient - x)[statistics])
+            x[statistics] += updates[-1]
+        first, second = updates[1] / updates[0], updates[2] / updates[1]
+        is_average = (second < MAX_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
         return max([1 - STATISTIC_MOMENTUM, *second[is_average].tolist()])
 
     def _excuse_empty_mean(
@@ -352,7 +399,11 @@ class TaskRunner:
         self._flat.bind(x)
         self._scorer.add(self._loader(batch))
         self._flat.release()
-        return self._scorer.finish() if is_last else ()
+        sums = self._scorer.finish() if is_last else ()
+        self._has_unchecked_batches = True
+        if is_last and self._check_all:
+            self.check()
+        return sums
 
     @property
     def class_shares(self) -> list[float]:
