@@ -44,28 +44,33 @@ class Data:
         return channels, height, width
 
     @functools.cached_property
-    def _mean_and_scale(self) -> torch.Tensor:
-        """[2, C, 1, 1] if --pixels scales each channel, or [2, C, H, W] if it scales each pixel."""
+    def _mean_and_scale(self) -> tuple[torch.Tensor, ...]:
+        """Both are [C, 1, 1] if --pixels scales each channel, or [C, H, W] if it scales each pixel."""
         channels, height, width = self.shape
         values = torch.tensor([float(word) for word in self._rank.ask("pixels")], dtype=torch.float32, device="cpu")
         if len(values) == 2 * channels:
             height = width = 1
-        return values.view(2, height, width, channels).permute(0, 3, 1, 2).contiguous()
+        return values.view(2, height, width, channels).permute(0, 3, 1, 2).contiguous().unbind()
 
-    def read_images(self, address: str, count: int, stored_shape: list[int] | None = None) -> torch.Tensor:
+    def read_images(self, address: str, count: int, stored_shape: tuple[int, ...] | None = None) -> torch.Tensor:
         """Converts the rank's bytes [count, H, W, C] to float32 [count, C, H, W].
 
         Images with a larger `stored_shape` (H, W, C) are cropped at the centre.
         """
-        channels, height, width = self.shape
-        stored_shape = stored_shape or [height, width, channels]
-        stored = tensor_at(address, count * math.prod(stored_shape), "uint8").view(count, *stored_shape)
-        top = (stored_shape[0] - height) // 2
-        left = (stored_shape[1] - width) // 2
-        cropped = stored[:, top : top + height, left : left + width]
         mean, scale = self._mean_and_scale
-        images = mean.new_empty(count, channels, height, width).copy_(cropped.permute(0, 3, 1, 2))
-        return images.sub_(mean).mul_(scale)
+        pixels = _image_view(address, count, self.shape, stored_shape)
+        return pixels.to(torch.float32, memory_format=torch.contiguous_format).sub_(mean).mul_(scale)
+
+
+@functools.cache
+def _image_view(address: str, count: int, shape: tuple[int, ...], stored_shape: tuple[int, ...] | None) -> torch.Tensor:
+    """Returns the rank's bytes as a view [count, C, H, W]. It is cached, because all batches use one buffer."""
+    channels, height, width = shape
+    stored_shape = stored_shape or (height, width, channels)
+    stored = tensor_at(address, count * math.prod(stored_shape), "uint8").view(count, *stored_shape)
+    top = (stored_shape[0] - height) // 2
+    left = (stored_shape[1] - width) // 2
+    return stored[:, top : top + height, left : left + width].permute(0, 3, 1, 2)
 
 
 class Images(torch.utils.data.Dataset):
@@ -90,7 +95,7 @@ class Images(torch.utils.data.Dataset):
     def __getitem__(self, index: int) -> tuple[torch.Tensor, int]:
         index = operator.index(index)
         label = self.targets[index]
-        with self._rank.lock:  # the next image takes the same place
+        with self._rank.lock:  # the next image reuses the buffer
             address, *sizes = self._rank.ask("image", self._part, index % len(self))
-            images = self._data.read_images(address, 1, [int(size) for size in sizes])
+            images = self._data.read_images(address, 1, tuple(map(int, sizes)))
         return images[0], label

@@ -109,7 +109,8 @@ class ModelRunner:
             images, labels = batch
             samples = self._task.collate(list(zip(images, labels.tolist())))
         else:
-            samples = batch
+            images, labels = batch
+            return (images.to(self._device), labels.to(self._device)), count
         return batches.apply(lambda tensor: tensor.to(self._device), samples), count
 
     def _collate(self, samples: list) -> object:
