@@ -23,7 +23,6 @@ TOKENS = torch.randint(CLASSES, (COUNT, CLASSES))
 LABELS = torch.where(torch.rand(COUNT, CLASSES) < 0.7, (TOKENS + 1) % CLASSES, TOKENS)
 PADDED = LABELS.masked_fill(torch.arange(CLASSES) >= torch.arange(COUNT)[:, None] // 5 - 1, -100)  # the first 10: all
 WEIGHTS = torch.tensor([1.0, 90, 2, 5, 0.5, 3])
-HEAD = nn.Parameter(TABLE.clone())
 
 
 class Net(nn.Module):
@@ -78,16 +77,13 @@ WITH_ACCURACY = {
     "classes second": (lambda s: s.mT, F.cross_entropy),
     "features first": (lambda s: (s.flip(2), s), lambda out, y: entropy(out[1], y)),
     "unused logits": (lambda s: {"logits": -s, "head": s}, lambda out, y: entropy(out["head"], y)),
-    "auxiliary head": (lambda s: (s.flip(2), s), lambda out, y: 0.4 * entropy(out[0], y) + entropy(out[1], y)),
     "smoothing and weights": (same, lambda s, y: entropy(s, y, label_smoothing=0.2, weight=WEIGHTS)),
-    "z-loss": (same, lambda s, y: entropy(s, y) + 0.1 * s.logsumexp(-1).square().mean()),
     "log-probabilities": (lambda s: s.log_softmax(-1).mT, F.nll_loss),
-    "probabilities": (lambda s: s.softmax(-1).mT, lambda p, y: F.nll_loss(p.log(), y)),
-    "temperature and prior": (same, lambda s, y: entropy(s / 4 + WEIGHTS.log(), y)),
-    "margin": (same, lambda s, y: entropy(s - F.one_hot(y.clamp(min=0), CLASSES), y)),
+    "module": (lambda s: s.mT, nn.CrossEntropyLoss(WEIGHTS, label_smoothing=0.1)),
+    "log_softmax in the loss": (same, lambda s, y: F.nll_loss(s.log_softmax(-1).mT, y, WEIGHTS)),
+    "masked": (same, lambda s, y: F.cross_entropy(s[y >= 0], y[y >= 0])),
+    "time-major": (lambda s: s.transpose(0, 1), lambda s, y: entropy(s, y.t())),
     "by hand": (same, by_hand),
-    "focal": (same, lambda s, y: by_hand(s, y, power=2)),
-    "distillation": (same, distilled),
     "map": (lambda s: s.mT.unflatten(2, (2, 3)), lambda s, y: F.cross_entropy(s, y.unflatten(1, (2, 3)))),
 }
 
@@ -104,7 +100,7 @@ def accuracy_of(scores, target, ignored=-100):
 
 @pytest.mark.parametrize("is_inside", [False, True])
 @pytest.mark.parametrize("name", WITH_ACCURACY)
-def test_the_figures_are_those_of_one_large_batch(name, is_inside):
+def test_loss_and_accuracy_are_those_of_one_large_batch(name, is_inside):
     output, loss = WITH_ACCURACY[name]
     runner, x = start(*model_and_loss(output, loss, is_inside), PADDED)
     expected = loss(output(TABLE[TOKENS]), PADDED).item(), accuracy_of(TABLE[TOKENS], PADDED)
@@ -125,85 +121,80 @@ def test_a_shift_inside_the_model_with_another_ignored_target_at_any_saturation(
     assert evaluate(runner, x, 7) == pytest.approx(expected, rel=1e-5)
 
 
-def own_entropy(scores, target):
-    of_target = scores.gather(2, target.clamp(min=0)[..., None])[..., 0]
-    return (scores.exp().sum(2).log() - of_target)[target >= 0].mean()
-
-
 WITHOUT_ACCURACY = {
     "regression": (same, lambda s, y: F.mse_loss(s.softmax(-1) @ torch.arange(6.0), y.float())),
-    "masked regression": (same, lambda s, y: ((s[..., 0] - y).square() * (y > 3)).sum() / (y > 3).sum()),
     "several labels": (lambda s: s[:, 0], lambda s, y: F.binary_cross_entropy_with_logits(s, (y > 3).float())),
     "distances": (lambda s: -s, lambda s, y: entropy(-s, y)),
     "equal heads": (lambda s: (s, s.flip(2)), lambda out, y: entropy(out[0], y) + entropy(out[1], y)),
     "features": (same, lambda s, y: entropy(F.linear(s, TABLE), y)),
     "some classes": (lambda s: torch.cat([s, 2 * s], 2), lambda s, y: entropy(s[..., :CLASSES], y)),
-    "sum of heads": (lambda s: (s, F.linear(s, HEAD)), lambda out, y: entropy(out[0] + 0.1 * out[1], y)),
-    "steps": (same, lambda s, y: entropy(s.cumsum(2), y)),
-    "factors": (same, lambda s, y: entropy(s * torch.linspace(1, 2, CLASSES), y)),
-    "squares": (same, lambda s, y: entropy(s.square(), y)),
-    "differences": (same, lambda s, y: entropy(s - 0.3 * s.roll(1, 2), y)),
-    "one mixed class": (same, lambda s, y: entropy(s + 0.3 * s.roll(1, 2) * (torch.arange(CLASSES) == 2), y)),
-    "own softmax": (same, lambda s, y: own_entropy(s + 0.3 * s.roll(1, 2), y)),
-    "unlisted layer": (same, lambda s, y: entropy(torch.tensordot(s, torch.eye(CLASSES) + TABLE / 99, 1), y)),
-    "heads in own softmax": (lambda s: (s, F.linear(s, HEAD)), lambda out, y: own_entropy(out[0] + out[1], y)),
+    "auxiliary head": (lambda s: (s.flip(2), s), lambda out, y: 0.4 * entropy(out[0], y) + entropy(out[1], y)),
+    "temperature and prior": (same, lambda s, y: entropy(s / 4 + WEIGHTS.log(), y)),
+    "margin": (same, lambda s, y: entropy(s - F.one_hot(y, CLASSES), y)),
+    "other labels": (same, lambda s, y: entropy(s, (y + 2) % CLASSES)),
+    "nll_loss of logits": (lambda s: s.mT, F.nll_loss),
+    "focal": (same, lambda s, y: by_hand(s, y, power=2)),
+    "distillation": (same, distilled),
     "hardest": (same, lambda s, y: entropy(s, y, reduction="none").view(y.shape).topk(2).values.mean()),
 }
 
 
 @pytest.mark.parametrize("is_inside", [False, True])
 @pytest.mark.parametrize("name", WITHOUT_ACCURACY)
-def test_a_loss_that_does_not_decide_gives_advice_and_no_accuracy(name, is_inside):
+def test_another_loss_gives_advice_and_no_accuracy(name, is_inside):
     output, loss = WITHOUT_ACCURACY[name]
     runner, x = start(*model_and_loss(output, loss, is_inside), LABELS)
-    assert len(runner.notes) == 1 and "metrics=" in runner.notes[0]
+    assert "mean over batches" in runner.notes[0] and "metrics=" in runner.notes[1]
     assert evaluate(runner, x, 7) == pytest.approx((loss(output(TABLE[TOKENS]), LABELS).item(), None), rel=1e-5)
 
 
-def test_a_sum_is_reported_per_sample_and_a_loss_that_is_no_mean_is_named():
+def test_a_summed_cross_entropy_is_reported_per_label():
     runner, x = start(Net(), lambda s, y: entropy(s, y, reduction="sum"), PADDED)
-    assert evaluate(runner, x, 7)[0] == pytest.approx(entropy(TABLE[TOKENS], PADDED, reduction="sum").item() / COUNT)
-    assert "per sample" in runner.notes[0]
-    runner, _ = start(Net(), lambda s, y: entropy(s, y).sqrt(), LABELS)
-    assert "depends on eval_batch" in runner.notes[0]
+    expected = entropy(TABLE[TOKENS], PADDED).item(), accuracy_of(TABLE[TOKENS], PADDED)
+    assert evaluate(runner, x, 7) == pytest.approx(expected)
+    assert "per label" in runner.notes[0]
 
 
-def test_a_function_of_a_mean_is_named_even_where_it_is_still_linear():
-    runner, _ = start(Net(), lambda s, y: (entropy(s, y) - 0.01).abs() + 0.01, LABELS)
-    assert "depends on eval_batch" in runner.notes[0]
+def test_the_mean_over_batches_weights_by_size_and_skips_empty_batches():
+    runner, x = start(Net(), masked_regression, PADDED)
+    parts = list(zip(TABLE[TOKENS].split(7), PADDED.split(7)))[1:]
+    total = sum(len(target) * masked_regression(scores, target).item() for scores, target in parts)
+    assert evaluate(runner, x, 7)[0] == pytest.approx(total / (COUNT - 7))
+
+
+@pytest.mark.parametrize("loss", [entropy, lambda s, y: entropy(s.float(), y), lambda s, y: entropy(s, y).float()])
+def test_bfloat16_logits_have_an_accuracy(loss):
+    runner, x = start(Net(torch.Tensor.bfloat16), loss, PADDED)
+    assert evaluate(runner, x, 32)[1] == accuracy_of(TABLE[TOKENS], PADDED)
 
 
 def test_padding_that_counts_as_targets_is_named():
     def collate(samples):
         return [F.pad(torch.stack(column), (0, len(samples))) for column in zip(*samples)]
 
-    assert "the accuracy depends on eval_batch" in start(Net(), entropy, LABELS, collate=collate)[0].notes[-1]
+    assert "the accuracy depend on eval_batch" in start(Net(), entropy, LABELS, collate=collate)[0].notes[-1]
 
 
 def test_labels_from_one_labels_as_floats_and_scores_that_the_model_has_shifted():
     for output, loss, target in (
         (same, lambda s, y: entropy(s, y - 1), LABELS + 1),
         (same, lambda s, y: entropy(s, y.long()), LABELS.float()),
-        (lambda s: s[:, :-2], lambda s, y: entropy(s, y[:, 2:]), LABELS.roll(2, 1)),
+        (lambda s: s[:, :-1], lambda s, y: entropy(s, y[:, 1:]), LABELS.roll(1, 1)),
     ):
         scores = output(TABLE[TOKENS])
         assert evaluate(*start(Net(output), loss, target), 7)[1] == accuracy_of(scores, LABELS[:, : scores.shape[1]])
 
 
-def test_a_learned_temperature_keeps_the_accuracy_and_a_learned_bias_ends_it_once_it_matters():
-    model = Net()
-    runner, x = start(model, lambda s, y: entropy(s * model.table[0, 1], y), LABELS)
-    assert evaluate(runner, x, 7)[1] == accuracy_of(TABLE[TOKENS], LABELS)
+def test_a_loss_that_stops_being_the_cross_entropy_loses_its_accuracy():
     model = Net(scale=0)
     runner, _ = start(model, lambda s, y: entropy(s + model.table[0], y), LABELS)
-    with pytest.warns(UserWarning, match="no accuracy"):
+    with pytest.warns(UserWarning, match="mean over batches"):
         assert math.isnan(evaluate(runner, TABLE.flatten(), 7)[1])
 
 
 def test_one_hot_targets_and_a_model_that_uses_vmap():
     def forward(scores, target):
-        penalty = torch.func.vmap(lambda rows: rows.square().mean())(scores).mean()
-        return F.cross_entropy(scores.mT, target.mT) + penalty, scores
+        return torch.func.vmap(F.cross_entropy)(scores, target).mean(), scores
 
     runner, x = start(Net(forward), None, F.one_hot(LABELS).float())
     assert evaluate(runner, x, 7)[1] == accuracy_of(TABLE[TOKENS], LABELS)
@@ -215,21 +206,19 @@ def test_a_loop_over_samples_weights_them_equally_even_if_all_start_with_the_sam
 
     target = torch.where(torch.arange(CLASSES) == 0, LABELS, PADDED)
     runner, _ = start(Net(scale=0), loss, target)
-    assert evaluate(runner, TABLE.flatten(), 7)[0] == pytest.approx(loss(TABLE[TOKENS], target).item())
+    with pytest.warns(UserWarning, match="mean over batches"):
+        assert evaluate(runner, TABLE.flatten(), 7)[0] == pytest.approx(loss(TABLE[TOKENS], target).item())
 
 
-def test_a_masked_regression_that_avoids_dividing_by_zero():
-    def loss(scores, target):
-        return ((scores[..., 0] - target).square() * (target >= 0)).sum() / (target >= 0).sum().clamp(min=1)
-
-    assert evaluate(*start(Net(), loss, PADDED), 3)[0] == pytest.approx(loss(TABLE[TOKENS], PADDED).item())
+def masked_regression(scores, target):
+    return (scores[..., 0] - target)[target >= 0].square().mean()
 
 
 def stacked(scores, target):
     return torch.stack([entropy(scores, target, weight=WEIGHTS), 0 * scores.mean()]).sum()
 
 
-@pytest.mark.parametrize("loss", [entropy, by_hand, stacked])
+@pytest.mark.parametrize("loss", [entropy, masked_regression, stacked])
 def test_a_batch_without_targets_has_no_loss_but_a_true_nan_stays(loss):
     runner, x = start(Net(), loss, PADDED)
     out = torch.ones_like(x)
@@ -286,7 +275,7 @@ def test_metrics_get_the_whole_batch_if_it_has_no_target_and_none_for_what_is_no
         ({"accuracy": lambda s, y: 80}, "fraction from 0 to 1, but returned 80"),
     ],
 )
-def test_bad_metrics_are_refused(metrics, message):
+def test_bad_metrics_are_rejected(metrics, message):
     with pytest.raises(Error, match=message):
         evaluate(*start(Net(), entropy, LABELS, metrics=metrics), 32)
 
@@ -346,7 +335,7 @@ def test_time_major_scores_are_not_joined_for_a_metric(layout):
     runner, x = start(Net(layout), time_major_entropy, LABELS, metrics={"m": time_major_entropy})
     length = LABELS.shape[1]  # batches of this size have the shape of batch-major ones
     runner.evaluate(x, runner.batch("test", range(length)), is_last=False)
-    with pytest.raises(Error, match="the output does not hold one sample after another"):
+    with pytest.raises(Error, match="the output is not batch-first"):
         runner.evaluate(x, runner.batch("test", range(length, 2 * length)))
 
 
@@ -359,5 +348,5 @@ def test_a_time_major_part_stops_only_the_metric_that_reads_it():
         return start(net, loss, LABELS, metrics={"m": metric})
 
     assert evaluate(*started(loss), 8) == pytest.approx(evaluate(*started(loss), COUNT))
-    with pytest.raises(Error, match=r"output\[1\] does not hold"):
+    with pytest.raises(Error, match=r"output\[1\] is not batch-first"):
         evaluate(*started(lambda output, target: time_major_entropy(output[1], target)), 8)

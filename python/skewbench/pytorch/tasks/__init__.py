@@ -4,6 +4,6 @@
 2. task_runner answers the driver's requests for gradients and evaluations.
 3. batches loads samples, model_inputs passes them to the model, and model_outputs takes its result apart.
 4. flat_module lets one module serve many workers, with vector_entries and module_state.
-5. scorer evaluates: the loss with loss_terms, the accuracy with class_scores, and the user's own figures with metrics.
+5. scorer evaluates: the loss and the accuracy with cross_entropy, and the user's own metrics with metrics.
 6. task_checksum tells whether a later call of task() has the same samples and model.
 """

@@ -20,7 +20,7 @@ from torch.nn.modules.batchnorm import _NormBase
 from torch.overrides import TorchFunctionMode
 
 from skewbench import Error
-from skewbench.pytorch.tasks import loss_terms, module_state
+from skewbench.pytorch.tasks import cross_entropy, module_state
 from skewbench.pytorch.tasks.module_state import (
     Modes,
     SavedTensor,
@@ -201,7 +201,7 @@ class FlatModule:
 
     def _evaluate(self, parameters: list[Tensor], batch: Replay, watcher: TorchFunctionMode) -> None:
         def loss(samples, is_training):
-            with loss_terms.watching(watcher):
+            with cross_entropy.recording(watcher):
                 return batch.loss(samples, is_training)
 
         self._observe(parameters, Replay(batch.load, loss), is_training=False)

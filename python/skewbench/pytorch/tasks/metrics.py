@@ -11,8 +11,8 @@ from torch import Tensor
 
 from skewbench import Error
 from skewbench.pytorch.tasks import model_outputs
+from skewbench.pytorch.tasks.cross_entropy import IGNORE_INDEX
 
-PADDING = -100  # the target that PyTorch's losses ignore
 RESERVED = ("mean", "worst", "average", "worst_class", "top5")  # by `skewbench report --metric`
 _ADVICE = "so give metrics= objects with reset(), update(output, target) and compute(), which see one batch at a time"
 
@@ -29,7 +29,7 @@ def check_metrics(metrics: object) -> None:
         if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z]\w*", name, re.ASCII):
             raise Error(f"a name in metrics= must be a letter followed by letters, digits or _, but is {name!r}")
         if name in RESERVED or name.endswith("_of_average"):
-            raise Error(f"the name {name!r} in metrics= has a meaning in reports, so choose another")
+            raise Error(f"the name {name!r} in metrics= is reserved by reports, so choose another")
         if isinstance(metric, type) or not (callable(metric) or _is_accumulator(metric)):
             raise Error(
                 f"metrics[{name!r}] must be a function or an object with reset, update and compute, but is {metric!r}"
@@ -46,13 +46,13 @@ def _join(name: str, tensors: list[Tensor], may_pad: bool) -> Tensor:
     longest = [max(sizes) for sizes in zip(*shapes)]
     padded = []
     for tensor in tensors:
-        whole = tensor.new_full((len(tensor), *longest), PADDING if name == "target" else 0)
+        whole = tensor.new_full((len(tensor), *longest), IGNORE_INDEX if name == "target" else 0)
         whole[tuple(slice(size) for size in tensor.shape)] = tensor
         padded.append(whole)
     return torch.cat(padded)
 
 
-def _lists_samples(value: object, count: int) -> bool:
+def _is_per_sample_list(value: object, count: int) -> bool:
     """Returns whether the value is a list with an entry for each sample, as of strings or a detector's boxes."""
     if not isinstance(value, list) or len(value) != count:
         return False
@@ -70,10 +70,6 @@ def _number(name: str, value: object) -> float:
     return number
 
 
-def _copy(output: object, device: torch.device | str | None = None) -> object:
-    return model_outputs.map_tensors(lambda _, tensor: tensor.detach().to(device, copy=True), output)
-
-
 class Metrics:
     """One evaluation of the user's metrics. Each gets copies, so that it may change its arguments.
 
@@ -89,26 +85,26 @@ class Metrics:
         self._targets: list[object] = []
         self._counts: list[int] = []
         self.joinable: set[model_outputs.Path] = set()
-        self._left_out: list[model_outputs.Path] = []
+        self._omitted: list[model_outputs.Path] = []
         for metric in self._accumulators:
             metric.reset()
 
     @property
     def kept_batches(self) -> int:
-        """The number of batches that wait to be joined."""
+        """The number of batches stored for concatenation."""
         return len(self._counts)
 
     def add(self, output: object, target: object, count: int) -> None:
         """Takes a batch of `count` samples."""
         for metric in self._accumulators:
-            metric.update(_copy(output), _copy(target))
+            metric.update(model_outputs.clone(output), model_outputs.clone(target))
         if self._has_functions:
-            self._outputs.append(_copy(output, "cpu"))
-            self._targets.append(_copy(target, "cpu"))
+            self._outputs.append(model_outputs.clone(output, "cpu"))
+            self._targets.append(model_outputs.clone(target, "cpu"))
             self._counts.append(count)
 
     def compute(self) -> dict[str, float]:
-        """Returns the values by name. Raises Error if one is no number, or if the batches do not fit together."""
+        """Returns the values by name. Raises Error if one is not a number, or if the batches do not fit together."""
         values = {}
         for name, metric in self._metrics.items():
             if _is_accumulator(metric):
@@ -119,7 +115,7 @@ class Metrics:
         return values
 
     def _on_all_batches(self, metric: Callable) -> object:
-        may_pad = any(isinstance(target, Tensor) and (target.long() == PADDING).any() for target in self._targets)
+        may_pad = any(isinstance(target, Tensor) and (target.long() == IGNORE_INDEX).any() for target in self._targets)
         output = self._concatenate(("output",), self._outputs, may_pad)
         target = self._concatenate(("target",), self._targets, may_pad)
         if output is None:
@@ -127,8 +123,8 @@ class Metrics:
         try:
             return metric(output, target)
         except Exception as error:
-            if self._left_out:  # the metric has probably met its None
-                raise _not_joinable(self._left_out[0]) from error
+            if self._omitted:  # the metric has probably read the None that replaces it
+                raise _not_joinable(self._omitted[0]) from error
             raise
 
     def _concatenate(self, path: model_outputs.Path, values: list, may_pad: bool) -> object:
@@ -138,17 +134,17 @@ class Metrics:
                 return None
             if len(values) == 1 or path in self.joinable:
                 return _join(path[0], values, may_pad)
-            self._left_out.append(path)
+            self._omitted.append(path)
             return None
-        if all(map(_lists_samples, values, self._counts)):
+        if all(map(_is_per_sample_list, values, self._counts)):
             return [entry for value in values for entry in value]
-        parts = [model_outputs.parts_of(value) for value in values]
+        parts = [model_outputs.children(value) for value in values]
         if any(each.keys() != parts[0].keys() for each in parts):
-            raise Error(f"the {path[0]} has other parts in one batch than in another, {_ADVICE}")
+            raise Error(f"the {path[0]} has different fields in different batches, {_ADVICE}")
         joined = {key: self._concatenate((*path, key), [each[key] for each in parts], may_pad) for key in parts[0]}
-        return model_outputs.with_parts(values[0], joined) if joined else None
+        return model_outputs.with_children(values[0], joined) if joined else None
 
 
 def _not_joinable(path: model_outputs.Path) -> Error:
     name = path[0] + "".join(f"[{key!r}]" for key in path[1:])
-    return Error(f"the {name} does not hold one sample after another along its first axis, {_ADVICE}")
+    return Error(f"the {name} is not batch-first and cannot be concatenated, {_ADVICE}")

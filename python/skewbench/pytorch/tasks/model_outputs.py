@@ -1,11 +1,11 @@
-"""Takes apart the output of a user's model: its loss, and the tensors in its tuples, dicts and objects."""
+"""Finds the loss and the tensors in a model's output, which may nest tuples, dicts and objects."""
 
 from __future__ import annotations
 
 import copy
 import dataclasses
 import types
-from collections.abc import Callable, Mapping, MutableMapping
+from collections.abc import Mapping, MutableMapping
 
 import torch
 from torch import Tensor
@@ -20,7 +20,7 @@ def _field(output: object, name: str) -> object:
     return getattr(output, name, None)
 
 
-def loss_of(output: object) -> object:
+def find_loss(output: object) -> object:
     """Returns the loss of a model that computes its own."""
     loss = _field(output, "loss")
     if loss is not None:
@@ -40,7 +40,7 @@ def unwrap(output: object) -> object:
     return logits
 
 
-def parts_of(output: object) -> dict:
+def children(output: object) -> dict:
     """Returns the items of a tuple, list or dict, or the attributes of a record. Anything else has none."""
     if isinstance(output, Mapping):
         return dict(output)
@@ -52,26 +52,26 @@ def parts_of(output: object) -> dict:
     return {}
 
 
-def tensors_of(output: object, path: Path = ()) -> dict[Path, Tensor]:
+def find_tensors(output: object, path: Path = ()) -> dict[Path, Tensor]:
     """Returns all tensors of an output or a batch."""
     if torch.is_tensor(output):
         return {path: output}
     tensors = {}
-    for key, part in parts_of(output).items():
-        tensors.update(tensors_of(part, (*path, key)))
+    for key, part in children(output).items():
+        tensors.update(find_tensors(part, (*path, key)))
     return tensors
 
 
-def map_tensors(function: Callable[[Path, Tensor], object], output: object, path: Path = ()) -> object:
-    """Returns a copy of the output with function(path, tensor) in the place of each tensor."""
-    if torch.is_tensor(output):
-        return function(path, output)
-    parts = {key: map_tensors(function, part, (*path, key)) for key, part in parts_of(output).items()}
-    return with_parts(output, parts)
+def clone(output: object, device: torch.device | str | None = None) -> object:
+    """Returns a copy of an output or a batch with detached copies of its tensors, by default on the same device."""
+    if isinstance(output, Tensor):
+        return output.detach().to(device, copy=True)
+    parts = {key: clone(part, device) for key, part in children(output).items()}
+    return with_children(output, parts)
 
 
-def with_parts(output: object, parts: dict) -> object:
-    """Returns a copy of the output in which `parts` replace its parts_of(). A read-only mapping becomes a dict."""
+def with_children(output: object, parts: dict) -> object:
+    """Returns a copy of the output in which `parts` replace its children(). A read-only mapping becomes a dict."""
     if not parts:
         return output
     if hasattr(output, "_fields"):

@@ -363,7 +363,7 @@ class _Operands(TorchFunctionMode):
     def __torch_function__(self, function, types, arguments=(), options=None):
         result = function(*arguments, **(options or {}))
         if torch.is_tensor(result):
-            self.ids.update(map(id, model_outputs.tensors_of([*arguments, options]).values()))
+            self.ids.update(map(id, model_outputs.find_tensors([*arguments, options]).values()))
         return result
 
 

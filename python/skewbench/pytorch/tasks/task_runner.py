@@ -18,7 +18,7 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from skewbench import Error
-from skewbench.pytorch.tasks import batches, loss_terms, model_outputs
+from skewbench.pytorch.tasks import batches, cross_entropy, model_outputs
 from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Replay
 from skewbench.pytorch.tasks.model_inputs import ModelCaller
 from skewbench.pytorch.tasks.module_state import Modes
@@ -186,8 +186,8 @@ class TaskRunner:
                 raise
             return collate(bare)
 
-    def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
-        """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
+    def _forward(self, batch: object, is_training: bool, recorder: TorchFunctionMode | None = None) -> ForwardPass:
+        """Runs the model and the loss. `recorder` sees the calls of whichever computes the loss."""
         self._modes.set(is_training)
         target = batches.target_of(batch)
         if target is None and self._task.loss is not None:
@@ -197,12 +197,12 @@ class TaskRunner:
             )
         with torch.set_grad_enabled(is_training):
             if self._task.loss is None:
-                with loss_terms.watching(watcher):
+                with cross_entropy.recording(recorder):
                     output = self._call_model(batch)
-                loss = model_outputs.loss_of(output)
+                loss = model_outputs.find_loss(output)
             else:
                 output = model_outputs.unwrap(self._call_model(batch))
-                with loss_terms.watching(watcher):
+                with cross_entropy.recording(recorder):
                     loss = self._task.loss(output, target)
         if not isinstance(loss, Tensor):
             raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
@@ -326,18 +326,13 @@ class TaskRunner:
     ) -> bool:
         """Repeats a training batch whose loss was NaN, and returns whether a mean over no targets is the cause.
 
-        PyTorch's own losses then have a finite gradient. One that divides by 0 itself has not, and gets zeros in `out`.
+        PyTorch's own losses then have a finite gradient. A NaN in the gradient `out` always counts as divergence.
         """
-        watcher = loss_terms.TermWatcher()
+        recorder = cross_entropy.LossRecorder()
         self._flat.bind(x)
-        loss = self._forward(self._load(batch, key)[0], is_training=True, watcher=watcher).loss
+        self._forward(self._load(batch, key)[0], True, recorder)
         self._flat.release()
-        if out[self._parameter_range].isfinite().all():
-            return watcher.saw_empty_mean
-        if not loss_terms.has_no_targets(watcher.terms_of(loss)):
-            return False
-        out[self._parameter_range] = 0
-        return True
+        return recorder.saw_empty_mean and bool(out[self._parameter_range].isfinite().all())
 
     def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
         key = batch.indices[:1] if isinstance(batch, Selection) else ()

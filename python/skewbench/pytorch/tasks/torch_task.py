@@ -19,8 +19,9 @@ class TorchTask:
     passed to the model by position. A dict's are passed by name, without the columns that forward() does not take.
     The log names those. Parts of the model that are in eval mode stay so in training.
 
-    Accuracy is reported if the loss shows which output holds class scores, and which targets count. Otherwise the log
-    says so, and `metrics` can supply one.
+    Accuracy is reported if the loss is the cross-entropy of a model output and the target, also with class weights,
+    label smoothing, and ignored or shifted labels. For any other loss, `metrics` can supply an accuracy, and the test
+    loss is a mean over batches.
 
     Args:
         model: any nn.Module. Its parameters, as float32, are every worker's initial vector.
