@@ -1,5 +1,7 @@
 #include "bench/train/run/result_writer.h"
 
+#include <fmt/ranges.h>
+
 #include <cmath>
 #include <numeric>
 #include <span>
@@ -29,6 +31,8 @@ TextPairs environment_of(const LoadedCase<T>& run, const std::string& command_li
   if (!run.warning.empty()) environment.emplace_back("warning", run.warning);
   if (!sources.empty()) environment.emplace_back("user_sources", sources);
   if (!settings.variant.empty()) environment.emplace_back("variant", settings.variant);
+  if (run.data.python && !run.data.python->notes().empty())
+    environment.emplace_back("task_notes", fmt::to_string(fmt::join(run.data.python->notes(), "\n")));
   return environment;
 }
 

@@ -81,6 +81,10 @@ WITH_ACCURACY = {
     "log-probabilities": (lambda s: s.log_softmax(-1).mT, F.nll_loss),
     "module": (lambda s: s.mT, nn.CrossEntropyLoss(WEIGHTS, label_smoothing=0.1)),
     "log_softmax in the loss": (same, lambda s, y: F.nll_loss(s.log_softmax(-1).mT, y, WEIGHTS)),
+    "in chunks": (
+        same,
+        lambda s, y: sum(entropy(s[:, k::2], y[:, k::2], reduction="sum") for k in (0, 1)) / (y >= 0).sum(),
+    ),
     "masked": (same, lambda s, y: F.cross_entropy(s[y >= 0], y[y >= 0])),
     "time-major": (lambda s: s.transpose(0, 1), lambda s, y: entropy(s, y.t())),
     "by hand": (same, by_hand),

@@ -29,7 +29,7 @@ class LossRecorder(TorchFunctionMode):
         self.ignore_index = IGNORE_INDEX
         self.label_smoothing = 0.0
         self.dtype: torch.dtype | None = None
-        self.label_count: int | None = None  # without the ignored labels
+        self.label_count: int | None = None  # of all calls, since a loss may work in chunks
         self.saw_empty_mean = False  # a mean over no elements is NaN, but does not indicate divergence
 
     def __torch_function__(self, function, types, args=(), kwargs=None):
@@ -42,8 +42,9 @@ class LossRecorder(TorchFunctionMode):
             self.dtype = result.dtype
             if not args[1].is_floating_point():
                 with contextlib.suppress(RuntimeError):  # a tensor inside torch.func.vmap has no value
-                    self.label_count = int((args[1] != self.ignore_index).sum())
-                    self.saw_empty_mean |= self.label_count == 0
+                    count = int((args[1] != self.ignore_index).sum())
+                    self.label_count = (self.label_count or 0) + count
+                    self.saw_empty_mean |= count == 0
         elif args and torch.is_tensor(args[0]) and args[0].numel() == 0 and torch.is_tensor(result):
             self.saw_empty_mean |= bool(result.isnan().any())
         return result
