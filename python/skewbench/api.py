@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import ctypes
+import contextlib
 import functools
 import glob
 import os
 import re
-import signal
-import subprocess
 import sys
 import tempfile
 import warnings
@@ -27,13 +25,13 @@ from skewbench.report import evaluations
 from skewbench.results import results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
-from skewbench.run import grid, runner
+from skewbench.run import grid, launch, runner
 from skewbench.run.grid import Request
 
 if TYPE_CHECKING:
     from skewbench.pytorch.tasks.torch_task import TorchTask
 
-_PR_SET_PDEATHSIG = 1
+_MPI_BOX_RULE = "-" * 74  # Open MPI frames its own messages with it
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
 _PANDAS_VERSION = tuple(int(part) for part in pandas.__version__.split(".")[:2])
 _EXACT_NUMBERS = {"float_precision": "round_trip"} if _PANDAS_VERSION < (3, 1) else {}  # the default since then
@@ -92,6 +90,7 @@ def train(
         for number, request in enumerate(requests, start=1):
             if progress and len(requests) > 1:
                 print(f"[{number}/{len(requests)}] {request.label}", flush=True)
+            request.environment = _python_variables()
             if file:
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
             outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
@@ -109,7 +108,7 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
     folder = scratch.parent
     outcome = sweep_cases.find_case(folder, request)
     file = folder / f"{request.stem}.h5"
-    listener = _Listener(file, callback)
+    monitor = _Monitor(file, scratch / f"{request.stem}.log", callback, progress)
     if outcome.state == "UNREADABLE" or (file.exists() and not outcome.complete):
         raise Error(
             f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
@@ -120,22 +119,21 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
         if not reason:
             if progress:
                 print(f"not trained again: {file} has the result", flush=True)
-            listener.deliver(outcome)
+            monitor.deliver(outcome)
             return outcome
         place = runner.archive(file)
         if progress:
             print(f"training again ({reason}); the earlier result is now {place}", flush=True)
 
-    exit_code, log = _run(_arguments(request.options | {"out": file}), progress, listener.poll)
-    if place and exit_code != 0 and not any(map(driver.EVALUATION_ROW.search, log)):  # the driver has refused the run
+    ranks = request.requested_ranks or (launch.default_ranks(True, 1) if request.on_device else None)
+    task = runner.Task(request, folder, ranks, log=monitor.log_file)
+    outcome = runner.Runner(runner.Settings()).run_embedded(task, monitor.poll)
+    if place and not outcome.complete and not monitor.has_evaluated:  # the driver has rejected the run
         place.rename(file)
-    _report_messages(exit_code, [grid.shorten(line, scratch) for line in log], progress)
-    outcome = sweep_cases.find_case(folder, request)
-    if not outcome.complete:
-        raise Error(f"the run has left no result of {request.name}: {outcome.reason}")
+    monitor.finish(outcome)
     if outcome.edited:
         warnings.warn(f"{file} is OUTDATED already{user_code.edits_text([outcome])}", stacklevel=3)
-    listener.deliver(outcome)
+    monitor.deliver(outcome)
     return outcome
 
 
@@ -148,9 +146,12 @@ def _why_insufficient(outcome: Outcome, request: Request) -> str:
     if outcome.required_run.lacks_model(request.options.get("save-model")):
         return "the model was not saved"
     environment = {"threads": "1", **outcome.required_run.environment}
-    for name in ("ranks", "threads", "variant"):  # no part of the case, but of its times
-        if name in request.options and str(request.options[name]) != environment.get(name):
-            return f"it was not run with {name}={request.options[name]}"
+    options = request.options | {"ranks": request.requested_ranks}
+    for name in ("ranks", "threads", "variant"):  # not part of the case, but they affect its timings
+        if options.get(name) and str(options[name]) != environment.get(name):
+            return f"it was not run with {name}={options[name]}"
+    if options.get("replica-check") == "all" and environment.get("replica_check") != "all":
+        return "it was not run with replica_check=all"
     data = re.search(r" --data[= ](.*?)( --|$)", environment.get("argv", ""))
     if (data[1] if data else "") != str(request.options.get("data", "")):
         return "data= names another folder"
@@ -159,28 +160,63 @@ def _why_insufficient(outcome: Outcome, request: Request) -> str:
     return ""
 
 
-class _Listener:
-    """Passes each evaluation of the run that writes `file` to a callback, once."""
+class _Monitor:
+    """Follows the run that writes `file`: prints its log, and passes each evaluation to the callback once."""
 
-    def __init__(self, file: Path, callback: Callable[[dict], object] | None) -> None:
+    def __init__(self, file: Path, log_file: Path, callback: Callable[[dict], object] | None, progress: bool) -> None:
+        self.log_file = log_file
+        self.has_evaluated = False
         self._text_file = file.with_suffix(".running.txt")
         self._callback = callback
+        self._progress = progress
         self._delivered = 0
-        self._size = 0
+        self._log_offset = 0
+        self._is_in_mpi_box = False
+        self._lines: list[str] = []
+        self._output: list[str] = []  # the lines that are neither errors, warnings nor the launcher's
 
     def poll(self) -> None:
-        """Looks for further rows. Call it only after the run has begun: a dead run's file may lie there before."""
-        if self._callback is None:
+        """Handles the new lines of the log."""
+        if not self.log_file.exists():
             return
-        try:
-            size = self._text_file.stat().st_size
-            if size == self._size:
-                return
-            run = results_file.read_run(self._text_file)
-        except (FileNotFoundError, results_file.UnreadableResult):  # the run has just finished
+        with open(self.log_file, "rb") as log:
+            log.seek(self._log_offset)
+            lines = log.read().split(b"\n")[:-1]
+        for line in lines:
+            self._log_offset += len(line) + 1
+            self._handle(grid.shorten(line.decode(errors="replace"), self.log_file.parent))
+
+    def _handle(self, line: str) -> None:
+        if case_state.LOG_MARK.match(line):
             return
-        self._size = size
-        self.deliver(Outcome(run.config, run.case, "RUNNING", run))
+        self._lines.append(line)
+        if line == _MPI_BOX_RULE:
+            self._is_in_mpi_box = not self._is_in_mpi_box
+        elif not self._is_in_mpi_box and not line.startswith(_MESSAGE_PREFIXES):
+            self._output.append(line)
+            if self._progress:
+                print(line, flush=True)
+        if driver.EVALUATION_ROW.search(line):
+            self.has_evaluated = True
+            if self._callback:
+                with contextlib.suppress(results_file.UnreadableResult):  # the run has just finished
+                    run = results_file.read_run(self._text_file)
+                    self.deliver(Outcome(run.config, run.case, "RUNNING", run))
+
+    def finish(self, outcome: Outcome) -> None:
+        """Turns the messages in the log into warnings, or into an Error if the run has left no result."""
+        if outcome.state == "INTERRUPTED":
+            raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
+        messages = [line.partition(": ")[2] for line in self._lines if line.startswith(_MESSAGE_PREFIXES)]
+        output = "" if self._progress else "".join(f"{line}\n" for line in self._output)
+        if not outcome.complete:
+            sys.stderr.write(output)  # it may hold a traceback
+            cause = driver.first_cause(self._lines).removeprefix("train: ")
+            distinct = dict.fromkeys(filter(None, [cause, *messages]))
+            raise Error("; ".join(distinct) or f"{outcome.state.lower()}: {outcome.reason.partition('; log: ')[0]}")
+        sys.stderr.writelines(re.findall(r"^NOTE: .*\n", driver.unwrapped(output), re.MULTILINE))
+        for message in messages:
+            warnings.warn(message, stacklevel=4)
 
     def deliver(self, outcome: Outcome) -> None:
         """Passes on the rows that the callback has not seen."""
@@ -322,11 +358,6 @@ def _scratch_folder(parent: Path) -> tempfile.TemporaryDirectory:
         raise Error(f"cannot write to {parent}: {error.strerror}") from None
 
 
-def _arguments(options: dict) -> list[str]:
-    """Converts {"eval-every": 2, "trajectory": True} to ["--eval-every=2", "--trajectory"]."""
-    return [f"--{name}" if value is True else f"--{name}={value}" for name, value in options.items()]
-
-
 def _python_variables() -> dict[str, str]:
     """Returns the environment variables that make the driver use this interpreter and this package."""
     variables = {"SKEWBENCH_PYTHON": sys.executable}
@@ -334,54 +365,3 @@ def _python_variables() -> dict[str, str]:
         folders = [str(ROOT / "python"), os.environ.get("PYTHONPATH")]
         variables["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
     return variables
-
-
-def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]) -> tuple[int, list[str]]:
-    """Runs `skewbench train`, which takes over the signals of its process. Returns its exit code and log."""
-    prctl = ctypes.CDLL(None).prctl
-    log = []
-    with subprocess.Popen(
-        [sys.executable, "-m", "skewbench", "train", *arguments],
-        env={**os.environ, **_python_variables()},
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        errors="replace",
-        start_new_session=True,
-        preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),  # ends the run if this process is killed
-    ) as process:
-        assert process.stdout
-        try:
-            for line in process.stdout:
-                log.append(line.rstrip("\n"))
-                if progress and not line.startswith(_MESSAGE_PREFIXES):
-                    print(line, end="", flush=True)  # a notebook does not show what a child writes
-                if driver.EVALUATION_ROW.search(line):
-                    on_evaluation()
-        except BaseException:
-            process.terminate()
-            try:
-                process.communicate()  # the run saves a checkpoint
-            finally:
-                process.kill()  # after a second interrupt
-            raise
-    return process.returncode, log
-
-
-def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
-    """Turns the messages in a run's log into warnings, or into an Error if the run failed."""
-    messages = [line.partition(": ")[2] for line in log if line.startswith(_MESSAGE_PREFIXES)]
-    if exit_code == 0:
-        if not was_printed:  # such as a dropped column
-            sentences = driver.unwrapped("\n".join(log)).splitlines()
-            sys.stderr.writelines(f"{sentence}\n" for sentence in sentences if sentence.startswith("NOTE: "))
-        for message in messages:
-            warnings.warn(message, stacklevel=4)
-        return
-    if exit_code == case_state.CHECKPOINT:
-        raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
-    if not was_printed:  # it may hold a traceback
-        sys.stderr.writelines(f"{line}\n" for line in log if not line.startswith(_MESSAGE_PREFIXES))
-    distinct = dict.fromkeys(messages)  # all of them, since a task may print a line that looks like one
-    raise Error("; ".join(distinct) or f"the run ended with exit code {exit_code}")

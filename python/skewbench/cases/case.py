@@ -26,6 +26,7 @@ class Case:
     launcher: str = ""  # the launcher that its MPI setting requires under Slurm
     stem: str = ""  # file name without suffix; case_state.Folder.find() replaces it with that of existing files
     shares_id: bool = False  # another case of the sweep has the same ID by chance
+    working_folder: Path = field(default_factory=lambda: paths.WORK)  # where its ranks start
 
     def __post_init__(self):
         self.stem = self.stem or file_names.stem(self.name, self.config)
@@ -65,17 +66,18 @@ class Case:
     @property
     def search_folders(self) -> dict[str, list[str]]:
         """Where its run will look for the user's modules."""
-        return user_sources.search_folders(self.options, paths.WORK)
+        return user_sources.search_folders(self.options, self.working_folder)
 
     @property
     def train(self) -> Path:
         return self.build / "bin/train"
 
     def program(self, folder: Path) -> list[str]:
-        """Returns the command of one rank, which writes its result to `folder`. Paths are relative to WORK."""
+        """Returns the command of one rank, which writes its result to `folder`."""
         options = self.options | self._pinned_files() | self._pinned_dataset()
-        options |= {"variant": self.variant or False, "out": paths.relative(folder / f"{self.stem}.h5")}
-        command = [paths.relative(self.train)]
+        options["variant"] = self.options.get("variant") or self.variant or False
+        options["out"] = self._relative(folder / f"{self.stem}.h5")
+        command = [self._relative(self.train)]
         for word in driver.arguments(options):
             command.append(os.fsdecode(word.encode(errors="surrogateescape")))  # the same bytes in every locale
         if not self.environment:
@@ -83,6 +85,9 @@ class Case:
         # Launchers differ in the variables that they forward, so each rank sets its own.
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         return ["env", *variables, *command]
+
+    def _relative(self, path: Path) -> str:
+        return str(path).removeprefix(f"{self.working_folder}/")
 
     def _pinned_files(self) -> dict[str, str]:
         """Returns the data files as file:PATH@CHECKSUM. The driver then rejects one that changed while it waited."""

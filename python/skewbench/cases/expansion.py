@@ -6,7 +6,7 @@ import collections
 import os
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from skewbench import Error, paths, user_sources
@@ -104,8 +104,7 @@ def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
         if first.search_folders != case.search_folders:
             raise Error(f"{file.path}: equal files in two folders give {case.text}, but may import others; rename one")
     cases = list(distinct.values())
-    _label(cases)
-    _name_files(cases)
+    name_cases(cases)
     return Sweep(
         name=file.name,
         ranks=file.content.get("ranks"),
@@ -164,7 +163,13 @@ def _check_options(options: dict, where: str, known: set[str], allow_lists: bool
             raise Error(f"{where}: '{name}' must be a string, a number, true or false{ending}")
 
 
-def _label(cases: list[Case]) -> None:
+def name_cases(cases: Sequence[Case]) -> None:
+    """Gives each of a sweep's distinct cases a label and a file name."""
+    _label(cases)
+    _name_files(cases)
+
+
+def _label(cases: Sequence[Case]) -> None:
     """Labels each case with the parts of its name that not all cases share. A single case gets its whole name.
 
     Options such as lr=0.1 are left out if the other parts tell all cases apart.
@@ -179,7 +184,7 @@ def _label(cases: list[Case]) -> None:
         case.label = "/".join(own) or case.name
 
 
-def _name_files(cases: list[Case]) -> None:
+def _name_files(cases: Sequence[Case]) -> None:
     """Names the files of each case after the options in which the cases differ."""
     varied: set[str] = set()
     for case in cases:

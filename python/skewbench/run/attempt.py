@@ -27,7 +27,7 @@ class Attempt:
     Errors in writing the log are ignored, so that a full disk fails only what needs the disk.
     """
 
-    def __init__(self, command: list[str], log: Path, environment: dict[str, str]):
+    def __init__(self, command: list[str], log: Path, environment: dict[str, str], cwd: Path = WORK):
         self.has_resumed = False
         self.has_trained = False
         self.fraction_done = 0.0
@@ -41,7 +41,7 @@ class Attempt:
         self._session_folder = tempfile.mkdtemp(dir=own_folder)
         places = {name: self._session_folder for name in launch.PLACES if environment.get(name) == own_folder}
         self.process = launch.start_training(
-            command, environment | places, cwd=WORK, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+            command, environment | places, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
         origin = f"pid {self.process.pid} on {socket.gethostname()} in {liveness.pid_space()}"
         self._mark(f"start {origin}: {shlex.join(command)}")

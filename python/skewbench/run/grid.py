@@ -1,8 +1,7 @@
-"""Turns the arguments of skewbench.train into cases, which the driver has checked and named."""
+"""Builds a sweep from the arguments of skewbench.train."""
 
 from __future__ import annotations
 
-import itertools
 import os
 import re
 import sys
@@ -11,21 +10,22 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error, paths, user_sources
-from skewbench.cases import driver
+from skewbench import Error, user_sources
+from skewbench.cases import expansion
 from skewbench.cases.case import Case
-from skewbench.sweeps.sweep_file import EXAMPLES
+from skewbench.sweeps import sweep_file
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
 # These are off unless they are given.
-SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "timetable", "trace")
+SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "comm_trace", "timetable", "trace")
 
 
 @dataclass
 class Request(Case):
-    """A case of skewbench.train. Its paths start at the current folder, and its options may include `ranks`."""
+    """A case of skewbench.train."""
 
     pickled: tuple[str, ...] = ()  # those of FUNCTIONS that were objects
+    requested_ranks: int | None = None  # unlike `ranks` in a [[grid]], not part of its name
 
     @property
     def search_folders(self) -> dict[str, list[str]]:
@@ -41,34 +41,52 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
     Raises:
         Error: if the driver rejects any combination.
     """
-    combinations = [one for table in _tables(options, cases) for one in _combinations(table)]
+    grids = [{name: _values(name, value) for name, value in table.items()} for table in _tables(options, cases)]
+    combinations = [combination for grid in grids for combination in sweep_file.combinations(grid)]
     files: dict[tuple[str, int], str] = {}
-    tables = [_as_text(combination, scratch, files) for combination in combinations]
-    answers = driver.resolve([{name: table[name] for name in table if name != "ranks"} for table in tables])
-    labels = [shorten(label, scratch) for label in _labels(tables)]
-    accepted = _require_accepted(answers, labels)
+    choices = [_driver_options(combination, scratch, files) for combination in combinations]
+    file = sweep_file.SweepFile({"name": "skewbench.train", "reason": "a call from Python", "grid": [{}]})
+    try:
+        resolved = expansion.cases_of(file, choices)
+    except Error as error:
+        advice = "; cases=[dict(...), ...] pairs values instead of crossing them" if len(choices) > len(grids) else ""
+        raise Error(shorten(str(error).removeprefix("train: "), scratch) + advice) from None
 
     distinct: dict[str, Request] = {}
-    for combination, table, answer, label in zip(combinations, tables, accepted, labels):
-        pickled = tuple(role for role in FUNCTIONS if _is_object(combination.get(role)))
-        variant = dict(part.partition("=")[::2] for part in str(table.get("variant", "")).split(","))
-        request = Request(answer.case, table, answer.config | variant, answer.build_hash, label, pickled=pickled)
+    for request in map(_request, resolved, combinations):
         first = distinct.setdefault(request.name, request)
-        if _outside_the_case(first) != _outside_the_case(request):
+        if _unnamed_settings(first) != _unnamed_settings(request):
             raise Error(
-                f"{first.label} and {label} have the same case string; train them in two calls with different out="
+                f"two different combinations have the same case string {request.name}; "
+                "train them in two calls with different out="
             )
-    return list(distinct.values())
+    requests = list(distinct.values())
+    expansion.name_cases(requests)
+    return requests
+
+
+def _request(case: Case, combination: dict) -> Request:
+    request = Request(**vars(case))
+    request.working_folder = Path.cwd()
+    request.pickled = tuple(role for role in FUNCTIONS if _is_object(combination.get(role)))
+    request.config.update(re.findall(r"([^,=]+)=?([^,]*)", str(case.options.get("variant", ""))))
+    ranks, workers = combination.get("ranks"), int(case.config["workers"])
+    if ranks is not None:
+        if not str(ranks).isdecimal() or not 1 <= int(ranks) <= workers:
+            raise Error(f"ranks= must be from 1 to {workers} for {workers} workers, not {ranks}")
+        request.requested_ranks = int(ranks)
+    return request
 
 
 def shorten(text: str, scratch: Path) -> str:
     """Leaves out the folders of pickled functions."""
-    return re.sub(rf"{re.escape(str(scratch))}/\w+/", "", text)
+    return re.sub(rf"({re.escape(str(Path.cwd()))}/)?{re.escape(str(scratch))}/\w+/", "", text)
 
 
-def _outside_the_case(request: Request) -> tuple:
-    named = {*request.config, "task"}
-    return request.search_folders, {name: value for name, value in request.options.items() if name not in named}
+def _unnamed_settings(request: Request) -> tuple:
+    """Returns the settings that the case string does not cover."""
+    options = {name: value for name, value in request.options.items() if name not in (*request.config, "task")}
+    return request.search_folders, request.requested_ranks, options
 
 
 def _tables(options: dict, cases: Iterable[dict] | None) -> list[dict]:
@@ -82,23 +100,20 @@ def _tables(options: dict, cases: Iterable[dict] | None) -> list[dict]:
     return [options | {name.replace("-", "_"): value for name, value in table.items()} for table in tables]
 
 
-def _combinations(options: dict) -> list[dict]:
-    axes = []
-    for name, value in options.items():
-        if hasattr(value, "tolist"):  # of NumPy, pandas or PyTorch
-            value = value.tolist()
-        values = list(value) if isinstance(value, (list, tuple, range)) else [value]
-        if not values:
-            raise Error(f"{name}= is an empty list, so there is no case to train")
-        axes.append(values)
-    return [dict(zip(options, values)) for values in itertools.product(*axes)]
+def _values(name: str, value: object) -> list:
+    if hasattr(value, "tolist"):  # of NumPy, pandas or PyTorch
+        value = value.tolist()
+    values = list(value) if isinstance(value, (list, tuple, range)) else [value]
+    if not values:
+        raise Error(f"{name}= is an empty list, so there is no case to train")
+    return values
 
 
 def _is_object(value: object) -> bool:
     return value is not None and not isinstance(value, (str, os.PathLike))
 
 
-def _as_text(combination: dict, scratch: Path, files: dict[tuple[str, int], str]) -> dict:
+def _driver_options(combination: dict, scratch: Path, files: dict[tuple[str, int], str]) -> dict:
     """Returns options for the driver. `files` remembers what is pickled already."""
     options = {}
     for name, value in combination.items():
@@ -108,32 +123,8 @@ def _as_text(combination: dict, scratch: Path, files: dict[tuple[str, int], str]
             if (name, id(value)) not in files:
                 files[name, id(value)] = pickled_task.write(value, Path(tempfile.mkdtemp(dir=scratch)), name)
             value = files[name, id(value)]
-        elif name in FUNCTIONS and str(value).startswith(EXAMPLES):
-            file, colon, arguments = str(value).partition(":")
-            value = f"{paths.find(file)}{colon}{arguments}"
         if value is False and name not in SWITCHES:
             raise Error(f"{name}= needs a value, not False; None leaves it at its default")
-        if value is not None and value is not False:
-            options[name.replace("_", "-")] = value
+        if value is not None and value is not False and name != "ranks":
+            options[name.replace("_", "-")] = value if value is True else str(value)
     return options
-
-
-def _labels(tables: list[dict]) -> list[str]:
-    """Names each table by the options that vary."""
-    names = dict.fromkeys(name for table in tables for name in table)
-    varied = [name for name in names if len({str(table.get(name)) for table in tables}) > 1]
-    return [" ".join(f"{name}={table[name]}" for name in varied if name in table) for table in tables]
-
-
-def _require_accepted(answers: list[driver.Resolved | Error], labels: list[str]) -> list[driver.Resolved]:
-    rejected = [(label, answer) for label, answer in zip(labels, answers) if isinstance(answer, Error)]
-    if not rejected:
-        return [answer for answer in answers if isinstance(answer, driver.Resolved)]
-    label, error = rejected[0]
-    reason = str(error).removeprefix("train: ")
-    if len(rejected) == len(answers):
-        raise Error(reason)
-    raise Error(
-        f"nothing was trained, because {len(rejected)} of {len(answers)} combinations are rejected, first {label} "
-        f"({reason}); cases=[dict(...), ...] pairs values instead of crossing them"
-    )

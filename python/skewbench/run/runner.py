@@ -55,6 +55,7 @@ class Task:
     timeout: float | None = None
     then: Callable[[Task, Outcome], list[Task] | None] | None = None
     again: bool = False  # an outdated result is replaced, whatever the settings say
+    log: Path | None = None  # replaces the log beside the result
     fraction_saved: float = field(default=0.0, init=False)  # the work in its checkpoint
 
     def file(self, suffix: str) -> Path:
@@ -111,6 +112,7 @@ class Runner:
         self._began = 0.0
         self._last_line = 0.0
         self._driver_copy: Path | None = None
+        self._is_silent = False
 
     @property
     def is_stopped(self) -> bool:
@@ -157,6 +159,22 @@ class Runner:
         finally:
             self._stop_jobs()
         return self._outcomes
+
+    def run_embedded(self, task: Task, poll: Callable[[], None]) -> Outcome:
+        """Runs one task inside the user's program, without signal handlers or output. Calls `poll` while it waits.
+
+        An exception, such as KeyboardInterrupt, stops the run with a checkpoint and is then passed on.
+        """
+        self._is_silent = True
+        try:
+            self._start(task)
+            while not all(map(self._is_over, self._jobs.values())):
+                poll()
+                time.sleep(0.02)
+        finally:
+            self._stop_jobs()
+        poll()
+        return self._outcomes[-1]
 
     def _note_signal(self, number: int, _frame: object) -> None:
         self.signal = number
@@ -218,10 +236,11 @@ class Runner:
     def _stop_jobs(self) -> None:
         self._save_costs()
         saving = [job for job in self._jobs.values() if job.task.case.saves_checkpoints]
-        for job in saving:
-            if not job.attempt.has_exited():
-                launch.request_checkpoint(job.attempt.process)
-        self._wait_for_checkpoints(saving)
+        with contextlib.suppress(KeyboardInterrupt):  # a second one in run_embedded() skips the checkpoint
+            for job in saving:
+                if not job.attempt.has_exited():
+                    launch.request_checkpoint(job.attempt.process)
+            self._wait_for_checkpoints(saving)
         self._save_costs()
         while self._jobs:
             self._collect(self._jobs.popitem()[1])
@@ -277,7 +296,9 @@ class Runner:
                 archive(outcome.required_run.path)
             if not self.settings.store:
                 task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
-            attempt = Attempt(self._command(task, slot), task.file("log"), launch.environment(task.case.on_device))
+            environment = launch.environment(task.case.on_device)
+            log = task.log or task.file("log")
+            attempt = Attempt(self._command(task, slot), log, environment, task.case.working_folder)
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)
             return
@@ -304,6 +325,8 @@ class Runner:
 
     def _report(self, task: Task, outcome: Outcome, seconds: float) -> None:
         self._outcomes.append(outcome)
+        if self._is_silent:
+            return
         self._last_line = time.monotonic()
         total = str(self._total())
         count = f"[{len(self._outcomes):{len(total)}}/{total}]"

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import types
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -180,9 +181,9 @@ def test_runs_share_a_folder_and_are_read_back(folder):
 def test_a_grid_is_trained_once_and_checked_before(folder):
     pairs = [dict(algorithm="d_psgd", topology="ring"), dict(algorithm="relaysgd", topology="chain")]
     options = QUADRATICS | dict(workers=4, epochs=2, out=folder)
-    with pytest.raises(skewbench.Error, match="1 of 2 combinations.*algorithm=absent"):
+    with pytest.raises(skewbench.Error, match="--algorithm absent.*pairs values"):
         skewbench.train(algorithm=["d_psgd", "absent"], **options)
-    with pytest.raises(skewbench.Error, match="ranks=1 and ranks=2 have the same case"):
+    with pytest.raises(skewbench.Error, match="combinations have the same case"):
         skewbench.train(**options | dict(ranks=[1, 2]))
     with pytest.raises(skewbench.Error, match="momentum= needs a value, not False"):
         skewbench.train(momentum=False, **options)
@@ -208,7 +209,15 @@ def test_without_out_results_last_as_long_as_the_interpreter():
     assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
 
 
-def test_a_refused_run_leaves_the_earlier_result_in_place(folder):
+def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
+    monkeypatch.chdir(folder)
+    with ThreadPoolExecutor() as pool:
+        rows = pool.submit(skewbench.train, epochs=2, out="a.h5", trace="a.json", **QUADRATICS).result()
+    assert sorted(os.listdir()) == ["a.h5", "a.json"]
+    assert skewbench.train(case=rows.case[0], ranks=1, progress=False).loss.equals(rows.loss)
+
+
+def test_a_rejected_run_leaves_the_earlier_result_in_place(folder):
     options = QUADRATICS | dict(epochs=2, out=folder / "run.h5", trace=folder / "trace.json")
     skewbench.train(**options)
     with pytest.raises(skewbench.Error, match="trace.json exists"):
