@@ -36,7 +36,7 @@ from skewbench.pytorch import contents
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
 _FILE = """# Written by skewbench.train for the {role} with the digest {digest}.
-from skewbench.pytorch import pickled_task
+from skewbench import pickled_task
 
 {role} = pickled_task.load(__file__)
 """
@@ -217,7 +217,12 @@ def load(path: str) -> Callable:
     with open(pickle_path, "rb") as file:
         sys.path[:] = pickle.load(file)
         user_sources.RECORDER.folders = user_sources.interpreter_folders()
-        value, settings = pickle.load(file)
+        try:
+            value, settings = pickle.load(file)
+        except ModuleNotFoundError as error:
+            if not str(error.name).startswith("skewbench."):
+                raise
+            raise Error(f"{pickle_path} is from another version of skewbench; call skewbench.train again") from None
     for owner, keys, setting in settings:
         _assign(owner, keys, setting)
     if isinstance(value, TorchTask):

@@ -4,6 +4,7 @@ import contextlib
 import functools
 import linecache
 import os
+import pickle
 import re
 import shlex
 import signal
@@ -97,6 +98,14 @@ def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch
     before = pickled_task.digest(module.task)
     write_file(folder / "imported.py", "after")
     assert pickled_task.digest(module.task) != before
+
+
+def test_a_generated_file_keeps_its_text_and_an_old_pickle_gives_advice(folder):
+    file = Path(pickled_task.write(task_of(CELL), folder))
+    assert file.read_text().endswith(".\nfrom skewbench import pickled_task\n\ntask = pickled_task.load(__file__)\n")
+    file.with_suffix(".pickle").write_bytes(pickle.dumps(sys.path) + b"cskewbench.tasks.torch_task\nTorchTask\n.")
+    with pytest.raises(skewbench.Error, match="another version of skewbench"):
+        pickled_task.load(file)
 
 
 def test_the_readme(cli, tmp_path):
