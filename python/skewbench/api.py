@@ -230,6 +230,9 @@ class _Monitor:
 def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None = None) -> pandas.DataFrame:
     """Reads result files. A file that cannot be read causes a warning.
 
+    It never runs your code, so it cannot check that a task still builds the same data and model. The frame's
+    `attrs["notes"]` names such tasks, and those whose test loss is a mean over batches.
+
     Args:
         paths: a file, a folder, a pattern such as "runs/**/*.h5", or a list of these. A folder includes its
             unfinished runs.
@@ -249,6 +252,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         virtual_seconds, mean_route_taken: the slowest worker's virtual clock, and the way of exact means on it.
         file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
             "OUTDATED" if a module or data file of yours that the run has read is different now.
+        data_skew: the option `skew`. Any other name that pandas uses, such as a metric `median`, gets a trailing _.
         sources: only if runs have read different versions of such a file. It tells them apart.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
@@ -265,9 +269,8 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     if benchmarks:
         if by:
             raise Error(f"results of `bench comm` have no values by {by}")
-        return pandas.DataFrame(
-            {**row, "file": str(file)} for file in benchmarks for row in comm_results.read(file).rows
-        )
+        rows = [{**row, "file": str(file)} for file in benchmarks for row in comm_results.read(file).rows]
+        return pandas.DataFrame(rows).rename(columns=_column_name)
     results = sweep_cases.load_runs(files, "")
     if not results.cases and results.notes:
         raise Error(results.notes[0].removeprefix("not read: "))
@@ -305,7 +308,7 @@ def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
         raise Error(f"none of these {len(outcomes)} runs has values by {by}")
     if len(frames) < len(outcomes):
         warnings.warn(f"{len(outcomes) - len(frames)} of {len(outcomes)} runs have no values by {by}", stacklevel=3)
-    return pandas.concat(frames, ignore_index=True)
+    return pandas.concat(frames, ignore_index=True).rename(columns=_column_name)
 
 
 def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
@@ -315,7 +318,15 @@ def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
         evaluations.write_csv(outcomes, table.name)
         rows = pandas.read_csv(table.name, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
     rows = rows[[*_FIRST_COLUMNS, *rows.columns.drop(_FIRST_COLUMNS)]]
-    return rows.rename(columns=lambda name: name.replace("-", "_"))
+    rows.attrs["notes"] = user_code.report_notes(outcomes)
+    return rows.rename(columns=_column_name)
+
+
+def _column_name(name: str) -> str:
+    """Returns a name that works as an attribute of a frame and of a row. `frame.skew` is a method of pandas."""
+    name = "data_skew" if name == "skew" else name.replace("-", "_")
+    is_shadowed = hasattr(pandas.DataFrame, name) or hasattr(pandas.Series, name)
+    return f"{name}_" if is_shadowed else name
 
 
 def _expand(path: str | os.PathLike) -> list[str]:

@@ -67,27 +67,30 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
         file.present_defaults[key] = defaults
 
 
-def check_tasks(file: SweepFile) -> None:
+def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
     """Asks the driver about the cases with a rate, so that the file drops the rates of other defaults or tasks."""
     choices = file.rate_keys()
     tuned = {key: choices[key] for key in file.tuned()}
     if not tuned:
         return
     ask_defaults(file, tuned)
+    if not build_tasks:
+        return
     of_tasks = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
     for key in of_tasks.intersection(file.tuned()):
         (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
         file.present_tasks[key] = current_task.TASKS.checksum(trial)
 
 
-def expand(file: SweepFile, untuned: str = "refuse") -> Sweep:
+def expand(file: SweepFile, untuned: str = "refuse", build_tasks: bool = True) -> Sweep:
     """Returns the distinct cases, with their tuned learning rates.
 
     Args:
         untuned: what becomes of a case whose rate is not tuned yet. "refuse" raises Error, "skip" leaves the
             case out, and "guess" gives it the lowest rate of [tune].
+        build_tasks: whether to run the user's task(), to check that it is the one that was tuned.
     """
-    check_tasks(file)
+    check_tasks(file, build_tasks)
     choices = []
     for choice in file.tuned_choices():
         key = file.rate_key(choice)

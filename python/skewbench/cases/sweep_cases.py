@@ -37,12 +37,13 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     """Returns a sweep's own results in RUNS/NAME, and stored runs for the cases without one. Raises Error.
 
     The driver names the cases. Without it, or without the dataset, only the cases that have a run are returned.
+    It never runs the user's code.
     """
     if not isinstance(file, sweep_file.SweepFile):
         file = as_submitted(sweep_file.load(file))
     folder = RUNS / file.name
     try:
-        expected = expand(file).cases
+        expected = expand(file, build_tasks=False).cases
     except Error as error:
         matching = stored_without_driver(file)
         if driver.is_built() and not matching:
@@ -130,6 +131,9 @@ def collect(
     notes = list(faults)
     found = _best_run_per_case(runs, notes)
     outcomes = [_outcome_of_case(case, found.pop(case.name, None), now) for case in expected]
+    superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
+    if superseded:
+        outcomes = _with_superseded(outcomes, superseded, now, notes)
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
@@ -139,8 +143,73 @@ def collect(
     if others and expected:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
-    outcomes += [_outcome_of_run(run, hashes.get(run.case), now) for run in others]
+    outcomes += [
+        _outcome_of_run(run, hashes.get(run.case), now, user_sources.changed(run.user_sources)) for run in others
+    ]
     return SweepResults(name, folder, outcomes, notes, faults=faults)
+
+
+def changed_files(folder: Path, cases: list[Case]) -> dict[str, list[str]]:
+    """Returns {case name: Python files} for the cases that have a result from an earlier version of these files."""
+    cases = [case for case in cases if case.runs_user_code]
+    if not cases:
+        return {}
+    runs = sorted(read_folder(folder)[0], key=lambda run: run.started)
+    latest = {user_code.without_versions(name): name for name in _superseded(runs, cases)}
+    changed = {}
+    for case in cases:
+        earlier = latest.get(user_code.without_versions(case.name))
+        if earlier:
+            changed[case.name] = _differing_files(case.name, earlier)
+    return changed
+
+
+def _differing_files(name: str, other_name: str) -> list[str]:
+    versions = set(user_code.file_versions(name)) - set(user_code.file_versions(other_name))
+    return sorted(map(user_code.without_versions, versions))
+
+
+def _superseded(runs: list[Run], cases: list[Case]) -> list[str]:
+    """Returns the names of the runs that differ from one of `cases` only in the hashes of Python files."""
+    names = {case.name for case in cases}
+    unversioned = set(map(user_code.without_versions, names))
+    return [run.name for run in runs if run.name not in names and user_code.without_versions(run.name) in unversioned]
+
+
+def _with_superseded(
+    outcomes: list[Outcome], runs: dict[str, Run], now: case_state.Folder, notes: list[str]
+) -> list[Outcome]:
+    """Shows one version of each edited file: the previous one until a case of the current one has started.
+
+    Runs of different versions thus never share a table.
+    """
+    current = {version for outcome in outcomes for version in user_code.file_versions(outcome.name)}
+    pending = set(current)
+    for outcome in outcomes:
+        if outcome.state not in ("MISSING", "QUEUED"):
+            pending.difference_update(user_code.file_versions(outcome.name))
+    previous = {}  # by file name
+    for run in sorted(runs.values(), key=lambda run: (run.state == "complete", run.started)):
+        for version in set(user_code.file_versions(run.name)) - current:
+            previous[user_code.without_versions(version)] = version
+
+    def before_edit(text: str) -> str:
+        for version in pending:
+            text = text.replace(version, previous.get(user_code.without_versions(version), version))
+        return text
+
+    hidden = dict(runs)
+    shown = []
+    for outcome in outcomes:
+        name = before_edit(outcome.name)
+        if name in hidden:
+            shown.append(_outcome_of_run(hidden.pop(name), None, now, edited=_differing_files(outcome.name, name)))
+        else:
+            outcome.options = {option: before_edit(value) for option, value in outcome.options.items()}
+            shown.append(outcome)
+    if hidden:
+        notes.append(f"{', '.join(sorted(previous))} changed; results of other versions, not shown: {len(hidden)}")
+    return shown
 
 
 def _without_untuned_runs(runs: dict[str, Run], tuned: list[Case], notes: list[str]) -> dict[str, Run]:
@@ -159,13 +228,21 @@ def _failure_notes(now: case_state.Folder) -> list[str]:
 
 
 def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
-    """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse."""
+    """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse.
+
+    It runs the user's task(), to check that a result still has its data and model.
+    """
     now = now or case_state.Folder(folder)
     runs = []
     for path in now.result_files(now.find(case)):
         with contextlib.suppress(UnreadableResult):  # _outcome_of_case() explains a damaged result
             runs.append(read_run(path))
-    return _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
+    outcome = _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
+    if outcome.run and not outcome.edited:
+        if current_task.TASKS.differs(case, outcome.run):
+            return _outcome_of_run(outcome.run, case.build_hash, now, edited=[user_sources.TASK])
+        outcome.task_is_present = True
+    return outcome
 
 
 def missing_models(folder: Path, cases: list[Case]) -> list[str]:
@@ -220,16 +297,13 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
         if run.name != case.name:
             return Outcome(case.config, case.text, "UNREADABLE", reason=f"{path.name} holds another case: {run.name}")
     if run is not None:
-        return _outcome_of_run(run, case.build_hash, now, case)
+        return _outcome_of_run(run, case.build_hash, now, user_sources.changed(run.user_sources, case.search_folders))
     state, reason = now.state(case.stem)
     return Outcome(case.config, case.text, state, reason=reason)
 
 
-def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, case: Case | None = None) -> Outcome:
-    """`build_hash` is that of the present sources, and `case` would repeat the run. Either may be unknown."""
-    edited = user_sources.changed(run.user_sources, case.search_folders if case else None)
-    if case and not edited and current_task.TASKS.differs(case, run):
-        edited = [user_sources.TASK]
+def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, edited: list[str]) -> Outcome:
+    """`build_hash` is that of the current sources, if known. `edited` are the user's inputs that have changed."""
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
     stem = UNFINISHED_NAME.sub("", run.path.name)
@@ -244,9 +318,7 @@ def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, ca
         state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
     elif outdated and state == "PASSED":
         state = "OUTDATED"
-    return Outcome(
-        run.config, run.case, state, run, reason, outdated, edited, task_is_present=bool(case) and not edited
-    )
+    return Outcome(run.config, run.case, state, run, reason, outdated, edited)
 
 
 def _build_hashes(runs: list[Run]) -> dict[str, str]:

@@ -295,7 +295,7 @@ def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
         if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
             reason = f" ({case.reason})" if case.reason else ""
             notes.append(f"{case.state}: {case.name}{reason}")
-    return notes + stored.notes(grid.cases) + sweep.notes
+    return notes + stored.notes(grid.cases) + user_code.report_notes(grid.cases) + sweep.notes
 
 
 def _warning_notes(grid: Grid) -> list[str]:

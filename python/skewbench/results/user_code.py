@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import os
+import re
 import zlib
 
 from skewbench import user_sources
@@ -12,6 +13,44 @@ from skewbench.results.results_file import Run
 
 OPTION = "sources"
 LONGEST_LIST = 3  # of the files that a sentence names
+_VERSIONED_FILE = re.compile(r"([^/]+\.py)@([0-9a-f]{8})")  # a task or an algorithm in a case string
+
+
+def file_versions(case_name: str) -> list[str]:
+    """Returns the Python files of a case with their hashes, such as ["mine.py@3f2a1c9e"]."""
+    return [match[0] for match in _VERSIONED_FILE.finditer(case_name)]
+
+
+def without_versions(text: str) -> str:
+    """Removes the hashes of Python files from a case name, or from one of its file_versions()."""
+    return _VERSIONED_FILE.sub(r"\1", text)
+
+
+def report_notes(outcomes: list[Outcome]) -> list[str]:
+    """Says how tasks define their test loss, which files have several versions, and what was not checked."""
+    notes = []
+    versions = collections.defaultdict(set)
+    unchecked = set()
+    for outcome in outcomes:
+        if outcome.run is None:
+            continue
+        task = without_versions(outcome.options.get("model", ""))
+        for note in outcome.run.environment.get("task_notes", "").splitlines():
+            if note.startswith("the test loss"):
+                notes.append(f"{task}: {note}")
+        for version in file_versions(outcome.case):
+            versions[without_versions(version)].add(version)
+        if task_checksums(outcome.run) and not outcome.task_is_present and not outcome.edited:
+            unchecked.add(task.partition(":")[0])
+    for file, hashes in versions.items():
+        if len(hashes) > 1:
+            notes.append(f"{file} differs between these runs: the hash after @ identifies its {len(hashes)} versions")
+    if unchecked:
+        notes.append(
+            f"not checked, because it would run your code: whether {_names_text(sorted(unchecked))} still builds the "
+            "same data and model (`sweep status` and skewbench.train check that)"
+        )
+    return list(dict.fromkeys(notes))
 
 
 def edits_text(outcomes: list[Outcome]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from skewbench import Error
 from skewbench.cases import case_state, sweep_cases
@@ -162,12 +162,23 @@ def count_states(outcomes: list[Outcome]) -> str:
     return tally(["COMPLETE" if outcome.state == "PASSED" else outcome.state for outcome in outcomes])
 
 
+def _mark_edited(sweep: Sweep, outcomes: list[Outcome]) -> list[Outcome]:
+    """Names the edited task and algorithm files. Returns the outcomes with their cases outdated instead of missing."""
+    missing = {outcome.name for outcome in outcomes if outcome.state == "MISSING"}
+    changed = sweep_cases.changed_files(RUNS / sweep.name, sweep.cases) if missing else {}
+    outdated = missing & changed.keys()
+    if outdated:
+        files = ", ".join(sorted({file for name in outdated for file in changed[name]}))
+        say(f"{files} changed after {len(outdated)} of the cases ran. `sweep run` or `submit` trains them again.")
+    return [replace(outcome, state="OUTDATED") if outcome.name in outdated else outcome for outcome in outcomes]
+
+
 def status(sweep: Sweep) -> None:
     """Prints each case that is running or needs attention, then the totals."""
     snapshot = case_state.Folder(RUNS / sweep.name)
     outcomes = read_outcomes(sweep, snapshot)
     print_cases(sweep, outcomes, ("RUNNING", "FAILED", "INTERRUPTED", "UNREADABLE", "DIVERGED"))
-    summary = f"{sweep.name}: {count_states(outcomes)}"
+    summary = f"{sweep.name}: {count_states(_mark_edited(sweep, outcomes))}"
     states = {case.stem: "COMPLETE" if one.complete else one.state for case, one in zip(sweep.cases, outcomes)}
     seconds_left = snapshot.seconds_left(states)
     if seconds_left is not None and seconds_left > 0:

@@ -129,6 +129,7 @@ def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
     rows = skewbench.train(task_of(CELL), progress=False, **options)
     assert rows[["case", "loss"]].to_dict() == skewbench.read(folder)[["case", "loss"]].to_dict()
     assert rows.loss.iloc[-1] < 0.1 * rows.loss[0]
+    assert "mean over batches" in rows.attrs["notes"][0]
 
 
 def test_a_failing_torch_task_shows_its_traceback(capsys):
