@@ -249,7 +249,7 @@ class AlgorithmServer:
 def describe(error: BaseException, file: str) -> str:
     """Returns the traceback from the first frame outside this package, a form feed and the message."""
     frames = error.__traceback__
-    while frames and frames.tb_frame.f_globals.get("__name__", "").startswith(("skewbench.", "__main__")):
+    while frames and str(frames.tb_frame.f_globals.get("__package__")).partition(".")[0] == "skewbench":
         frames = frames.tb_next
     trace = "".join(traceback.format_exception(type(error), error, frames))
     message = str(error).strip().splitlines()[:1]
