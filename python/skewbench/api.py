@@ -54,7 +54,7 @@ def train(
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
-            None trains the built-in network that the option `model` names.
+            None trains the built-in model that the option `model` names.
         cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
         out: a folder, or NAME.h5 for a single case. The default is a folder that lasts as long as this interpreter.
             No result is overwritten: one that is trained again first moves to the subfolder older-N.
@@ -93,18 +93,18 @@ def train(
             request.environment = _python_variables()
             if file:
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
-            outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
+            outcomes.append(_load_or_train(request, Path(scratch), callback, again, progress))
     for outcome in outcomes:
         environment = outcome.required_run.environment
         if "warning" in environment:
             warnings.warn(f"{environment['warning']} (in {outcome.name})", stacklevel=2)
-    for note in user_code.tell_apart(outcomes):
+    for note in user_code.label_versions(outcomes):
         warnings.warn(note, stacklevel=2)
     return _frame(outcomes)
 
 
-def _obtain(request: Request, scratch: Path, callback: Callable | None, again: bool, progress: bool) -> Outcome:
-    """Returns the outcome of a case, which is trained unless its stored result will do. It lies beside `scratch`."""
+def _load_or_train(request: Request, scratch: Path, callback: Callable | None, again: bool, progress: bool) -> Outcome:
+    """Returns the outcome of a case, which is trained unless the parent of `scratch` has a current result."""
     folder = scratch.parent
     outcome = sweep_cases.find_case(folder, request)
     file = folder / f"{request.stem}.h5"
@@ -113,31 +113,31 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
         raise Error(
             f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
         )
-    place = None
+    archived = None
     if outcome.complete:
-        reason = "again=True" if again else _why_insufficient(outcome, request)
+        reason = "again=True" if again else _retraining_reason(outcome, request)
         if not reason:
             if progress:
                 print(f"not trained again: {file} has the result", flush=True)
             monitor.deliver(outcome)
             return outcome
-        place = runner.archive(file)
+        archived = runner.archive(file)
         if progress:
-            print(f"training again ({reason}); the earlier result is now {place}", flush=True)
+            print(f"training again ({reason}); the earlier result is now {archived}", flush=True)
 
     ranks = request.requested_ranks or (launch.default_ranks(True, 1) if request.on_device else None)
     task = runner.Task(request, folder, ranks, log=monitor.log_file)
     outcome = runner.Runner(runner.Settings()).run_embedded(task, monitor.poll)
-    if place and not outcome.complete and not monitor.has_evaluated:  # the driver has rejected the run
-        place.rename(file)
+    if archived and not outcome.complete and not monitor.has_evaluated:  # the driver has rejected the run
+        archived.rename(file)
     monitor.finish(outcome)
     if outcome.edited:
-        warnings.warn(f"{file} is OUTDATED already{user_code.edits_text([outcome])}", stacklevel=3)
+        warnings.warn(f"{file} is already outdated{user_code.edits_text([outcome])}", stacklevel=3)
     monitor.deliver(outcome)
     return outcome
 
 
-def _why_insufficient(outcome: Outcome, request: Request) -> str:
+def _retraining_reason(outcome: Outcome, request: Request) -> str:
     """Says why a stored result is not what the request would give now. Empty if it is."""
     if outcome.edited:
         return f"{outcome.edited[0]} has changed"
@@ -247,13 +247,13 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
         accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
         accuracy_worst_class: that of the averaged model on its worst class.
-        NAME, NAME_of_average: each of the task's metrics=, for the mean worker and the averaged model.
+        NAME, NAME_of_average: each of the task's metrics=, as the mean over workers and for the averaged model.
         payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
-        virtual_seconds, mean_route_taken: the slowest worker's virtual clock, and the way of exact means on it.
+        virtual_seconds, mean_route_taken: the slowest worker's simulated time, and its all-reduce algorithm.
         file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
             "OUTDATED" if a module or data file of yours that the run has read is different now.
         data_skew: the option `skew`. Any other name that pandas uses, such as a metric `median`, gets a trailing _.
-        sources: only if runs have read different versions of such a file. It tells them apart.
+        sources: only if runs have read different versions of such a file. It names the version.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
 

@@ -30,17 +30,17 @@ def imported() -> dict[str, Path]:
     """Returns those of installed() that this process has imported. The suite has the hash of its build."""
     modules = set(sys.modules)
     others = {name: record for name, record in installed(sys.path).items() if name != "skewbench"}
-    return {name: record for name, record in others.items() if name in modules or _modules_of(record) & modules}
+    return {name: record for name, record in others.items() if name in modules or _top_level_modules(record) & modules}
 
 
-def folders_of_ranks() -> list[str]:
+def rank_search_path() -> list[str]:
     """Returns where the interpreter of a run that starts now will look for packages."""
     python = os.environ.get("SKEWBENCH_PYTHON")
-    return _folders_of(python) if python and python != sys.executable else sys.path
+    return _search_path(python) if python and python != sys.executable else sys.path
 
 
 @functools.cache
-def _folders_of(python: str) -> list[str]:
+def _search_path(python: str) -> list[str]:
     command = [python, "-c", "import sys; print(*sys.path, sep='\\n')"]
     try:
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout.splitlines()
@@ -49,7 +49,7 @@ def _folders_of(python: str) -> list[str]:
 
 
 @functools.cache
-def _modules_of(record: Path) -> set[str]:
+def _top_level_modules(record: Path) -> set[str]:
     names = set()
     for listing in ("RECORD", "top_level.txt"):
         with contextlib.suppress(OSError):

@@ -1,4 +1,4 @@
-"""Records which of the user's modules, files, variables and packages a run reads, and tells whether they changed.
+"""Records which of the user's modules, files, variables and packages a run reads, and detects changes.
 
 A case string covers only the files that its options name. The others are in the result's `environment/user_sources`.
 """
@@ -29,19 +29,19 @@ COMMON_TASK = f"task(seed{COMMON_SEED})"  # the name of that source; its path is
 ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes the checksum of TASK there
 SUBMITTED_FILE = "SKEWBENCH_SUBMITTED_SOURCES"  # this variable names a JSON file with the snapshot() of a submission
 _SNAPSHOT_FOLDERS = 500  # per search folder, which may be a whole home folder
-_VARIABLE = "environ."  # begins the name of a source that is an environment variable
+_VARIABLE = "environ."  # prefix of a source that is an environment variable
 _PACKAGE = "package."  # and that of an installed package
 _SET_BY_LAUNCHERS = re.compile(
     r"(SLURM|OMPI|PMIX?|SKEWBENCH)_.*|PYTHON.*|.*_(NUM_THREADS|VISIBLE_DEVICES)|HOSTNAME|TMPDIR"
 )
-_ONLY_HANDLE_NAMES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
+_NON_READING_PACKAGES = ("pathlib", "posixpath", "genericpath", "os", "argparse", "logging")
 MAX_DATA_FILES = 1000  # per rank; a folder of images may have millions
 LARGE_FILE = 10**9  # bytes from which a checksum is cached on disk
 _SMALL_FILE = 1 << 20  # bytes up to which a checksum is not cached, because two edits may get the same time
-_NOT_THE_USERS = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info|torchinductor_\w+|\.triton)/")
+_LIBRARY_PATH = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info|torchinductor_\w+|\.triton)/")
 _CACHES = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "")
 _CHECKSUM_CACHE = f"{_CACHES}skewbench/checksums/"
-_FOLDERS_OF_OTHERS = (
+_EXCLUDED_FOLDERS = (
     _CHECKSUM_CACHE,
     *("/proc/", "/sys/", "/etc/", "/usr/lib/", "/usr/lib64/"),
     *(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib")),
@@ -56,15 +56,15 @@ class Source(NamedTuple):
     checksum: str
     role: str  # who has read it: "task" or "algorithm"
     name: str  # relative to one of search_folders(), so that it is found again in a copy of the project
-    path: str  # absolute, at the time of the run; the name again if it is no file
+    path: str  # absolute, at the time of the run; the name again if it is not a file
 
     def word(self) -> str:
-        """Returns CHECKSUM:ROLE:NAME:PATH, without blanks."""
+        """Returns CHECKSUM:ROLE:NAME:PATH, without spaces."""
         return ":".join(quote(part, safe="/()", errors="surrogateescape") for part in self)
 
 
 def parse(text: str) -> list[Source]:
-    """Reads the words of Source.word(), which blanks separate."""
+    """Parses a space-separated list of Source.word()."""
     return [Source(*(unquote(part, errors="surrogateescape") for part in word.split(":"))) for word in text.split()]
 
 
@@ -72,7 +72,7 @@ def is_users(path: str, with_caches: bool = False) -> bool:
     """Returns whether an absolute path lies outside the system, installed libraries, this suite and ~/.cache."""
     if not with_caches and f"{path}/".startswith(_CACHES):
         return False
-    return not _NOT_THE_USERS.search(f"{path}/") and not f"{path}/".startswith(_FOLDERS_OF_OTHERS)
+    return not _LIBRARY_PATH.search(f"{path}/") and not f"{path}/".startswith(_EXCLUDED_FOLDERS)
 
 
 def search_folders(options: dict, working_folder: os.PathLike | str = ".") -> dict[str, list[str]]:
@@ -94,23 +94,23 @@ def interpreter_folders() -> list[str]:
 
 
 def changed(sources: Iterable[Source], folders: dict[str, list[str]] | None = None) -> list[str]:
-    """Returns the present paths of the sources that have another content now.
+    """Returns the current paths of the sources whose content has changed.
 
     `folders` are the search_folders() of a run that would start now. Without them, a file that is absent does not
     count, because the result may have come from another machine. Nor do variables and packages.
-    present_task.py checks TASK.
+    cases/current_task.py checks TASK.
     """
     found = []
     for source in sources:
         if source.path == TASK:
             continue
         if source.path.startswith((_VARIABLE, _PACKAGE)):
-            if folders and _of_setting(source, folders.get(source.role, [])) != source.checksum:
+            if folders and _current_setting_checksum(source, folders.get(source.role, [])) != source.checksum:
                 found.append(source.name)
             continue
         path = _locate(source.name, (folders or {}).get(source.role, [])) or source.path
-        present = checksum(path)
-        if present != source.checksum and (present or folders):
+        current = checksum(path)
+        if current != source.checksum and (current or folders):
             found.append(path)
     return list(dict.fromkeys(found))
 
@@ -118,9 +118,9 @@ def changed(sources: Iterable[Source], folders: dict[str, list[str]] | None = No
 def snapshot(folders: Iterable[str]) -> dict[str, str]:
     """Returns {path: version} for the files that a run with these search_folders() might read.
 
-    Nobody knows in advance which of them it needs. The run compares those that it does read.
+    The files that it needs are not known in advance. The run compares those that it does read.
     """
-    versions = {path: _version(path) for path in _own_modules()}
+    versions = {path: _version(path) for path in _server_modules()}
     for folder in folders:
         files = _nearest_files(folder)
         modules = [path for path in files if path.endswith((".py", ".so"))]
@@ -130,19 +130,19 @@ def snapshot(folders: Iterable[str]) -> dict[str, str]:
     return versions
 
 
-def _own_modules() -> list[str]:
+def _server_modules() -> list[str]:
     """Lists the modules of this package that run beside the driver, and so must be of its version."""
     return [str(path) for path in [*paths.PACKAGE.glob("*.py"), *paths.PACKAGE.glob("pytorch/**/*.py")]]
 
 
 def _nearest_files(top: str) -> list[str]:
-    """Lists the user's files below a folder, breadth first. Leaves out hidden ones, the build and the results."""
+    """Lists the user's files below a folder, breadth first. Excludes hidden ones, the build and the results."""
     files, folders = [], [top]
-    left_out = (str(paths.BUILD), str(paths.WORK / "results"))
+    excluded = (str(paths.BUILD), str(paths.WORK / "results"))
     for folder in folders:
         with contextlib.suppress(OSError), os.scandir(folder) as entries:
             for entry in entries:
-                if entry.name.startswith(".") or entry.path in left_out or not is_users(entry.path):
+                if entry.name.startswith(".") or entry.path in excluded or not is_users(entry.path):
                     continue
                 if entry.is_file():
                     files.append(entry.path)
@@ -165,7 +165,7 @@ def checksum(path: str) -> str:
     try:
         if os.path.isdir(path):
             names = sorted(name for name in os.listdir(path) if name[0] != "." and name != "__pycache__")
-            return _digits(os.fsencode("/".join(names)))
+            return _crc32(os.fsencode("/".join(names)))
         if not os.path.isfile(path):
             return ""
         status = os.stat(path)
@@ -174,7 +174,7 @@ def checksum(path: str) -> str:
             return _checksum_through_disk_cache(path, version)
         if status.st_size > _SMALL_FILE:
             return _cached_checksum(path, version)
-        return _digits(Path(path).read_bytes())
+        return _crc32(Path(path).read_bytes())
     except OSError:
         return ""
 
@@ -192,34 +192,34 @@ def _checksum_through_disk_cache(path: str, version: str) -> str:
     """A cache that is damaged or cannot be written only costs time."""
     entry = Path(_CHECKSUM_CACHE, version)
     with contextlib.suppress(OSError):
-        digits = entry.read_text(errors="replace")
-        if re.fullmatch("[0-9a-f]{8}", digits):
-            return digits
-    digits = _cached_checksum(path, version)
+        crc_hex = entry.read_text(errors="replace")
+        if re.fullmatch("[0-9a-f]{8}", crc_hex):
+            return crc_hex
+    crc_hex = _cached_checksum(path, version)
     with contextlib.suppress(OSError):
         entry.parent.mkdir(parents=True, exist_ok=True)
-        entry.write_text(digits)
-    return digits
+        entry.write_text(crc_hex)
+    return crc_hex
 
 
-def _digits(content: bytes) -> str:
+def _crc32(content: bytes) -> str:
     return f"{zlib.crc32(content):08x}"
 
 
-def _of_variable(value: str | None) -> str:
-    return _digits(ascii(value).encode())
+def _variable_checksum(value: str | None) -> str:
+    return _crc32(ascii(value).encode())
 
 
-def _of_package(record: Path | None) -> str:
-    return _digits(os.fsencode(record.name.lower())) if record else ""
+def _package_checksum(record: Path | None) -> str:
+    return _crc32(os.fsencode(record.name.lower())) if record else ""
 
 
-def _of_setting(source: Source, folders: list[str]) -> str:
+def _current_setting_checksum(source: Source, folders: list[str]) -> str:
     """Returns the checksum of a variable or a package, as a run that starts now would find it."""
     if source.name.startswith(_VARIABLE):
-        return _of_variable(os.environ.get(source.name.removeprefix(_VARIABLE)))
-    installed = packages.installed([*folders, *packages.folders_of_ranks()])
-    return _of_package(installed.get(source.name.removeprefix(_PACKAGE)))
+        return _variable_checksum(os.environ.get(source.name.removeprefix(_VARIABLE)))
+    installed = packages.installed([*folders, *packages.rank_search_path()])
+    return _package_checksum(installed.get(source.name.removeprefix(_PACKAGE)))
 
 
 def _locate(name: str, folders: list[str]) -> str | None:
@@ -231,7 +231,7 @@ def _locate(name: str, folders: list[str]) -> str | None:
 
 
 class Recorder:
-    """Sees what Python opens, as an audit hook (PEP 578). Libraries in C escape it, so named files count too."""
+    """Records opened files with an audit hook (PEP 578). C libraries bypass it, so paths passed to them count too."""
 
     def __init__(self) -> None:
         self.folders: list[str] = []  # the run's search_folders()
@@ -240,13 +240,13 @@ class Recorder:
         self._checksums: dict[str, str] = {}  # by path, from the time of the first reading
         self._data_files = 0
         self._named: set[str] = set()  # what the user's code has passed to libraries, and may name a file
-        self._others: dict[str, str] = {}  # the checksums of variables and packages
+        self._settings: dict[str, str] = {}  # the checksums of variables and packages
         self._tasks: dict[str, str] = {}  # those of TASK and COMMON_TASK
         self._variables_at_start: dict[str, str] = {}
         self._submitted: dict[str, str] = {}  # the snapshot() from the submission of this job
         self._submission_time = math.inf
         self._edited: list[str] = []  # the files that differed from it when they were read
-        self._began = time.time()
+        self._start_time = time.time()
 
     def start(self, role: str, file: str) -> None:
         """Records until the process ends. `file` defines the "task" or "algorithm", and the case string covers it."""
@@ -256,33 +256,33 @@ class Recorder:
         if SUBMITTED_FILE in os.environ:
             self._submitted = json.loads(Path(os.environ[SUBMITTED_FILE]).read_text())
             self._submission_time = os.path.getmtime(os.environ[SUBMITTED_FILE])
-            self._edited = [path for path in _own_modules() if self._changed_since_submission(path)]
-        sys.addaudithook(self._hear)
+            self._edited = [path for path in _server_modules() if self._changed_since_submission(path)]
+        sys.addaudithook(self._audit_hook)
         self._variables_at_start = dict(os.environ)
-        _watch_variables(self._note_variable)
+        _watch_variables(self._record_variable)
 
     @contextlib.contextmanager
     def loading(self) -> Iterator[None]:
         """Surrounds the user's file and task(). A file whose name they pass to a library counts as read."""
         earlier = sys.gettrace()
-        sys.settrace(self._hear_call)
+        sys.settrace(self._trace_call)
         try:
             yield
         finally:
             sys.settrace(earlier)
         for path in map(os.path.abspath, self._named):
-            if os.path.isfile(path) and os.path.getmtime(path) < self._began:  # or else the run wrote it
-                self._note(path)
+            if os.path.isfile(path) and os.path.getmtime(path) < self._start_time:  # or else the run wrote it
+                self._record_file(path)
 
-    def note_task(self, digits: str, common: str) -> None:
-        """Notes the checksums of TASK and of COMMON_TASK, which may be "". Ends the process if only asked for TASK."""
-        self._tasks = {TASK: digits, COMMON_TASK: common}
+    def note_task(self, crc_hex: str, common: str) -> None:
+        """Records the checksums of TASK and of COMMON_TASK, which may be "". Ends the process if only asked for TASK."""
+        self._tasks = {TASK: crc_hex, COMMON_TASK: common}
         if ANSWER_FILE in os.environ:
-            Path(os.environ[ANSWER_FILE]).write_text(digits)
+            Path(os.environ[ANSWER_FILE]).write_text(crc_hex)
             os._exit(0)
 
     def ignore(self, path: os.PathLike | str) -> None:
-        """Leaves out a file that the case string covers. Call it before the file is read."""
+        """Excludes a file that the case string covers. Call it before the file is read."""
         self._seen.add(os.path.abspath(path))
 
     def words(self, earlier: Iterable[Source] = ()) -> list[str]:
@@ -290,49 +290,49 @@ class Recorder:
 
         Raises Error if one has changed since the job was submitted.
         """
-        self._others |= {_PACKAGE + name: _of_package(record) for name, record in packages.imported().items()}
+        self._settings |= {_PACKAGE + name: _package_checksum(record) for name, record in packages.imported().items()}
         for source in earlier:
             if source.role != self._role or source.path == TASK:
                 continue
             if source.path.startswith(_VARIABLE):
-                self._note_variable(source.name.removeprefix(_VARIABLE))
+                self._record_variable(source.name.removeprefix(_VARIABLE))
             elif source.path.startswith(_PACKAGE):
                 record = packages.installed(sys.path).get(source.name.removeprefix(_PACKAGE))
-                self._others[source.name] = _of_package(record)
+                self._settings[source.name] = _package_checksum(record)
             else:
-                self._note(_locate(source.name, self.folders) or source.path)
+                self._record_file(_locate(source.name, self.folders) or source.path)
         if self._edited:
             raise Error(f"{self._edited[0]} has changed since this job was submitted; submit the case again")
-        checksums, others = dict(self._checksums), dict(self._others)  # another thread may add to them
-        sources = [Source(digits, self._role, self._name(path), path) for path, digits in checksums.items()]
-        sources += [Source(digits, self._role, name, name) for name, digits in others.items()]
-        sources += [Source(digits, self._role, name, TASK) for name, digits in self._tasks.items() if digits]
+        checksums, others = dict(self._checksums), dict(self._settings)  # another thread may add to them
+        sources = [Source(crc_hex, self._role, self._name(path), path) for path, crc_hex in checksums.items()]
+        sources += [Source(crc_hex, self._role, name, name) for name, crc_hex in others.items()]
+        sources += [Source(crc_hex, self._role, name, TASK) for name, crc_hex in self._tasks.items() if crc_hex]
         return [source.word() for source in sources]
 
-    def _note_variable(self, name: str) -> None:
-        self._others[_VARIABLE + name] = _of_variable(self._variables_at_start.get(name))
+    def _record_variable(self, name: str) -> None:
+        self._settings[_VARIABLE + name] = _variable_checksum(self._variables_at_start.get(name))
 
-    def _hear(self, event: str, arguments: tuple) -> None:
+    def _audit_hook(self, event: str, arguments: tuple) -> None:
         if event == "open":
-            self._hear_open(arguments[0], arguments[2])
+            self._on_open(arguments[0], arguments[2])
         elif event in ("os.listdir", "os.scandir"):
             # Folders of modules are listed by every import, and results may lie in them.
             folder = _absolute(arguments[0])
             is_import = sys._getframe(1).f_code.co_filename.startswith("<frozen importlib")
             if not is_import and folder not in map(_absolute, sys.path):
-                self._note(folder)
+                self._record_file(folder)
         elif event in ("ctypes.dlopen", "sqlite3.connect"):
-            self._note(_absolute(arguments[0]))
+            self._record_file(_absolute(arguments[0]))
         elif event == "import":  # it names the file of a compiled module only
-            self._note(_absolute(arguments[1]))
+            self._record_file(_absolute(arguments[1]))
 
-    def _hear_call(self, frame: types.FrameType, _event: str, _value: object) -> None:
-        if frame.f_back and _is_users_code(frame.f_back.f_code.co_filename):
+    def _trace_call(self, frame: types.FrameType, _event: str, _value: object) -> None:
+        if frame.f_back and _is_user_code(frame.f_back.f_code.co_filename):
             package = frame.f_globals.get("__name__", "").partition(".")[0]
-            if not _is_users_code(frame.f_code.co_filename) and package not in _ONLY_HANDLE_NAMES:
-                self._note_names(dict(frame.f_locals), depth=4)
+            if not _is_user_code(frame.f_code.co_filename) and package not in _NON_READING_PACKAGES:
+                self._record_names(dict(frame.f_locals), depth=4)
 
-    def _note_names(self, value: object, depth: int) -> None:
+    def _record_names(self, value: object, depth: int) -> None:
         if len(self._named) >= MAX_DATA_FILES:
             return
         if type(value) is str or issubclass(type(value), Path):
@@ -340,9 +340,9 @@ class Recorder:
                 self._named.add(str(value))
         elif depth and (type(value) is dict or type(value) is list or type(value) is tuple) and len(value) < 100:
             for part in value.values() if isinstance(value, dict) else value:
-                self._note_names(part, depth - 1)
+                self._record_names(part, depth - 1)
 
-    def _hear_open(self, file: object, flags: int) -> None:
+    def _on_open(self, file: object, flags: int) -> None:
         path = _absolute(file)
         folder, is_cached, _ = path.rpartition("/__pycache__/")
         if flags & os.O_CREAT:  # the run's own output
@@ -350,9 +350,9 @@ class Recorder:
         elif is_cached and is_users(folder) and sys._getframe(2).f_code.co_name == "get_data":
             raise FileNotFoundError(path)  # the import then reads the source, which cached bytecode might not match
         elif not os.path.isdir(path):
-            self._note(path)
+            self._record_file(path)
 
-    def _note(self, path: str) -> None:
+    def _record_file(self, path: str) -> None:
         with_caches = self._role == "algorithm"  # what a task takes from there shows in the checksum of TASK
         if not path or path in self._seen or not is_users(path, with_caches) or not os.path.exists(path):
             return
@@ -361,9 +361,9 @@ class Recorder:
                 return
             self._data_files += 1
         self._seen.add(path)  # first, because the checksum opens it again
-        digits = checksum(path)
-        if digits:
-            self._checksums[path] = digits
+        crc_hex = checksum(path)
+        if crc_hex:
+            self._checksums[path] = crc_hex
         if self._changed_since_submission(path):
             self._edited.append(path)
 
@@ -372,7 +372,11 @@ class Recorder:
         if submitted:
             return submitted != _version(path)
         # The snapshot lacks the modules of a folder that the user's code adds to sys.path.
-        return path.endswith(".py") and is_users(path) and self._submission_time < os.path.getmtime(path) < self._began
+        return (
+            path.endswith(".py")
+            and is_users(path)
+            and self._submission_time < os.path.getmtime(path) < self._start_time
+        )
 
     def _name(self, path: str) -> str:
         names = [os.path.relpath(path, folder) for folder in self.folders]
@@ -384,26 +388,26 @@ class Recorder:
 
 
 def _watch_variables(note: Callable[[str], object]) -> None:
-    """Calls `note` for each environment variable that the user's code reads. No audit event tells of them."""
+    """Calls `note` for each environment variable that the user's code reads. Python has no audit event for that."""
 
     class Watched(os._Environ):
-        lister = None  # the code that has asked for all variables, as dict(os.environ) does
+        iterating_code = None  # the code that has asked for all variables, as dict(os.environ) does
 
         def __iter__(self):
-            self.lister = _asking_code()
+            self.iterating_code = _calling_code()
             return super().__iter__()
 
         def __getitem__(self, name):
-            code = _asking_code()
-            is_meant = code is not self.lister or name in code.co_consts
-            if is_meant and _is_users_code(code.co_filename) and not _SET_BY_LAUNCHERS.fullmatch(name):
+            code = _calling_code()
+            is_explicit = code is not self.iterating_code or name in code.co_consts
+            if is_explicit and _is_user_code(code.co_filename) and not _SET_BY_LAUNCHERS.fullmatch(name):
                 note(name)
             return super().__getitem__(name)
 
     os.environ.__class__ = Watched
 
 
-def _asking_code() -> types.CodeType:
+def _calling_code() -> types.CodeType:
     frame = sys._getframe(2)
     while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc", "_collections_abc"):
         frame = frame.f_back
@@ -411,7 +415,7 @@ def _asking_code() -> types.CodeType:
 
 
 @functools.cache
-def _is_users_code(file: str) -> bool:
+def _is_user_code(file: str) -> bool:
     return not file.startswith(("<frozen", "<string")) and is_users(file)
 
 

@@ -127,7 +127,7 @@ class Folder:
             self.names = set()
 
     def find(self, case: Case) -> str:
-        """Returns a case's stem. A case that has files or a job under other words takes their stem."""
+        """Returns a case's stem. A case that has files or a job with its ID takes their stem."""
         stems = self._stems_by_id.get(case.id)
         if stems and not case.shares_id:
             case.stem = min(stems)[1]
@@ -221,7 +221,7 @@ class Folder:
             running = self.folder / f"{stem}.running.txt"
             if liveness.writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
                 return Status("RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}")
-        # Slurm's last message tells of an exceeded time or memory limit.
+        # Slurm's last message reports an exceeded time or memory limit.
         slurm_output = _text(self.folder / "slurm" / f"{mark['job']}.out")
         return Status("INTERRUPTED", slurm_output.strip().rpartition("\n")[2] or see_log)
 

@@ -15,21 +15,21 @@ from skewbench.cases.case import Case
 from skewbench.results import liveness, user_code
 from skewbench.results.results_file import Run
 
-_OF_THE_LAUNCH = ("ranks", "out", "trace", "save-model")
+_LAUNCH_OPTIONS = ("ranks", "out", "trace", "save-model")
 _MTIME_RESOLUTION = 1.0  # seconds, as on Lustre
 
 
-class PresentTasks:
-    """Remembers the checksums of tasks for the length of one command."""
+class TaskChecksums:
+    """Caches the checksums of tasks for the duration of one command."""
 
     def __init__(self) -> None:
         self.start(paths.WORK, {})
 
     def start(self, folder: Path, environment: dict[str, str]) -> None:
-        """Begins a command whose runs start in this folder, with these further variables."""
+        """Begins a command whose runs start in this folder, with these additional environment variables."""
         self._folder = folder
         self._environment = environment
-        self._began = time.monotonic()
+        self._start_time = time.monotonic()
         self._checksums: dict[tuple, str] = {}
 
     def differs(self, case: Case, run: Run) -> bool:
@@ -37,7 +37,9 @@ class PresentTasks:
         recorded = user_code.task_checksums(run)
         if not recorded or run.state != "complete":
             return False
-        if liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._began:  # this command made it
+        if (
+            liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._start_time
+        ):  # this command made it
             return False
         return self.checksum(case) not in recorded
 
@@ -50,7 +52,7 @@ class PresentTasks:
 
     def _build(self, case: Case) -> str:
         """Goes through the driver, because a task may ask it for --dataset. Returns "" after a warning if it fails."""
-        options = {name: value for name, value in case.options.items() if name not in _OF_THE_LAUNCH}
+        options = {name: value for name, value in case.options.items() if name not in _LAUNCH_OPTIONS}
         with tempfile.TemporaryDirectory() as scratch:
             answer = Path(scratch, "checksum")
             process = subprocess.run(
@@ -69,4 +71,4 @@ class PresentTasks:
         return ""
 
 
-TASKS = PresentTasks()
+TASKS = TaskChecksums()

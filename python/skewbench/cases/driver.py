@@ -18,7 +18,7 @@ EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<mi
 PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
 KEPT_LINES = 10_000  # the end of a run's output, in which the cause of a failure is searched
 # Output of a rank after another one has ended: its position (comm/exchange/watchdog.cc), or a failed MPI call.
-_CONSEQUENCE = re.compile(
+_SECONDARY_ERROR = re.compile(
     r"train: (a )?rank [^:]*: (waits |worker \d+ (waits|may wait) |is computing|MPI_.* failed at )(?!.*: timed out$)"
 )
 # How Open MPI, MPICH and srun report a killed rank.
@@ -38,7 +38,7 @@ _CHOOSE_INTERFACE = (
 
 @dataclass
 class Resolved:
-    """What the driver makes of some options."""
+    """A case as the driver has resolved it."""
 
     case: str  # the case string
     build_hash: str  # of the sources that affect this case
@@ -62,14 +62,14 @@ def arguments(options: dict) -> list[str]:
 
 def option_names() -> set[str]:
     """Returns the driver's options, without their dashes. Raises Error if it is not built."""
-    entries = [line.split("\t") for line in _ask("--list").splitlines()]
+    entries = [line.split("\t") for line in _query("--list").splitlines()]
     return {entry[1] for entry in entries if entry[0] == "option"}
 
 
 def parameter_defaults() -> dict[str, dict[str, str]]:
     """Returns {algorithm, codec or dataset: {parameter: default}}, such as {"gaia": {"threshold": "0.2"}}."""
     defaults: dict[str, dict[str, str]] = collections.defaultdict(dict)
-    for line in _ask("--list").splitlines():
+    for line in _query("--list").splitlines():
         kind, name, text = line.split("\t")[:3]
         owner, _, parameter = name.partition(":")
         if kind == "parameter":
@@ -85,7 +85,7 @@ def resolve(option_tables: list[dict]) -> list[Resolved | Error]:
     for options in option_tables:
         words = [word.replace("\t", " ").replace("\n", " ") for word in arguments(options)]
         request += "\t".join(words) + "\n"
-    answers = _ask("--show-configs", request).split("\n\n")[:-1]
+    answers = _query("--show-configs", request).split("\n\n")[:-1]
     if len(answers) != len(option_tables):
         raise Error(f"train --show-configs gave {len(answers)} answers for {len(option_tables)} cases")
     return [_parse(answer) for answer in answers]
@@ -130,7 +130,7 @@ def first_cause(lines: Iterable[str]) -> str:
         timeout = _START_TIMEOUT.match(message)
         if timeout:
             return f"start-up timed out in {timeout['call']}. {_CHOOSE_INTERFACE}"
-        if _LOST_HOST.search(message) or (message.startswith("train: ") and not _CONSEQUENCE.match(message)):
+        if _LOST_HOST.search(message) or (message.startswith("train: ") and not _SECONDARY_ERROR.match(message)):
             return message
         for pattern in _KILLED_RANK:
             killed = pattern.search(message)
@@ -172,7 +172,7 @@ def _exit_text(code: int) -> str:
 
 
 def with_sweep_options(message: str) -> str:
-    """Rewrites the driver's advice for a sweep or a race, which take the driver's options through --set."""
+    """Rewrites the driver's advice for a sweep or the leaderboard, which take the driver's options through --set."""
     message = message.replace("--if-changed ", "--set if-changed=")
     return re.sub(r"\b(with|as) --data\b", r"\1 --set data=FOLDER", message)
 
@@ -184,7 +184,7 @@ def _parse(answer: str) -> Resolved | Error:
     return Resolved(config.pop("case"), config.pop("build"), config)
 
 
-def _ask(flag: str, request: str = "") -> str:
+def _query(flag: str, request: str = "") -> str:
     train = paths.program("train")
     try:
         done = subprocess.run(

@@ -48,7 +48,7 @@ def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
 
 
 def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
-    """Tells the file what the driver chooses for all that the cases {key of a rate: choice} leave unstated."""
+    """Stores in the file the driver's defaults for the cases {learning-rate key: choice}."""
     parameters = driver.parameter_defaults()
     for key, case in zip(choices, cases_of(file, choices.values())):
         not_defaults = {*case.options, *KEEP_THE_RATE, "lr"}
@@ -68,7 +68,7 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
 
 
 def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
-    """Asks the driver about the cases with a rate, so that the file drops the rates of other defaults or tasks."""
+    """Makes the file discard the learning rates that were tuned with other defaults or another task."""
     choices = file.rate_keys()
     tuned = {key: choices[key] for key in file.tuned()}
     if not tuned:
@@ -76,18 +76,20 @@ def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
     ask_defaults(file, tuned)
     if not build_tasks:
         return
-    of_tasks = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
-    for key in of_tasks.intersection(file.tuned()):
+    keys_with_task = {
+        rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK
+    }
+    for key in keys_with_task.intersection(file.tuned()):
         (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
         file.present_tasks[key] = current_task.TASKS.checksum(trial)
 
 
-def expand(file: SweepFile, untuned: str = "refuse", build_tasks: bool = True) -> Sweep:
+def expand(file: SweepFile, untuned: str = "error", build_tasks: bool = True) -> Sweep:
     """Returns the distinct cases, with their tuned learning rates.
 
     Args:
-        untuned: what becomes of a case whose rate is not tuned yet. "refuse" raises Error, "skip" leaves the
-            case out, and "guess" gives it the lowest rate of [tune].
+        untuned: what becomes of a case without a tuned learning rate. "error" raises Error, "skip" omits the
+            case, and "guess" gives it the lowest value of [tune].
         build_tasks: whether to run the user's task(), to check that it is the one that was tuned.
     """
     check_tasks(file, build_tasks)
@@ -98,7 +100,7 @@ def expand(file: SweepFile, untuned: str = "refuse", build_tasks: bool = True) -
             choices.append(choice)
         elif untuned == "guess":
             choices.append(choice | {"lr": file.rates[0]})
-        elif untuned == "refuse":
+        elif untuned == "error":
             settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
             raise Error(f"{file.path}: {file.why_untuned(key)}; run `skewbench sweep tune {file.path}{settings}`")
     distinct: dict[str, Case] = {}
@@ -135,10 +137,10 @@ def _case(file: SweepFile, options: dict, launch: dict, resolved: driver.Resolve
 
 
 def _check_launch(file: SweepFile, launch: dict, workers: int) -> None:
-    for name, most in (("ranks", workers), ("nodes", launch.get("ranks", workers))):
+    for name, limit in (("ranks", workers), ("nodes", launch.get("ranks", workers))):
         count = launch.get(name, 1)
-        if type(count) is not int or not 1 <= count <= most:
-            raise Error(f"{file.path}: '{name}' must be from 1 to {most} for {workers} workers, not {count}")
+        if type(count) is not int or not 1 <= count <= limit:
+            raise Error(f"{file.path}: '{name}' must be from 1 to {limit} for {workers} workers, not {count}")
     settings = file.content.get("mpi", {})
     if "mpi" in launch and launch["mpi"] not in settings:
         raise unknown(f"[mpi.NAME] table in {file.path}:", launch["mpi"], settings)
@@ -175,7 +177,7 @@ def name_cases(cases: Sequence[Case]) -> None:
 def _label(cases: Sequence[Case]) -> None:
     """Labels each case with the parts of its name that not all cases share. A single case gets its whole name.
 
-    Options such as lr=0.1 are left out if the other parts tell all cases apart.
+    Options such as lr=0.1 are left out if the other parts distinguish all cases.
     """
     parts = [re.split("[/ ,]", case.name) for case in cases]
     counts = collections.Counter(part for own in parts for part in set(own))

@@ -22,14 +22,14 @@ class FoundRuns(NamedTuple):
 
 
 def own_runs(sweeps: Iterable[str]) -> FoundRuns:
-    """Returns the user's runs of these sweeps, from results/runs, without those of since edited sources."""
+    """Returns the user's runs of these sweeps, from results/runs, except those whose inputs were edited."""
     outcomes, faults = [], []
     for name in sweeps:
         results = sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True)
         outcomes += [outcome for outcome in results.cases if outcome.finished and not outcome.edited]
         edits = user_code.edits_text(results.cases)
         if edits:
-            faults.append(f"left out: runs of {name} that came from other sources{edits}")
+            faults.append(f"omitted: outdated runs of {name}{edits}")
         faults += results.faults
     return FoundRuns(outcomes, faults)
 

@@ -56,7 +56,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         everything = stored.outcomes()
         matching = {case.name: everything[case.name] for case in expected if case.name in everything}
     sweep.cases = stored.merge(sweep.cases, matching)
-    sweep.notes += user_code.tell_apart(sweep.cases)
+    sweep.notes += user_code.label_versions(sweep.cases)
     sweep.file = file
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
@@ -76,14 +76,14 @@ def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
 
 
 def load_folder(folder: Path | str, check_build: bool = False) -> SweepResults:
-    """Returns the results in a folder, or in one file. With `check_build`, the driver tells which are outdated."""
+    """Returns the results in a folder, or in one file. With `check_build`, the driver detects outdated ones."""
     return collect(Path(folder).name, Path(folder), [], check_build)
 
 
 def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bool = False) -> SweepResults:
     """Joins result files, folders and CSVs of stored runs for a report that goes to `folder`. Raises Error.
 
-    Runs of the same case get the option "file", which tells them apart.
+    Runs of the same case get the option "file", which distinguishes them.
     """
     found = [paths.find(source) for source in sources]
     absent = [str(source) for source in found if not source.exists()]
@@ -108,7 +108,7 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
         if len(same_case) > 1:
             _label_by_file(same_case)
     outcomes = list(distinct.values())
-    return SweepResults("comparison", Path(folder), outcomes, notes + user_code.tell_apart(outcomes))
+    return SweepResults("comparison", Path(folder), outcomes, notes + user_code.label_versions(outcomes))
 
 
 def collect(
@@ -130,7 +130,7 @@ def collect(
         faults += _failure_notes(now)
     notes = list(faults)
     found = _best_run_per_case(runs, notes)
-    outcomes = [_outcome_of_case(case, found.pop(case.name, None), now) for case in expected]
+    outcomes = [_case_outcome(case, found.pop(case.name, None), now) for case in expected]
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
     if superseded:
         outcomes = _with_superseded(outcomes, superseded, now, notes)
@@ -143,9 +143,7 @@ def collect(
     if others and expected:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
-    outcomes += [
-        _outcome_of_run(run, hashes.get(run.case), now, user_sources.changed(run.user_sources)) for run in others
-    ]
+    outcomes += [_run_outcome(run, hashes.get(run.case), now, user_sources.changed(run.user_sources)) for run in others]
     return SweepResults(name, folder, outcomes, notes, faults=faults)
 
 
@@ -203,7 +201,7 @@ def _with_superseded(
     for outcome in outcomes:
         name = before_edit(outcome.name)
         if name in hidden:
-            shown.append(_outcome_of_run(hidden.pop(name), None, now, edited=_differing_files(outcome.name, name)))
+            shown.append(_run_outcome(hidden.pop(name), None, now, edited=_differing_files(outcome.name, name)))
         else:
             outcome.options = {option: before_edit(value) for option, value in outcome.options.items()}
             shown.append(outcome)
@@ -235,20 +233,20 @@ def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) ->
     now = now or case_state.Folder(folder)
     runs = []
     for path in now.result_files(now.find(case)):
-        with contextlib.suppress(UnreadableResult):  # _outcome_of_case() explains a damaged result
+        with contextlib.suppress(UnreadableResult):  # _case_outcome() explains a damaged result
             runs.append(read_run(path))
-    outcome = _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
+    outcome = _case_outcome(case, _best_run_per_case(runs, []).get(case.name), now)
     if outcome.run and not outcome.edited:
         if current_task.TASKS.differs(case, outcome.run):
-            return _outcome_of_run(outcome.run, case.build_hash, now, edited=[user_sources.TASK])
-        outcome.task_is_present = True
+            return _run_outcome(outcome.run, case.build_hash, now, edited=[user_sources.TASK])
+        outcome.task_is_verified = True
     return outcome
 
 
 def missing_models(folder: Path, cases: list[Case]) -> list[str]:
-    """Returns a sentence for each case that has finished earlier, without the model that its `save-model` asks for."""
+    """Returns a message for each case that has finished earlier, without the model that its `save-model` asks for."""
     now = case_state.Folder(folder)
-    sentences = []
+    messages = []
     for case in cases:
         wanted = case.options.get("save-model")
         if wanted is None:
@@ -256,8 +254,8 @@ def missing_models(folder: Path, cases: list[Case]) -> list[str]:
         outcome = find_case(folder, case, now)
         if outcome.complete and outcome.required_run.lacks_model(wanted):
             path = paths.relative(outcome.required_run.path)
-            sentences.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")
-    return sentences
+            messages.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")
+    return messages
 
 
 def _label_by_file(outcomes: list[Outcome]) -> None:
@@ -271,13 +269,13 @@ def _label_by_file(outcomes: list[Outcome]) -> None:
 
 
 def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
-    def merit(run):
+    def priority(run):
         return run.state == "complete", run.state == "running", run.started
 
     best: dict[str, Run] = {}
     for run in runs:
         if run.name in best:
-            worse, run = sorted((best[run.name], run), key=merit)
+            worse, run = sorted((best[run.name], run), key=priority)
             notes.append(
                 f"{worse.path.name} ({worse.state}) is left out: "
                 f"{run.path.name} is a complete or later run of the same case"
@@ -286,7 +284,7 @@ def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
     return best
 
 
-def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
+def _case_outcome(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
     path = now.folder / f"{now.find(case)}.h5"
     is_complete = run is not None and run.state == "complete"
     if not is_complete and os.path.lexists(path):  # the driver will not overwrite it
@@ -297,12 +295,12 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
         if run.name != case.name:
             return Outcome(case.config, case.text, "UNREADABLE", reason=f"{path.name} holds another case: {run.name}")
     if run is not None:
-        return _outcome_of_run(run, case.build_hash, now, user_sources.changed(run.user_sources, case.search_folders))
+        return _run_outcome(run, case.build_hash, now, user_sources.changed(run.user_sources, case.search_folders))
     state, reason = now.state(case.stem)
     return Outcome(case.config, case.text, state, reason=reason)
 
 
-def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, edited: list[str]) -> Outcome:
+def _run_outcome(run: Run, build_hash: str | None, now: case_state.Folder, edited: list[str]) -> Outcome:
     """`build_hash` is that of the current sources, if known. `edited` are the user's inputs that have changed."""
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
@@ -322,7 +320,7 @@ def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder, ed
 
 
 def _build_hashes(runs: list[Run]) -> dict[str, str]:
-    """Returns {case string: hash of the present sources}, with "" for a case that the driver rejects."""
+    """Returns {case string: hash of the current sources}, with "" for a case that the driver rejects."""
     if not runs or not driver.is_built():
         return {}
     hashes = {}

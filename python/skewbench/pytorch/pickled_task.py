@@ -1,7 +1,7 @@
 """Turns a function or TorchTask of the running interpreter into a file for --task or --algorithm.
 
 The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest
-of the task. The pickle's own bytes would not do: they contain addresses, line numbers and the names of notebook cells.
+of the task. The pickle's own bytes are not stable: they contain addresses, line numbers and the names of notebook cells.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ from skewbench import pickled_task
 {role} = pickled_task.load(__file__)
 """
 _EXPECTED = {"task": "a function, a TorchTask or a file name", "algorithm": "a function, a name or a file name"}
-_LARGEST_EXACT = 2**53  # the driver reads numbers as doubles
-_DEEPEST_SETTING = 4  # keys from a module to a value; containers may form a circle
+_MAX_EXACT_INTEGER = 2**53  # the driver reads numbers as doubles
+_MAX_SETTING_DEPTH = 4  # keys from a module to a value; containers may form a cycle
 _CODE_FIELDS = (
     "code",
     "consts",
@@ -74,7 +74,7 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     if role == "algorithm" and isinstance(value, functools.partial):
         value, arguments = _split_numbers(value)
     try:
-        settings = _settings_around(value)
+        settings = _module_settings(value)
         for owner in dict.fromkeys(owner for owner, _, _ in settings):
             _require_reloaded(owner if isinstance(owner, types.ModuleType) else sys.modules[owner.__module__])
         with open(path.with_suffix(".pickle"), "wb") as file:
@@ -90,23 +90,23 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     return f"{path}{arguments}"
 
 
-def _settings_around(value: object) -> list[tuple[object, tuple, object]]:
-    """Returns (module or class, keys, value) for the variables of the user's modules that a value leads to.
+def _module_settings(value: object) -> list[tuple[object, tuple, object]]:
+    """Returns (module or class, keys, value) for the variables of the user's modules reachable from a value.
 
     The ranks import these modules from their files, and would miss a cell's `settings.NOISE = 10`.
     """
     owners = _OwnerFinder.search(value)
     settings = []
-    for owner in owners:  # it grows
-        waiting: list[tuple[tuple, object]] = []
+    for owner in owners:  # the loop appends to this list
+        pending: list[tuple[tuple, object]] = []
         for name, variable in sorted(contents.variables(owner).items()):
-            waiting += [((name,), variable), *_defaults((name,), variable)]
-        for keys, setting in waiting:  # it grows too
+            pending += [((name,), variable), *_defaults((name,), variable)]
+        for keys, setting in pending:  # and to this one
             try:
                 owners += [found for found in _OwnerFinder.search(setting) if found not in owners]
-            except Exception:  # such as an open file, which the ranks' import makes anew; what lies beside it is sent
-                if len(keys) < _DEEPEST_SETTING:
-                    waiting += [((*keys, key), part) for key, part in _entries(setting).items() if type(key) is str]
+            except Exception:  # such as an open file, which the ranks' import creates again; its siblings are sent
+                if len(keys) < _MAX_SETTING_DEPTH:
+                    pending += [((*keys, key), part) for key, part in _entries(setting).items() if type(key) is str]
                 continue
             if _is_setting(owner, keys[-1], setting):
                 settings.append((owner, keys, setting))
@@ -135,7 +135,7 @@ def _entries(holder: object) -> dict:
 
 
 def _assign(holder: object, keys: tuple, setting: object) -> None:
-    """Sets a value of _settings_around(). A cache that the import has left empty is not filled in part."""
+    """Sets a value of _module_settings(). A cache that the import has left empty is not filled in part."""
     for key in keys[:-1]:
         if isinstance(holder, (staticmethod, classmethod)):
             holder = holder.__func__
@@ -149,7 +149,7 @@ def _assign(holder: object, keys: tuple, setting: object) -> None:
 
 def _require_reloaded(module: types.ModuleType) -> None:
     """Raises Error if the variables in memory would undo an edit of the module's file since an earlier call."""
-    source = _users_source(module)
+    source = _user_source(module)
     if module.__spec__ and vars(module.__spec__).setdefault("skewbench_source", source) != source:  # new on reloading
         raise Error(f"{module.__file__} was edited after its import; call importlib.reload({module.__name__}) first")
 
@@ -207,7 +207,7 @@ def _split_numbers(algorithm: functools.partial) -> tuple[Callable, str]:
 
 
 def _is_plain_number(value: object) -> bool:
-    return isinstance(value, (int, float)) and not isinstance(value, enum.Enum) and abs(value) < _LARGEST_EXACT
+    return isinstance(value, (int, float)) and not isinstance(value, enum.Enum) and abs(value) < _MAX_EXACT_INTEGER
 
 
 def load(path: str) -> Callable:
@@ -251,7 +251,7 @@ class _Pickler(cloudpickle.CloudPickler):
 
 
 def _set_state(value: object, state: dict) -> None:
-    """Pickle itself would ask the empty object for __setstate__, on which a simple __getattr__ recurses for ever."""
+    """Pickle itself would ask the empty object for __setstate__, on which a simple __getattr__ recurses forever."""
     vars(value).update(state)
 
 
@@ -264,11 +264,11 @@ def _load_code(marshalled, lines):
 def digest(value: object) -> str:
     """Returns a hash of the code and values that `value` refers to, with the source of the user's own modules."""
     state = hashlib.sha256()
-    _Describer(types.SimpleNamespace(write=state.update), protocol=4).dump(value)
+    _DigestPickler(types.SimpleNamespace(write=state.update), protocol=4).dump(value)
     return state.hexdigest()
 
 
-def _users_source(module: types.ModuleType | None) -> bytes:
+def _user_source(module: types.ModuleType | None) -> bytes:
     """Returns the content of a module's file, or b"" for the main script and for libraries."""
     if module is None:
         return b""
@@ -288,11 +288,11 @@ def _essential_items(attributes: dict) -> list[tuple]:
     return [(key, attributes[key]) for key in sorted(attributes.keys() - _INCIDENTAL)]
 
 
-class _Describer(cloudpickle.CloudPickler):
+class _DigestPickler(cloudpickle.CloudPickler):
     """Visits what cloudpickle would, but writes the same bytes for equal tasks in any process. Nothing loads them."""
 
     def persistent_id(self, value: object) -> object:
-        # Pickle abbreviates repeated objects, and whether equal strings are one object is chance.
+        # Pickle abbreviates repeated objects, and whether equal strings are one object is arbitrary.
         if type(value) is str:
             return f"str {value!a}".encode()
         if type(value) is set or type(value) is frozenset:
@@ -307,12 +307,12 @@ class _Describer(cloudpickle.CloudPickler):
             content = (ctypes.c_char * storage.nbytes()).from_address(storage.data_ptr())
             return tuple, (str(getattr(value, "dtype", "")), hashlib.sha256(content).hexdigest())
         if isinstance(value, types.ModuleType):
-            return tuple, (value.__name__, _users_source(value))
+            return tuple, (value.__name__, _user_source(value))
         reduced = super().reducer_override(value)
         if not isinstance(value, (type, types.FunctionType)):
             return reduced
         if reduced is NotImplemented:  # pickled by name
-            source = _users_source(sys.modules.get(value.__module__))
+            source = _user_source(sys.modules.get(value.__module__))
             return (tuple, (value.__qualname__, source)) if source else reduced
         if len(reduced) < 3:
             return reduced

@@ -46,7 +46,7 @@ class Outcome:
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
     edited: list[str] = field(default_factory=list)  # the user's files among them
-    task_is_present: bool = False  # the user's task was compared with the present one, and is the same
+    task_is_verified: bool = False  # the user's task was compared with the present one, and is the same
 
     def __post_init__(self):
         self.options = dict(self.options)

@@ -1,4 +1,4 @@
-"""Keeps runs apart that have read different versions of the user's modules or data files."""
+"""Separates runs that have read different versions of the user's modules or data files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run
 
 OPTION = "sources"
-LONGEST_LIST = 3  # of the files that a sentence names
+MAX_LISTED_FILES = 3  # per message
 _VERSIONED_FILE = re.compile(r"([^/]+\.py)@([0-9a-f]{8})")  # a task or an algorithm in a case string
 
 
@@ -40,7 +40,7 @@ def report_notes(outcomes: list[Outcome]) -> list[str]:
                 notes.append(f"{task}: {note}")
         for version in file_versions(outcome.case):
             versions[without_versions(version)].add(version)
-        if task_checksums(outcome.run) and not outcome.task_is_present and not outcome.edited:
+        if task_checksums(outcome.run) and not outcome.task_is_verified and not outcome.edited:
             unchecked.add(task.partition(":")[0])
     for file, hashes in versions.items():
         if len(hashes) > 1:
@@ -60,29 +60,29 @@ def edits_text(outcomes: list[Outcome]) -> str:
 
 
 def _names_text(files: list[str]) -> str:
-    text = ", ".join(files[:LONGEST_LIST])
-    if len(files) > LONGEST_LIST:
-        text += f" and {len(files) - LONGEST_LIST} more"
+    text = ", ".join(files[:MAX_LISTED_FILES])
+    if len(files) > MAX_LISTED_FILES:
+        text += f" and {len(files) - MAX_LISTED_FILES} more"
     return text
 
 
-def tell_apart(outcomes: list[Outcome]) -> list[str]:
+def label_versions(outcomes: list[Outcome]) -> list[str]:
     """Sets the option "sources" if runs of one model differ in a file, so that no row averages them. Returns a note."""
     by_model = collections.defaultdict(list)
     for outcome in outcomes:
         by_model[outcome.options.get("model")].append(outcome)
     names: set[str] = set()
     for same_model in by_model.values():
-        disputed = _disputed([source for outcome in same_model for source in _sources(outcome)])
-        names.update(os.path.basename(source.path) for source in disputed)
-        if disputed:
-            _label(same_model, disputed)
+        conflicting = _conflicting([source for outcome in same_model for source in _sources(outcome)])
+        names.update(os.path.basename(source.path) for source in conflicting)
+        if conflicting:
+            _label(same_model, conflicting)
     current = {outcome.options.get(OPTION, "") for outcome in outcomes if not outcome.edited}
-    for outcome in _of_older_tasks(outcomes):
+    for outcome in _with_older_task(outcomes):
         if outcome.options.get(OPTION, "") in current or user_sources.TASK in outcome.edited:
             names.add(user_sources.TASK)
             outcome.options[OPTION] = f"{user_sources.TASK}@{min(task_checksums(outcome.required_run))}"
-    for outcome in _of_unlike_seeds(outcomes):
+    for outcome in _with_inconsistent_seeds(outcomes):
         names.add(user_sources.TASK)
         version = f"{user_sources.COMMON_TASK}@{_common_checksum(outcome.required_run)}"
         outcome.options[OPTION] = f"{outcome.options.get(OPTION, '')}+{version}".removeprefix("+")
@@ -90,7 +90,9 @@ def tell_apart(outcomes: list[Outcome]) -> list[str]:
         return []
     for outcome in outcomes:
         outcome.options.setdefault(OPTION, "")
-    return [f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' tells them apart"]
+    return [
+        f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' distinguishes them"
+    ]
 
 
 def task_checksums(run: Run) -> set[str]:
@@ -104,8 +106,8 @@ def task_key(config: dict) -> tuple:
     return tuple(config.get(name) for name in names)
 
 
-def _of_older_tasks(outcomes: list[Outcome]) -> list[Outcome]:
-    """Returns the outcomes whose task differs from the present one, or from that of a later run."""
+def _with_older_task(outcomes: list[Outcome]) -> list[Outcome]:
+    """Returns the outcomes whose task differs from the current one, or from that of a later run."""
     known = [(outcome, outcome.run) for outcome in outcomes if outcome.run and task_checksums(outcome.run)]
     known.sort(key=lambda pair: (not pair[0].edited, pair[1].started))
     latest = {task_key(run.config): task_checksums(run) for _, run in known}
@@ -117,33 +119,33 @@ def _of_older_tasks(outcomes: list[Outcome]) -> list[Outcome]:
 
 
 def _common_checksum(run: Run) -> str:
-    """Returns the checksum of a run's task under the common seed. Without one, its own keeps it apart."""
+    """Returns the checksum of a run's task under the common seed. The fallback is that of its own seed."""
     common = {source.checksum for source in run.user_sources if source.name == user_sources.COMMON_TASK}
     return min(common or task_checksums(run))
 
 
-def _of_unlike_seeds(outcomes: list[Outcome]) -> list[Outcome]:
-    """Returns the outcomes that cannot be shown to have the task of the other seeds: the present one, or the latest."""
+def _with_inconsistent_seeds(outcomes: list[Outcome]) -> list[Outcome]:
+    """Returns the outcomes that cannot be shown to have the task of the other seeds: the current one, or the latest."""
     groups = collections.defaultdict(list)
     for outcome in outcomes:
         if outcome.run and task_checksums(outcome.run):
             groups[task_key(outcome.run.config | {"seed": ""}), outcome.options.get(OPTION, "")].append(outcome)
-    unlike = []
+    inconsistent = []
     for group in groups.values():
-        newest = max(group, key=lambda outcome: (outcome.task_is_present, outcome.required_run.started))
+        newest = max(group, key=lambda outcome: (outcome.task_is_verified, outcome.required_run.started))
         expected = _common_checksum(newest.required_run)
-        unchecked = [outcome for outcome in group if not outcome.task_is_present]
-        unlike += [outcome for outcome in unchecked if _common_checksum(outcome.required_run) != expected]
-    return unlike
+        unchecked = [outcome for outcome in group if not outcome.task_is_verified]
+        inconsistent += [outcome for outcome in unchecked if _common_checksum(outcome.required_run) != expected]
+    return inconsistent
 
 
 def _sources(outcome: Outcome) -> list[user_sources.Source]:
-    """Leaves out the task's checksum, which differs between seeds."""
+    """Excludes the task's checksum, which differs between seeds."""
     sources = outcome.run.user_sources if outcome.run else []
     return [source for source in sources if source.path != user_sources.TASK]
 
 
-def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:
+def _conflicting(sources: list[user_sources.Source]) -> set[user_sources.Source]:
     """Returns the sources whose name or path also occurs with another checksum."""
     by_name = collections.defaultdict(set)
     by_path = collections.defaultdict(set)
@@ -153,17 +155,17 @@ def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:
     return {one for one in sources if len(by_name[one.role, one.name] | by_path[one.path]) > 1}
 
 
-def _label(outcomes: list[Outcome], disputed: set[user_sources.Source]) -> None:
-    present = {}  # by algorithm, for the cases that have yet to run
+def _label(outcomes: list[Outcome], conflicting: set[user_sources.Source]) -> None:
+    current = {}  # by algorithm, for the cases that have yet to run
     for outcome in outcomes:
-        own = disputed.intersection(_sources(outcome))
+        own = conflicting.intersection(_sources(outcome))
         versions = sorted({f"{os.path.basename(source.path)}@{source.checksum}" for source in own})
         label = "+".join(versions)
         if len(versions) > 1:
             label = f"{len(versions)} files@{zlib.crc32(os.fsencode(label)):08x}"
         outcome.options[OPTION] = label
         if outcome.run and not outcome.outdated:
-            present[outcome.options.get("algorithm")] = label
+            current[outcome.options.get("algorithm")] = label
     for outcome in outcomes:
         if not outcome.run:
-            outcome.options[OPTION] = present.get(outcome.options.get("algorithm"), "")
+            outcome.options[OPTION] = current.get(outcome.options.get("algorithm"), "")

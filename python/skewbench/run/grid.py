@@ -79,7 +79,7 @@ def _request(case: Case, combination: dict) -> Request:
 
 
 def shorten(text: str, scratch: Path) -> str:
-    """Leaves out the folders of pickled functions."""
+    """Excludes the folders of pickled functions."""
     return re.sub(rf"({re.escape(str(Path.cwd()))}/)?{re.escape(str(scratch))}/\w+/", "", text)
 
 

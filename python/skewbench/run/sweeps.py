@@ -48,7 +48,7 @@ class Part:
 def load(file: SweepFile, only: str) -> Sweep:
     """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or a rate is missing."""
     with Waiting("Preparing the cases"):
-        sweep = Part(file, only).sweep(untuned="refuse")
+        sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")
     return sweep
