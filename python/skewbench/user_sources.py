@@ -231,7 +231,7 @@ def _locate(name: str, folders: list[str]) -> str | None:
 
 
 class Recorder:
-    """Records opened files with an audit hook (PEP 578). C libraries bypass it, so paths passed to them count too."""
+    """Records opened files with an audit hook (PEP 578). C libraries bypass it, so their arguments count too."""
 
     def __init__(self) -> None:
         self.folders: list[str] = []  # the run's search_folders()

@@ -143,7 +143,11 @@ def collect(
     if others and expected:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
-    outcomes += [_run_outcome(run, hashes.get(run.case), now, user_sources.changed(run.user_sources)) for run in others]
+    for run in others:
+        edited = user_sources.changed(run.user_sources)
+        if check_build:
+            edited += user_code.edited_files(run)
+        outcomes.append(_run_outcome(run, hashes.get(run.case), now, edited))
     return SweepResults(name, folder, outcomes, notes, faults=faults)
 
 

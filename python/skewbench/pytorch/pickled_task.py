@@ -1,7 +1,7 @@
 """Turns a function or TorchTask of the running interpreter into a file for --task or --algorithm.
 
 The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest
-of the task. The pickle's own bytes are not stable: they contain addresses, line numbers and the names of notebook cells.
+of the task. The pickle's own bytes vary: they contain addresses, line numbers and the names of notebook cells.
 """
 
 from __future__ import annotations

@@ -26,6 +26,18 @@ def without_versions(text: str) -> str:
     return _VERSIONED_FILE.sub(r"\1", text)
 
 
+def edited_files(run: Run) -> list[str]:
+    """Returns the task and algorithm files in a run's command line that still exist, but with other contents."""
+    versions = file_versions(run.case)
+    edited = []
+    for path in re.findall(r"[^ =']+\.py\b", run.environment.get("argv", "")):
+        name = os.path.basename(path)
+        checksum = user_sources.checksum(path) if f"/{name}@" in run.case else ""
+        if checksum and f"{name}@{checksum}" not in versions:
+            edited.append(name)
+    return edited
+
+
 def report_notes(outcomes: list[Outcome]) -> list[str]:
     """Says how tasks define their test loss, which files have several versions, and what was not checked."""
     notes = []

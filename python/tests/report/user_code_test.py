@@ -1,10 +1,12 @@
 """Tests what reports, `sweep status` and data frames show for runs of the user's code."""
 
+import zlib
+
 import h5py
 import pytest
 
 import skewbench
-from skewbench.cases import current_task
+from skewbench.cases import current_task, sweep_cases
 from skewbench.cases.case import Case
 from skewbench.cases.expansion import Sweep
 from skewbench.report.result_table import Grid
@@ -42,6 +44,15 @@ def test_an_edited_file_is_named_and_its_versions_never_share_a_table(runs, monk
     sweeps.status(Sweep(runs.folder.name, cases=cases))
     output = capsys.readouterr().out.lower()
     assert "mine.py changed after 2" in output and "1 missing, 2 outdated" in output
+
+
+def test_the_report_of_a_folder_names_an_edited_file(runs):
+    task = runs.folder / "mine.py"
+    with h5py.File(runs.write(options=options(zlib.crc32(b"before"), 1)), "r+") as file:
+        file["environment"].attrs["argv"] = f"train --task={task}:width=3"
+    for content, edited in (("before", []), ("after", ["mine.py"])):
+        task.write_text(content)
+        assert sweep_cases.load_folder(runs.folder, check_build=True).cases[0].edited == edited
 
 
 def test_a_report_builds_no_task_and_repeats_the_note_on_the_test_loss(runs, monkeypatch):
