@@ -4,6 +4,7 @@ import contextlib
 import functools
 import linecache
 import os
+import pickle
 import re
 import shlex
 import signal
@@ -11,6 +12,7 @@ import subprocess
 import sys
 import threading
 import types
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -98,6 +100,14 @@ def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch
     assert pickled_task.digest(module.task) != before
 
 
+def test_a_generated_file_keeps_its_text_and_an_old_pickle_gives_advice(folder):
+    file = Path(pickled_task.write(task_of(CELL), folder))
+    assert file.read_text().endswith(".\nfrom skewbench import pickled_task\n\ntask = pickled_task.load(__file__)\n")
+    file.with_suffix(".pickle").write_bytes(pickle.dumps(sys.path) + b"cskewbench.tasks.torch_task\nTorchTask\n.")
+    with pytest.raises(skewbench.Error, match="another version of skewbench"):
+        pickled_task.load(file)
+
+
 def test_the_readme(cli, tmp_path):
     page = (ROOT / "docs/own_model.md").read_text(encoding="utf-8").replace("\\\n", "")
     source = re.search(r"(?s)```python\n(# mine\.py\n.*?)```", page)[1]
@@ -119,6 +129,7 @@ def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
     rows = skewbench.train(task_of(CELL), progress=False, **options)
     assert rows[["case", "loss"]].to_dict() == skewbench.read(folder)[["case", "loss"]].to_dict()
     assert rows.loss.iloc[-1] < 0.1 * rows.loss[0]
+    assert "mean over batches" in rows.attrs["notes"][0]
 
 
 def test_a_failing_torch_task_shows_its_traceback(capsys):
@@ -180,9 +191,9 @@ def test_runs_share_a_folder_and_are_read_back(folder):
 def test_a_grid_is_trained_once_and_checked_before(folder):
     pairs = [dict(algorithm="d_psgd", topology="ring"), dict(algorithm="relaysgd", topology="chain")]
     options = QUADRATICS | dict(workers=4, epochs=2, out=folder)
-    with pytest.raises(skewbench.Error, match="1 of 2 combinations.*algorithm=absent"):
+    with pytest.raises(skewbench.Error, match="--algorithm absent.*pairs values"):
         skewbench.train(algorithm=["d_psgd", "absent"], **options)
-    with pytest.raises(skewbench.Error, match="ranks=1 and ranks=2 have the same case"):
+    with pytest.raises(skewbench.Error, match="combinations have the same case"):
         skewbench.train(**options | dict(ranks=[1, 2]))
     with pytest.raises(skewbench.Error, match="momentum= needs a value, not False"):
         skewbench.train(momentum=False, **options)
@@ -208,7 +219,15 @@ def test_without_out_results_last_as_long_as_the_interpreter():
     assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
 
 
-def test_a_refused_run_leaves_the_earlier_result_in_place(folder):
+def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
+    monkeypatch.chdir(folder)
+    with ThreadPoolExecutor() as pool:
+        rows = pool.submit(skewbench.train, epochs=2, out="a.h5", trace="a.json", **QUADRATICS).result()
+    assert sorted(os.listdir()) == ["a.h5", "a.json"]
+    assert skewbench.train(case=rows.case[0], ranks=1, progress=False).loss.equals(rows.loss)
+
+
+def test_a_rejected_run_leaves_the_earlier_result_in_place(folder):
     options = QUADRATICS | dict(epochs=2, out=folder / "run.h5", trace=folder / "trace.json")
     skewbench.train(**options)
     with pytest.raises(skewbench.Error, match="trace.json exists"):
