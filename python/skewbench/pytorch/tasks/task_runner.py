@@ -18,15 +18,16 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from skewbench import Error
-from skewbench.pytorch.tasks import batches, loss_terms, model_outputs
-from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Replay
+from skewbench.pytorch.tasks import batches, cross_entropy, model_outputs
+from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Probe, Reference, compute_reference
 from skewbench.pytorch.tasks.model_inputs import ModelCaller
-from skewbench.pytorch.tasks.module_state import Modes
+from skewbench.pytorch.tasks.modes import Modes
 from skewbench.pytorch.tasks.scorer import ForwardPass, Loader, Scorer
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
-SLOWEST_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
+FIRST_CHECKED_BATCH = 32  # among the training batches of a rank; the interval then doubles
+MAX_DECAY = 0.99995  # a statistic that keeps more is taken for a counter
 
 
 @dataclass
@@ -52,21 +53,8 @@ def _numbering(train: list[int | str], test: list[int | str]) -> dict[int | str,
     return {label: i for i, label in enumerate(ordered)}
 
 
-class TaskRunner:
-    """Computes the gradients and evaluations of all workers of a rank.
-
-    Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
-    method raises Error for a task that the suite cannot train.
-
-    Attributes:
-        tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
-        has_accuracy, metric_names, evaluations_add_up: see Scorer.
-        notes: sentences for the log.
-        first_results: see FlatModule.
-        samples_repeat: whether samples are the same when they are loaded again.
-        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
-        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
-    """
+class ModelRunner:
+    """Loads the batches of a task, and runs its model and loss on them."""
 
     def __init__(self, task: TorchTask, device: str = "cpu") -> None:
         if not isinstance(task, TorchTask):
@@ -78,10 +66,117 @@ class TaskRunner:
             self._modules["loss"] = task.loss.to(device)
         self._call_model = ModelCaller(task)
         self._probe_key = (torch.initial_seed(),)
-        self._seed_own_generators = lambda: None  # until FlatModule has found them
         self._modes = Modes(self._modules)
+
+    def reference(self) -> Reference:
+        """Returns the replica's results for a TaskRunner. The model is unusable afterwards."""
+        return compute_reference(self._modules, self._probes())
+
+    def _probes(self) -> list[Probe]:
+        return [self._make_probe(PROBE_SAMPLES), self._make_probe(PROBE_SAMPLES + 2, shift=1)]
+
+    def _make_probe(self, count: int, shift: int = 0) -> Probe:
+        """Loads training samples that are evenly spread over the set."""
+        size = len(self._task.train)
+        key = self._probe_key
+        batch, _ = self._load(Selection("train", [(i * size // count + shift) % size for i in range(count)]), key)
+
+        def load():
+            self._seed(key)
+            return batches.apply(batches.copy_of, batch)  # forward() may write to its input
+
+        return Probe(load, lambda samples, is_training: self._forward(samples, is_training).loss)
+
+    def _seed(self, key: Iterable[int]) -> None:
+        key_hash = hashlib.blake2b(repr(tuple(key)).encode(), digest_size=7)
+        seed = int.from_bytes(key_hash.digest(), "little")
+        torch.default_generator.manual_seed(seed)  # torch.manual_seed would visit every kind of device
+        if self._device.type == "cuda":
+            torch.cuda.manual_seed_all(seed)
+        random.seed(seed)
+        if "numpy" in sys.modules:
+            sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
+
+    def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
+        """Seeds the generators, and returns the batch on the device and its number of samples."""
+        self._seed(key)
+        count = len(batch.indices if isinstance(batch, Selection) else batch[0])
+        if count == 0:
+            raise Error("a worker has no samples for its batch")
+        if isinstance(batch, Selection):
+            samples = self._collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
+        elif self._task.collate:
+            images, labels = batch
+            samples = self._task.collate(list(zip(images, labels.tolist())))
+        else:
+            images, labels = batch
+            return (images.to(self._device), labels.to(self._device)), count
+        return batches.apply(lambda tensor: tensor.to(self._device), samples), count
+
+    def _collate(self, samples: list) -> object:
+        """Calls collate=. If that fails, it tries again without the columns that only serve to split the data."""
+        collate = self._task.collate
+        if not collate:
+            return batches.collate(samples)
+        bare = self._call_model.without_split_columns(samples)
+        try:
+            return collate(samples)
+        except Exception:  # a stock collator cannot turn a writer's name into a tensor
+            if bare is None:
+                raise
+            return collate(bare)
+
+    def _forward(self, batch: object, is_training: bool, recorder: TorchFunctionMode | None = None) -> ForwardPass:
+        """Runs the model and the loss. `recorder` sees the calls of whichever computes the loss."""
+        self._modes.set(is_training)
+        target = batches.target_of(batch)
+        if target is None and self._task.loss is not None:
+            raise Error(
+                "loss= needs a target, so a sample must be a tuple (inputs..., target) "
+                "or a dict with the key 'label' or 'labels'"
+            )
+        with torch.set_grad_enabled(is_training):
+            if self._task.loss is None:
+                with cross_entropy.recording(recorder):
+                    output = self._call_model(batch)
+                loss = model_outputs.find_loss(output)
+            else:
+                output = model_outputs.unwrap(self._call_model(batch))
+                with cross_entropy.recording(recorder):
+                    loss = self._task.loss(output, target)
+        if not isinstance(loss, Tensor):
+            raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
+        if loss.numel() != 1:
+            raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")
+        return ForwardPass(loss, output)
+
+
+class TaskRunner(ModelRunner):
+    """Computes the gradients and evaluations of all workers of a rank.
+
+    Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
+    method raises Error for a task that the suite cannot train. `reference` comes from the replica, and `check_all`
+    is --replica-check all.
+
+    Attributes:
+        tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
+        has_accuracy, metric_names, evaluations_add_up: see Scorer.
+        notes: log messages.
+        first_results: see FlatModule.
+        samples_repeat: whether samples are the same when they are loaded again.
+        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
+        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
+    """
+
+    def __init__(
+        self, task: TorchTask, device: str = "cpu", reference: Reference | None = None, check_all: bool = False
+    ) -> None:
+        super().__init__(task, device)
+        self._check_all = check_all
+        self._batch_count = 0
+        self._has_unchecked_batches = False
         self.notes = list(self._modes.notes)
-        self._share_module()
+        self._share_module(reference)
         self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
         if self.why_not_one_sample["test"]:
             self.notes.append(
@@ -98,12 +193,11 @@ class TaskRunner:
         self.evaluations_add_up = self._scorer.adds_up
         self.eval_batch = task.eval_batch
 
-    def _share_module(self) -> None:
+    def _share_module(self, reference: Reference | None) -> None:
         """Prepares the module to serve many workers, and notes the input that it does not use."""
         task = self._task
-        probes = [self._spread_batch(PROBE_SAMPLES), self._spread_batch(PROBE_SAMPLES + 2, shift=1)]
-        self._flat = FlatModule({"": task.model, "loss": task.loss}, self._modes, probes, task.find_unused_parameters)
-        self._seed_own_generators = self._flat.seed_generators
+        probes = self._probes()
+        self._flat = FlatModule(self._modules, self._modes, probes, task.find_unused_parameters, reference)
         self.notes += self._flat.notes
         self._first_batch = probes[0].load()
 
@@ -113,7 +207,7 @@ class TaskRunner:
                 self._flat.release()
 
         self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
-        self.samples_repeat = batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load())
+        self.samples_repeat = batches.have_equal_values(self._first_batch, self._make_probe(PROBE_SAMPLES).load())
         if not self.samples_repeat:
             self.notes.append(
                 "the same samples differ when they are loaded again, so results depend on the number of ranks "
@@ -125,90 +219,13 @@ class TaskRunner:
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")
-                self._forward(self._spread_batch(1).load(), is_training)
+                self._forward(self._make_probe(1).load(), is_training)
         except Exception as error:  # batch norm raises a ValueError, and squeeze() leads to all kinds
             first_line = str(error).strip().partition("\n")[0]
             return f"the model fails on one sample ({type(error).__name__}: {first_line})"
         finally:
             self._flat.release()
         return ""
-
-    def _spread_batch(self, count: int, shift: int = 0) -> Replay:
-        """Loads training samples that are evenly spread over the set."""
-        size = len(self._task.train)
-        key = self._probe_key
-        batch, _ = self._load(self.batch("train", [(i * size // count + shift) % size for i in range(count)]), key)
-        return self._replay(batch, key)
-
-    def _replay(self, batch: object, key: Sequence[int]) -> Replay:
-        def load():
-            self._seed(key)
-            return batches.apply(batches.copy_of, batch)  # forward() may write to its input
-
-        return Replay(load, lambda samples, is_training: self._forward(samples, is_training).loss)
-
-    def _seed(self, key: Iterable[int]) -> None:
-        key_hash = hashlib.blake2b(repr(tuple(key)).encode(), digest_size=7)
-        seed = int.from_bytes(key_hash.digest(), "little")
-        torch.default_generator.manual_seed(seed)  # torch.manual_seed would visit every kind of device
-        if self._device.type == "cuda":
-            torch.cuda.manual_seed_all(seed)
-        random.seed(seed)
-        if "numpy" in sys.modules:
-            sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
-        self._seed_own_generators()
-
-    def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
-        """Seeds the generators, and returns the batch on the device and its number of samples."""
-        self._seed(key)
-        count = len(batch.indices if isinstance(batch, Selection) else batch[0])
-        if count == 0:
-            raise Error("a worker has no samples for its batch")
-        if isinstance(batch, Selection):
-            samples = self._collate(batches.fetch(getattr(self._task, batch.part), batch.indices))
-        elif self._task.collate:
-            images, labels = batch
-            samples = self._task.collate(list(zip(images, labels.tolist())))
-        else:
-            samples = batch
-        return batches.apply(lambda tensor: tensor.to(self._device), samples), count
-
-    def _collate(self, samples: list) -> object:
-        """Calls collate=. If that fails, it tries again without the columns that only serve to split the data."""
-        collate = self._task.collate
-        if not collate:
-            return batches.collate(samples)
-        bare = self._call_model.without_split_columns(samples)
-        try:
-            return collate(samples)
-        except Exception:  # a stock collator cannot turn a writer's name into a tensor
-            if bare is None:
-                raise
-            return collate(bare)
-
-    def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
-        """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
-        self._modes.set(is_training)
-        target = batches.target_of(batch)
-        if target is None and self._task.loss is not None:
-            raise Error(
-                "loss= needs a target, so a sample must be a tuple (inputs..., target) "
-                "or a dict with the key 'label' or 'labels'"
-            )
-        with torch.set_grad_enabled(is_training):
-            if self._task.loss is None:
-                with loss_terms.watching(watcher):
-                    output = self._call_model(batch)
-                loss = model_outputs.loss_of(output)
-            else:
-                output = model_outputs.unwrap(self._call_model(batch))
-                with loss_terms.watching(watcher):
-                    loss = self._task.loss(output, target)
-        if not isinstance(loss, Tensor):
-            raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
-        if loss.numel() != 1:
-            raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")
-        return ForwardPass(loss, output)
 
     @functools.cached_property
     def _labels(self) -> dict[str, list[int]]:
@@ -263,13 +280,13 @@ class TaskRunner:
         return f"{checksum:08x}"
 
     def place(self, offsets: Sequence[int]) -> None:
-        """Sets the first element of each of `tensors` in a vector."""
+        """Sets the offset of each of `tensors` in a vector."""
         self._flat.place(offsets)
         statistics = [at for at, (_, kind, _, _) in zip(offsets, self.tensors) if kind == "running_statistic"]
         self._parameter_range = slice(min(statistics, default=None))
 
     def initial_parameters(self, out: Tensor) -> None:
-        """Writes the model's initial values to the vector `out`, with zeros in the gaps."""
+        """Writes the model's initial values to the vector `out`, with zeros as padding."""
         self._flat.write_initial(out)
 
     def modules(self, x: Tensor | None = None) -> dict[str, nn.Module]:
@@ -294,31 +311,62 @@ class TaskRunner:
         drawn earlier). It seeds the global generators of torch, random and numpy. The loss is None if it is a mean
         over no targets.
         """
-        samples, _ = self._load(batch, key)
-        self._flat.bind(x)
-        loss = self._forward(samples, is_training=True).loss
-        self._flat.finish_training(loss, x, out, self._replay(samples, key))
-        if math.isnan(loss.item()) and self._excuse_empty_mean(x, batch, out, key):
+        self._batch_count += 1
+        self._has_unchecked_batches = True
+        count = self._batch_count
+        if self._check_all or (count >= FIRST_CHECKED_BATCH and count & (count - 1) == 0):
+            loss = self._train_and_check(x, batch, out, key)
+        else:
+            samples, _ = self._load(batch, key)
+            loss = self._train(x, samples, out)
+        if math.isnan(loss) and self._excuse_empty_mean(x, batch, out, key):
             return None
+        return loss
+
+    def _train(self, x: Tensor, samples: object, out: Tensor) -> float:
+        self._flat.bind(x, copy=False)
+        loss = self._forward(samples, is_training=True).loss
+        self._flat.finish_training(loss, x, out)
         return loss.item()
 
-    def decay_of_statistics(self, size: int) -> float:
-        """Returns the share of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+    def _train_and_check(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> float:
+        """Trains on the batch before and after check(). That finds state which matters only at the worker's vector."""
+        same_batch = batch if isinstance(batch, Selection) else (batch[0].clone(), batch[1].clone())
+        samples, _ = self._load(batch, key)
+        original_samples = batches.apply(batches.copy_of, samples)  # forward() may write to its input
+        loss = self._train(x, samples, out)
+        results = [loss, out.norm().item()]
+        self.check()
+        samples, _ = self._load(same_batch, key)
+        if self.samples_repeat and batches.have_equal_values(samples, original_samples):
+            self._flat.require_same_results(results, [self._train(x, samples, out), out.norm().item()])
+        return loss
 
-        A moving average that sees one batch again and again moves less each time, by that factor. `size` is the
+    def check(self) -> None:
+        """Raises Error if the batches so far have left hidden state that affects results."""
+        if self._has_unchecked_batches:
+            self._flat.check()
+            self._has_unchecked_batches = False
+
+    def decay_of_statistics(self, size: int) -> float:
+        """Returns the fraction of its old value that the slowest running statistic keeps in a batch, at least 0.9.
+
+        A moving average that sees one batch again and again updates less each time, by that factor. `size` is the
         length of a vector.
         """
-        x, of_batch = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
+        x, gradient = torch.zeros(size, device=self._device), torch.zeros(size, device=self._device)
         self.initial_parameters(x)
         statistics = slice(self._parameter_range.stop, None)
         batch = self.batch("train", [i * len(self._task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
-        moves = []
+        updates = []
         for _ in range(3):
-            self.gradient(x, batch, of_batch, self._probe_key)
-            moves.append(STATISTIC_MOMENTUM * (of_batch - x)[statistics])
-            x[statistics] += moves[-1]
-        first, second = moves[1] / moves[0], moves[2] / moves[1]
-        is_average = (second < SLOWEST_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
+            self.gradient(x, batch, gradient, self._probe_key)
+            updates.append(STATISTIC_MOMENTUM * (gradient - x)[statistics])
+            x[statistics] += updates[-1]
+        first, second = updates[1] / updates[0], updates[2] / updates[1]
+        is_average = (second < MAX_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
         return max([1 - STATISTIC_MOMENTUM, *second[is_average].tolist()])
 
     def _excuse_empty_mean(
@@ -326,18 +374,13 @@ class TaskRunner:
     ) -> bool:
         """Repeats a training batch whose loss was NaN, and returns whether a mean over no targets is the cause.
 
-        PyTorch's own losses then have a finite gradient. One that divides by 0 itself has not, and gets zeros in `out`.
+        PyTorch's own losses then have a finite gradient. A NaN in the gradient `out` always counts as divergence.
         """
-        watcher = loss_terms.TermWatcher()
+        recorder = cross_entropy.LossRecorder()
         self._flat.bind(x)
-        loss = self._forward(self._load(batch, key)[0], is_training=True, watcher=watcher).loss
+        self._forward(self._load(batch, key)[0], True, recorder)
         self._flat.release()
-        if out[self._parameter_range].isfinite().all():
-            return watcher.saw_empty_mean
-        if not loss_terms.has_no_targets(watcher.terms_of(loss)):
-            return False
-        out[self._parameter_range] = 0
-        return True
+        return recorder.saw_empty_mean and bool(out[self._parameter_range].isfinite().all())
 
     def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
         key = batch.indices[:1] if isinstance(batch, Selection) else ()
@@ -352,7 +395,11 @@ class TaskRunner:
         self._flat.bind(x)
         self._scorer.add(self._loader(batch))
         self._flat.release()
-        return self._scorer.finish() if is_last else ()
+        sums = self._scorer.finish() if is_last else ()
+        self._has_unchecked_batches = True
+        if is_last and self._check_all:
+            self.check()
+        return sums
 
     @property
     def class_shares(self) -> list[float]:
