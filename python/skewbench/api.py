@@ -234,7 +234,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     `attrs["notes"]` names such tasks, and those whose test loss is a mean over batches.
 
     Args:
-        paths: a file, a folder, a pattern such as "runs/**/*.h5", or a list of these. A folder includes its
+        paths: a file, a folder, a pattern such as `runs/**/*.h5`, or a list of these. A folder includes its
             unfinished runs.
         by: "class" or "worker" gives a row for each of them instead, with file, case, state, epoch and step. A class
             has the averaged model's `accuracy`, NaN without test samples. A worker has all that was recorded of it,
@@ -243,17 +243,17 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     Returns:
         One row per run and evaluation. docs/metrics.md defines all columns; here they have underscores.
 
-        epoch, step, samples: the progress.
-        accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
-        accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
-        accuracy_worst_class: that of the averaged model on its worst class.
-        NAME, NAME_of_average: each of the task's metrics=, as the mean over workers and for the averaged model.
-        payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
-        virtual_seconds, mean_route_taken: the slowest worker's simulated time, and its all-reduce algorithm.
-        file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
-            "OUTDATED" if a module or data file of yours that the run has read is different now.
-        data_skew: the option `skew`. Any other name that pandas uses, such as a metric `median`, gets a trailing _.
-        sources: only if runs have read different versions of such a file. It names the version.
+        - epoch, step, samples: the progress.
+        - accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
+        - accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
+        - accuracy_worst_class: that of the averaged model on its worst class.
+        - NAME, NAME_of_average: each of the task's metrics=, as the mean over workers and for the averaged model.
+        - payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
+        - virtual_seconds, mean_route_taken: the slowest worker's simulated time, and its all-reduce algorithm.
+        - file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
+          "OUTDATED" if a module or data file of yours that the run has read is different now.
+        - data_skew: the option `skew`. Other names that pandas uses, such as a metric `median`, get a trailing `_`.
+        - sources: only if runs have read different versions of such a file. It names the version.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
 
@@ -373,6 +373,6 @@ def _python_variables() -> dict[str, str]:
     """Returns the environment variables that make the driver use this interpreter and this package."""
     variables = {"SKEWBENCH_PYTHON": sys.executable}
     if IN_CLONE:
-        folders = [str(ROOT / "python"), os.environ.get("PYTHONPATH")]
+        folders = [os.environ.get("PYTHONPATH"), str(ROOT / "python")]  # last, because it also has tools/ and tests/
         variables["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
     return variables

@@ -6,6 +6,7 @@ from urllib.parse import unquote
 
 import pytest
 
+import skewbench
 from skewbench import Error
 from skewbench.cli import COMMANDS
 from skewbench.paths import ROOT, program
@@ -75,7 +76,8 @@ def test_the_references_follow_the_code(site):
     options = re.findall(r"--[\w-]+", subprocess.check_output([program("train"), "--help-all"], text=True))
     assert set(options) <= set(re.findall(r"--[\w-]+", text("cli")))
     assert set(COMMANDS) <= set(re.findall(r"Usage: skewbench (\w+)", text("cli")))
-    assert {"train", "read", "load", "TorchTask", "state"} <= set(re.findall(r"(\w+)\(", text("python")))
+    assert set(skewbench.__all__) <= set(re.findall(r"skewbench\.(\w+)", text("python")))
+    assert "Worker.state()" in text("python")
     assert "outer_momentum" in text("algorithms")
 
 

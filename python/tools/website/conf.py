@@ -24,7 +24,7 @@ highlight_language = "none"
 suppress_warnings = ["misc.highlighting_failure"]
 
 autodoc_mock_imports = ["torch"]
-autodoc_member_order = "bysource"
+autodoc_default_options = {"members": True, "member-order": "bysource"}
 autoclass_content = "both"
 default_role = "literal"
 maximum_signature_line_length = 80

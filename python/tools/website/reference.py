@@ -8,12 +8,20 @@ import textwrap
 
 import click
 
-import skewbench
 from skewbench import cli, paths
 from skewbench.commands.list import Entry, read_entries
 from skewbench.run import launch
 
 ALGORITHMS = "bench/train/algorithms"
+PYTHON_API = {
+    "train": "function",
+    "read": "function",
+    "load": "function",
+    "TorchTask": "class",
+    "worker.Worker": "class",
+    "is_replica": "data",
+    "Error": "exception",
+}
 
 
 def code_block(text: str, language: str = "text") -> str:
@@ -50,13 +58,9 @@ def command_line() -> str:
 def python_api() -> str:
     """Returns autodoc directives for the package's public names, and for the worker of an algorithm."""
     text = ""
-    for path in [*sorted(skewbench.__all__, reverse=True), "worker.Worker"]:
-        name = path.rpartition(".")[2]
-        if name[0].isupper():
-            directive = f".. autoclass:: skewbench.{path}\n   :members:"
-        else:
-            directive = f".. autofunction:: skewbench.{path}"
-        text += f"## {name}\n\n{code_block(directive, '{eval-rst}')}"
+    for name, kind in PYTHON_API.items():
+        directive = f".. auto{kind}:: skewbench.{name}"
+        text += f"## {name.rpartition('.')[2]}\n\n{code_block(directive, '{eval-rst}')}"
     return text
 
 
