@@ -275,7 +275,7 @@ class Recorder:
                 self._record_file(path)
 
     def note_task(self, crc_hex: str, common: str) -> None:
-        """Records the checksums of TASK and of COMMON_TASK, which may be "". Ends the process if only asked for TASK."""
+        """Records the checksums of TASK and of COMMON_TASK, which may be "". Exits if only asked for TASK."""
         self._tasks = {TASK: crc_hex, COMMON_TASK: common}
         if ANSWER_FILE in os.environ:
             Path(os.environ[ANSWER_FILE]).write_text(crc_hex)
