@@ -93,6 +93,7 @@ COLOURS = {
     "muon": "#12877f",
     "sparseloco": "#6f9a1e",
     "noloco": "#d9705f",
+    "local_relaysgd": "#4a63c8",
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"

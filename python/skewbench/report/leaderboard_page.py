@@ -21,7 +21,7 @@ VENDOR = Path(__file__).parent / "templates/vendor"
 # The ranges are powers of ten: of seconds, of bit/s, and of the factors s and c.
 SLIDERS = {
     "latency": {"label": "Latency, one way", "min": -5, "max": 0, "value": -2},
-    "bandwidth": {"label": "Bandwidth per worker", "min": 6, "max": 11, "value": 8},
+    "bandwidth": {"label": "Bandwidth", "min": 6, "max": 11, "value": 8},
     "size": {"label": "Model size", "min": 0, "max": 4, "value": 0},
     "step": {"label": "Step time", "min": -2, "max": 2, "value": 0},
 }

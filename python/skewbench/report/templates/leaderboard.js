@@ -5,6 +5,7 @@ const element = (id) => document.getElementById(id);
 const DATA = JSON.parse(element("data").textContent);
 const INVERSE_BANDWIDTHS = DATA.bandwidths.map((bandwidth) => 1 / bandwidth);
 const MAP_CELL = Number(element("latency").step); // in decades
+const CLEAR_LEAD = 1.05; // the map is pale where the runner-up's time is within this factor
 
 const TIME_UNITS = { µs: 1e-6, ms: 1e-3, s: 1, min: 60, h: 3600, days: 86400 };
 const BANDWIDTH_UNITS = { "Mbit/s": 1e6, "Gbit/s": 1e9 };
@@ -23,11 +24,13 @@ function secondsToTarget(entry, { latency, bandwidth, size, step }) {
   if (!entry.grid) return Infinity;
   const row = locate(DATA.latencies, latency / step);
   const column = locate(INVERSE_BANDWIDTHS, size / (bandwidth * step));
-  const alongRow = (index) => {
-    const offset = index * DATA.bandwidths.length + column.index;
-    return (1 - column.weight) * entry.grid[offset] + column.weight * entry.grid[offset + 1];
-  };
-  return step * ((1 - row.weight) * alongRow(row.index) + row.weight * alongRow(row.index + 1));
+  const corner = (down, right) => entry.grid[(row.index + down) * DATA.bandwidths.length + column.index + right];
+  // The best setting and all-reduce algorithm change roughly along lines of constant latency * bandwidth.
+  // So each cell is split into two triangles along that diagonal.
+  const u = row.weight;
+  const v = column.weight;
+  if (u + v <= 1) return step * ((1 - u - v) * corner(0, 0) + u * corner(1, 0) + v * corner(0, 1));
+  return step * ((u + v - 1) * corner(1, 1) + (1 - v) * corner(1, 0) + (1 - u) * corner(0, 1));
 }
 
 /** Returns the name and seconds of each entry, fastest first. */
@@ -51,8 +54,9 @@ function withUnit(value, units) {
 }
 
 /** Returns the colour of an entry's algorithm, hatched if an earlier entry has the same one. */
-function fill(name) {
-  const { colour, variant } = DATA.styles[name];
+function fill(name, isPale = false) {
+  let { colour, variant } = DATA.styles[name];
+  if (isPale) colour = Chart.helpers.color(colour).mix(Chart.helpers.color("white"), 0.55).hexString();
   if (variant === 0) return colour;
   const tile = Object.assign(document.createElement("canvas"), { width: 7, height: 7 });
   const context = tile.getContext("2d");
@@ -68,6 +72,9 @@ function fill(name) {
 function createRanking() {
   const categories = { type: "category", offset: true, grid: { display: false, drawBorder: false } };
   const gridColour = ({ tick }) => themeColour(tick?.value === 1 ? "quiet" : "line");
+  const allowLongNames = (scale) => {
+    scale.maxWidth = scale.chart.width / 2; // the default clips them on a phone
+  };
   new Chart("ranking", {
     type: "bar",
     options: {
@@ -78,7 +85,7 @@ function createRanking() {
           grid: { color: gridColour },
           ticks: { maxRotation: 0, maxTicksLimit: 6, callback: (value) => `${threeDigits(value)}×` },
         },
-        y: { ...categories, ticks: { autoSkip: false } },
+        y: { ...categories, ticks: { autoSkip: false }, beforeFit: allowLongNames },
         times: { ...categories, axis: "y", position: "right", ticks: { autoSkip: false } },
       },
       plugins: { legend: { display: false }, tooltip: { callbacks: { label: ({ raw }) => `${threeDigits(raw)}×` } } },
@@ -172,11 +179,13 @@ function winningRegions(entries, position) {
   for (const y of sliderValues("bandwidth")) {
     let previous = null;
     for (const x of sliderValues("latency")) {
-      const [winner] = rank(entries, { ...position, latency: 10 ** x, bandwidth: 10 ** y });
+      const [winner, runnerUp] = rank(entries, { ...position, latency: 10 ** x, bandwidth: 10 ** y });
       if (!Number.isFinite(winner.seconds)) continue;
       const bars = regions.get(winner.name);
-      const left = winner.name === previous ? bars.pop().x[0] : x - MAP_CELL / 2;
-      bars.push({ x: [left, x + MAP_CELL / 2], y });
+      const isClose = runnerUp?.seconds < CLEAR_LEAD * winner.seconds;
+      const extendsBar = winner.name === previous && isClose === bars.at(-1).isClose;
+      const left = extendsBar ? bars.pop().x[0] : x - MAP_CELL / 2;
+      bars.push({ x: [left, x + MAP_CELL / 2], y, isClose });
       previous = winner.name;
     }
   }
@@ -197,7 +206,12 @@ function showMap(entries, position) {
   const chart = Chart.getChart("map");
   chart.data.datasets = [marker];
   for (const [name, bars] of winningRegions(entries, position)) {
-    if (bars.length) chart.data.datasets.push({ label: displayName(name), data: bars, backgroundColor: fill(name) });
+    if (bars.length === 0) continue;
+    bars.sort((a, b) => a.isClose - b.isClose); // the legend shows the first bar's colour
+    const solid = fill(name);
+    const pale = fill(name, true);
+    const backgroundColor = ({ raw }) => (raw?.isClose ? pale : solid);
+    chart.data.datasets.push({ label: displayName(name), data: bars, backgroundColor });
   }
   chart.update();
 }
