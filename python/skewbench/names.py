@@ -12,7 +12,7 @@ MIN_SIMILARITY = 0.7  # difflib's default of 0.6 would suggest running-stats for
 MIN_SUBSTRING_LENGTH = 3
 
 
-def spelling(typed: str, known: Collection[str]) -> str:
+def canonical_name(typed: str, known: Collection[str]) -> str:
     """Returns the known name that differs from `typed` only in letter case, or else `typed`."""
     if typed in known:
         return typed
@@ -47,7 +47,7 @@ def unknown(what: str, typed: str, known: Collection[str]) -> Error:
 
 def choose(what: str, typed: str, known: Collection[str]) -> str:
     """Returns the known name that matches `typed` in any letter case. Raises Error if there is none."""
-    name = spelling(typed, known)
+    name = canonical_name(typed, known)
     if name not in known:
         raise unknown(what, typed, known)
     return name

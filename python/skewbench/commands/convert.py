@@ -15,7 +15,7 @@ from skewbench.data import published_splits
 from skewbench.graphs import programs
 from skewbench.report import layout
 from skewbench.run.progress import advise, command_text
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 out_option = click.option(
@@ -105,7 +105,7 @@ def convert_topology(
 
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
-    with Waiting("Converting the graph"):
+    with Spinner("Converting the graph"):
         _write_text(out, topology.convert(file, directed, header, adjacency_list, largest_component, notes))
     _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
 
@@ -143,7 +143,7 @@ def convert_network(
         raise reading.Ambiguous(message, *choices)
     _check_bandwidth(bandwidth)
     notes: list[str] = []
-    with Waiting("Converting the latencies"):
+    with Spinner("Converting the latencies"):
         graph = network.read_latencies(file, column, header, unit, round_trip, notes)
         network.fill_missing_links(graph, shortest_paths, notes)
         _write_text(out, network.links_text(graph, bandwidth, notes))
@@ -177,7 +177,7 @@ def convert_partition(
     """
     out = _new_path(out, file, ".partition.h5")
     notes: list[str] = []
-    with Waiting("Converting the partition"):
+    with Spinner("Converting the partition"):
         content = partition.select(reading.read_object(file, allow_pickle), keys)
         name, labels = partition.read_labels(dataset, data)
         shards = partition.convert(content, labels, partition.Options(**options), notes)

@@ -26,7 +26,7 @@ from skewbench.report import layout
 from skewbench.run import launch, papers, slurm
 from skewbench.run.progress import advise, say
 from skewbench.run.runner import Runner, Settings
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 format_option = click.option(
     "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
@@ -99,14 +99,14 @@ def report_step_counts(table: published.PublishedTable) -> bool:
 
     Returns whether any step count differs from the published one.
     """
-    with Waiting(READING):
+    with Spinner(READING):
         results = comparison.compare(table, paper_runs.own_runs([table.name]).outcomes)
     results = [result for result in results if not result.departures]
     if not results:
         return False
     say(f"Your runs: {summary.equal_counts(results)}.")
     figure = sweep_cases.RUNS / table.name / "figure.svg"
-    with Waiting("Drawing the figure"):
+    with Spinner("Drawing the figure"):
         steps_figure.draw(table, results, figure)
     say(f"Figure: {paths.relative(figure)}")
     return any(result.judgement.verdict == verdict.OFF for result in results)
@@ -116,7 +116,7 @@ def report_step_counts(table: published.PublishedTable) -> bool:
 @format_option
 def list_tables(format: str) -> None:
     """List the published tables, and which of them we have run."""
-    with Waiting(READING):
+    with Spinner(READING):
         block = tables.list_block()
     layout.show(block, format=format)
     if format == "text":
@@ -135,7 +135,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     Ours come from the stored runs and from your own runs of the table.
     """
     table = published.load_table(name)
-    with Waiting(READING):
+    with Spinner(READING):
         found = paper_runs.runs_of(table)
         results = comparison.compare(table, found.outcomes)
     if cell:
@@ -149,7 +149,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     if format == "text" and not (cell or details):
         advise("For verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
     if figure:
-        with Waiting("Drawing the figure"):
+        with Spinner("Drawing the figure"):
             if table.is_exact:
                 steps_figure.draw(table, results, figure)
             else:
@@ -167,14 +167,14 @@ def scoreboard(brief: bool, details: bool, figure: Path | None, format: str) -> 
     The figure sets each published accuracy against ours.
     """
     is_summary = format == "text" and not details
-    with Waiting(READING):
+    with Spinner(READING):
         board = Scoreboard(comparison.stored_runs())
         blocks = [board.brief()] if brief or is_summary else [board.overview(), board.by_table(), board.missing()]
     layout.show(*blocks, format=format)
     if is_summary and not brief:
         advise("For the reasons, and the counts of each table", ["paper", "scoreboard", "--details"])
     if figure:
-        with Waiting("Drawing the figure"):
+        with Spinner("Drawing the figure"):
             agreement.draw(board.accuracies(), figure)
 
 
@@ -209,8 +209,8 @@ def judge_claims(
         papers.run_claims(runner, claims.files(names), overrides)
     if runner.signal:
         sys.exit(runner.finish())
-    with Waiting("Judging the claims") as waiting:
-        judged = [paper_runs.judged_claim(path) for path in waiting.over(claims.files(names))]
+    with Spinner("Judging the claims") as spinner:
+        judged = [paper_runs.judged_claim(path) for path in spinner.over(claims.files(names))]
     if names or details or format != "text":
         layout.show(*claims_report.report(judged, format, details), format=format)
     else:
@@ -218,6 +218,6 @@ def judge_claims(
         layout.show(overview)
         advise("For the effect sizes of one claim", ["paper", "claims", overview.rows[0][0]])
     if figure:
-        with Waiting("Drawing the figure"):
+        with Spinner("Drawing the figure"):
             claims_report.draw(judged, figure)
     sys.exit(runner.finish())

@@ -25,9 +25,9 @@ from skewbench.run import launch, race, replay
 from skewbench.run.progress import duration, say
 from skewbench.run.race import Field
 from skewbench.run.runner import Runner, Settings
+from skewbench.spinner import Spinner
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
-from skewbench.waiting import Waiting
 
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
 BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
@@ -122,7 +122,7 @@ def command(**options: Any) -> None:
     Whatever is not stored is trained, after an estimate of the time. results/summaries/leaderboard.md has the rules.
     """
     request = Request(**options)
-    with Waiting("Preparing the race"):
+    with Spinner("Preparing the race"):
         plan = _plan(request, leaderboard_rules.read_rules())
     progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
     with contextlib.redirect_stdout(progress):
@@ -307,7 +307,7 @@ def _train(runner: Runner, fields: list[Field], dry_run: bool, later: list[Field
     for field in fields:
         own = field.due(runner)
         if own or "data" in field.workload.options:
-            with Waiting(f"Trying {field.workload.name}"):
+            with Spinner(f"Trying {field.workload.name}"):
                 field.check_start()
         due += own
     if due:
@@ -379,7 +379,7 @@ def _draw_map(fields: list[Field], plan: Plan, figure: Path) -> None:
             points[str(path)] = latency, bandwidth
         races = [race.timed(field, list(points), plan.route, plan.rules) for field in fields]
     figure.parent.mkdir(parents=True, exist_ok=True)
-    with Waiting("Drawing the figure"):
+    with Spinner("Drawing the figure"):
         winner_map.draw(races, points, figure)
     click.echo(f"Who wins: {paths.relative(figure)}")
     _print_notes(plan)

@@ -15,7 +15,7 @@ from skewbench.report import answer, layout, table
 from skewbench.report.result_table import CLOCKS, METRICS, Grid
 from skewbench.results.outcome import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 MAX_LINES = 80  # of tables in the terminal
 
@@ -87,8 +87,8 @@ def command(
         _report_benchmark(benchmarks, table_name, format, out)
         return
 
-    metric = names.spelling(metric, [*METRICS, "accuracy"])
-    with Waiting("Reading the runs"):
+    metric = names.canonical_name(metric, [*METRICS, "accuracy"])
+    with Spinner("Reading the runs"):
         sweep = load(sources)
         grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
         blocks = table.all_blocks(sweep, grid, target)
@@ -101,7 +101,7 @@ def command(
             raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")
         table_name = METRIC_PREFIX + metric
     if table_name:
-        table_name = names.spelling(table_name, blocks)
+        table_name = names.canonical_name(table_name, blocks)
         if table_name not in blocks:
             raise Error(f"these runs have no table '{table_name}', only {', '.join(blocks)}")
         layout.show(blocks[table_name], format=format or "text")
@@ -184,7 +184,7 @@ def load(sources: tuple[str, ...]) -> SweepResults:
 
 def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
     """Writes the report, and says where it is."""
-    with Waiting("Drawing the figures"):
+    with Spinner("Drawing the figures"):
         from skewbench.report import report  # Matplotlib is slow to load, and tables do not need it
 
         report.write(sweep, grid, blocks, folder)

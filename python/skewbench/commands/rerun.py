@@ -18,8 +18,8 @@ from skewbench.results.results_file import Run
 from skewbench.results.stored import StoredRun
 from skewbench.run.progress import duration, say
 from skewbench.run.runner import Runner, Settings, Task
+from skewbench.spinner import Spinner
 from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.waiting import Waiting
 
 # {column of a stored run: its name for the user}
 RESULTS = {
@@ -92,7 +92,7 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     ID is the run's 8 hex digits, or a unique prefix. `skewbench paper show NAME --cell ROW/COLUMN` lists
     them. The exit code is 1 if a result differs.
     """
-    with Waiting("Reading the stored runs"):
+    with Spinner("Reading the stored runs"):
         original = find(run_id)
     say(f"Training the stored run {original.id} again:")
     click.echo(case_lines(original.case))

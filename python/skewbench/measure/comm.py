@@ -16,7 +16,7 @@ from skewbench.report import layout
 from skewbench.run import launch
 from skewbench.run.launch import option_value
 from skewbench.run.progress import advise
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 WORKERS = 16  # comm_bench's default; it cannot use more ranks than workers
 AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations")  # any of them replaces the survey
@@ -85,7 +85,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
     result = Path(f"{stem}.h5")
 
     def run_and_show(line: list[str]) -> int:
-        with Waiting("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
+        with Spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
             code = launch.run(line, quiet=quick, on_device=_uses_gpus(options))
         if code == 0 and quick:
             measured = comm_results.read(result)
@@ -157,7 +157,7 @@ def report(result: comm_results.CommResult, folder: Path | None = None) -> None:
     folder = folder or result.path.with_name(f"{result.path.stem}-report")
     tables = [block for name, block in comm_report.tables(result).items() if name != "rows"]
     layout.show(*tables, *map(layout.wrap, comm_report.findings(result)))
-    with Waiting("Drawing the figures"):
+    with Spinner("Drawing the figures"):
         comm_report.write(result, folder)
     print(f"\nresult: {os.path.relpath(result.path)}")
     print(f"report: {os.path.relpath(folder / 'report.html')}")

@@ -67,7 +67,7 @@ def table_blocks(table: PublishedTable, results: list[CellResult]) -> list[Block
 def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> Block:
     """Returns the runs behind the cell ROW/COLUMN. Raises Error if there is no such cell."""
     cells = {cell.name: cell for cell in table.cells}
-    cell = cells.get(names.spelling(name, cells))
+    cell = cells.get(names.canonical_name(name, cells))
     if cell is None:
         example = names.nearest(name, cells) or table.cells[0].name
         raise Error(f"{table.name} has no cell '{name}'; name a row and a column, as in '{example}'")

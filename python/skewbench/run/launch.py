@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from skewbench import Error, waiting
+from skewbench import Error, spinner
 from skewbench.run.cleanup import guard, process_folder, temporary_base
 from skewbench.run.mpi_launcher import MPICH, OPENMPI, Launcher, find_launcher, is_one_host, mpi_library  # noqa: F401
 from skewbench.run.processors import cached_output, cores, cpu_quota, default_ranks, gpus  # noqa: F401
@@ -268,7 +268,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     errors = _without_exit_report(watch(process, process.stderr))
     forwarders = [threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)]
     if process.stdout:
-        forwarders.append(threading.Thread(target=waiting.print_lines, args=[process.stdout], daemon=True))
+        forwarders.append(threading.Thread(target=spinner.print_lines, args=[process.stdout], daemon=True))
     for forwarder in forwarders:
         forwarder.start()
     try:

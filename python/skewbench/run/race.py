@@ -21,9 +21,9 @@ from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run, read_run
 from skewbench.run import launch, replay, sweeps
 from skewbench.run.runner import Runner
+from skewbench.spinner import Spinner
 from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, setting_text
 from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.waiting import Waiting
 
 PROBE_STEPS = 20
 LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
@@ -160,8 +160,8 @@ def core_seconds(starts: list[Start]) -> float:
     firsts: dict[tuple[str, str, str], Case] = {}
     for start in starts:
         firsts.setdefault((start.entry.name, start.case.config["model"], start.case.config["workers"]), start.case)
-    with Waiting("Estimating the time to train") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
-        costs = dict(zip(firsts, waiting.over(pool.map(_probe, firsts.values()), len(firsts))))
+    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+        costs = dict(zip(firsts, spinner.over(pool.map(_probe, firsts.values()), len(firsts))))
     seconds = 0.0
     for start in starts:
         config = start.case.config
@@ -222,6 +222,6 @@ def timed(field: Field, networks: list[str], route: str, rules: Rules) -> race.R
         for attempt, seconds in zip(arrived, times):
             attempt.seconds[network] = seconds
 
-    with Waiting(f"Timing the runs of {workload.name}") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
-        list(waiting.over(pool.map(time_on, networks), len(networks)))
+    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+        list(spinner.over(pool.map(time_on, networks), len(networks)))
     return race.Race(workload, networks, list(entrants.values()), rules)

@@ -16,8 +16,8 @@ from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.run.progress import duration, say
 from skewbench.run.runner import Runner, Task, tally
+from skewbench.spinner import Spinner
 from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.waiting import Waiting
 
 
 @dataclass
@@ -47,7 +47,7 @@ class Part:
 
 def load(file: SweepFile, only: str) -> Sweep:
     """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned."""
-    with Waiting("Preparing the cases"):
+    with Spinner("Preparing the cases"):
         sweep = Part(file, only).sweep(untuned="refuse")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")
@@ -144,7 +144,7 @@ def run_missing(runner: Runner, files: list[SweepFile]) -> None:
 
 def read_outcomes(sweep: Sweep, snapshot: case_state.Folder) -> list[Outcome]:
     """Returns the outcome of each case, as the runner would find it."""
-    with Waiting("Reading the results"):
+    with Spinner("Reading the results"):
         return [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
 
 

@@ -16,10 +16,10 @@ DELAY_SECONDS = 1.0  # before a terminal shows the spinner
 LINE_SECONDS = 5.0  # between two lines in a log
 
 
-class Waiting:
+class Spinner:
     """A context that shows `text` and the elapsed time: beside a spinner on a terminal, else as plain lines.
 
-        with Waiting("Drawing the figures") as spinner:
+        with Spinner("Drawing the figures") as spinner:
             for figure in spinner.over(figures):
                 draw(figure)
 
@@ -37,7 +37,7 @@ class Waiting:
         else:
             self._thread = threading.Thread(target=self._log, daemon=True)
 
-    def __enter__(self) -> Waiting:
+    def __enter__(self) -> Spinner:
         self._thread.start()
         return self
 
@@ -82,7 +82,7 @@ class Waiting:
 def print_lines(output: IO[str]) -> None:
     """Prints a program's output line by line, with a spinner during pauses."""
     while True:
-        with Waiting("Working"):
+        with Spinner("Working"):
             line = output.readline()
         if not line:
             return
