@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "bench/train/step/absence.h"
+#include "bench/train/settings/absence.h"
 #include "kernels/base/random.h"
 
 namespace skewbench::train {

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 #include "bench/train/testing/short_run.h"
 #include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"

@@ -9,7 +9,7 @@
 #include "bench/train/models/network_device.h"
 #include "bench/train/models/network_passes.h"
 #include "bench/train/models/network_threads.h"
-#include "bench/train/tasks/chance_level.h"
+#include "bench/train/step/chance_level.h"
 
 namespace skewbench::train {
 namespace {

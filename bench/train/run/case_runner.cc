@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <cmath>
 
-#include "bench/train/io/saved_model.h"
+#include "bench/train/run/saved_model.h"
 #include "bench/train/run/loaded_case.h"
 #include "bench/train/run/measurements.h"
 #include "bench/train/run/restarts.h"
 #include "bench/train/run/result_writer.h"
 #include "bench/train/run/run_log.h"
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 
 namespace skewbench::train {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "bench/train/step/context.h"
-#include "bench/train/tasks/chance_level.h"
+#include "bench/train/step/chance_level.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/aligned.h"
 #include "partitions/dataset.h"

@@ -9,7 +9,7 @@
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
 #include "bench/train/run/host_images.h"
-#include "bench/train/settings/checks.h"
+#include "bench/train/parsing/checks.h"
 #include "bench/train/tasks/python_task.h"
 #include "kernels/device/device.h"
 #include "kernels/products/dnnl_version.h"

@@ -6,7 +6,7 @@
 #include <sstream>
 
 #include "bench/train/algorithms/python_algorithm.h"
-#include "bench/train/io/saved_model.h"
+#include "bench/train/run/saved_model.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"

@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/step/sample_count.h"
+#include "bench/train/settings/sample_count.h"
 
 namespace skewbench::train {
 

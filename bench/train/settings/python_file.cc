@@ -4,7 +4,7 @@
 #include <charconv>
 #include <map>
 
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 #include "kernels/base/error.h"
 #include "partitions/value_name.h"
 

@@ -15,9 +15,9 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/step/absence.h"
+#include "bench/train/settings/absence.h"
 #include "bench/train/step/data_feed.h"
-#include "bench/train/step/sample_count.h"
+#include "bench/train/settings/sample_count.h"
 #include "bench/train/step/task.h"
 #include "comm/codec/codecs.h"
 #include "comm/exchange/all_gather.h"

@@ -12,7 +12,7 @@
 
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/compare.h"
 

@@ -1,6 +1,6 @@
 """A module's state_dict in a result file: --save-model writes it, and load() and --init file:PATH read it.
 
-docs/schema.md describes the format. bench/train/io/saved_model.cc writes the same for the built-in networks.
+docs/schema.md describes the format. bench/train/run/saved_model.cc writes the same for the built-in networks.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Names of a case's files, such as ring-d_psgd-label100-3f2a1c9e.h5: readable words, then the run's ID.
 
 The words are the values that the sweep varies, so they change when it gains an axis. The ID never changes.
-`train --out FOLDER/` computes the same ID (bench/train/settings/case_string.cc).
+`train --out FOLDER/` computes the same ID (bench/train/parsing/case_string.cc).
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@
 #include <sstream>
 
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/settings/case_string.h"
-#include "bench/train/settings/checks.h"
-#include "bench/train/settings/normal_form.h"
+#include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/checks.h"
+#include "bench/train/parsing/normal_form.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 

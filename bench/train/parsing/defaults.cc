@@ -1,4 +1,4 @@
-#include "bench/train/settings/defaults.h"
+#include "bench/train/parsing/defaults.h"
 
 #include <cmath>
 #include <limits>
@@ -7,7 +7,7 @@
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/participation.h"
 #include "bench/train/models/models.h"
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"

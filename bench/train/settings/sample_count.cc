@@ -1,4 +1,4 @@
-#include "bench/train/step/sample_count.h"
+#include "bench/train/settings/sample_count.h"
 
 #include <algorithm>
 

@@ -1,9 +1,9 @@
 // Tests case strings (round trip, normalisation, malformed input), the command line and learning rate schedules.
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 
 #include <gtest/gtest.h>
 
-#include "bench/train/settings/command_line.h"
+#include "bench/train/parsing/command_line.h"
 #include "bench/train/settings/learning_rate.h"
 #include "kernels/base/error.h"
 #include "kernels/testing/test_arrays.h"

@@ -1,4 +1,4 @@
-#include "bench/train/settings/normal_form.h"
+#include "bench/train/parsing/normal_form.h"
 
 #include <filesystem>
 

@@ -1,4 +1,4 @@
-#include "bench/train/tasks/chance_level.h"
+#include "bench/train/step/chance_level.h"
 
 #include <fmt/ranges.h>
 

@@ -1,4 +1,4 @@
-#include "bench/train/step/absence.h"
+#include "bench/train/settings/absence.h"
 
 #include <algorithm>
 #include <cmath>

@@ -1,4 +1,4 @@
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 
 #include <fmt/ranges.h>
 #include <zlib.h>

@@ -1,4 +1,4 @@
-#include "bench/train/settings/command_line.h"
+#include "bench/train/parsing/command_line.h"
 
 #include <fmt/ranges.h>
 
@@ -8,8 +8,8 @@
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/models/models.h"
-#include "bench/train/settings/case_string.h"
-#include "bench/train/settings/defaults.h"
+#include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/defaults.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/version.h"

@@ -1,4 +1,4 @@
-#include "bench/train/io/saved_model.h"
+#include "bench/train/run/saved_model.h"
 
 #include <fmt/ranges.h>
 

@@ -1,4 +1,4 @@
-#include "bench/train/settings/checks.h"
+#include "bench/train/parsing/checks.h"
 
 #include <fmt/ranges.h>
 
@@ -7,7 +7,7 @@
 #include <limits>
 
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/settings/case_string.h"
+#include "bench/train/parsing/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "comm/codec/codec.h"
 #include "kernels/base/error.h"
