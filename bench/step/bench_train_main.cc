@@ -20,6 +20,8 @@
 #include "bench/step/clock.h"
 #include "bench/step/speed.h"
 #include "bench/train/models/models.h"
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/case_runner.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/version.h"
@@ -66,7 +68,7 @@ void describe(CLI::App& app, CommandLine& line) {
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   for (const std::string name : {"algorithm", "topology", "dataset"}) {
-    const auto set = [&line, name](const std::string& value) { line.options.set(name, value); };
+    const auto set = [&line, name](const std::string& value) { set_option(line.options, name, value); };
     app.add_option_function<std::string>("--" + name, set, "Memory: as for train")
         ->default_str(line.options.text(name));
   }
@@ -111,9 +113,9 @@ std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator&
     REQUIRE(line.is_training || ranks == 1, "networks are timed on 1 rank, not {}; use --training for more", ranks);
     return std::nullopt;
   }
-  line.options.set("workers", std::to_string(line.memory_workers));
-  line.options.set("batch", std::to_string(line.speed.batch));
-  line.options.set("lr", "0.001");
+  set_option(line.options, "workers", std::to_string(line.memory_workers));
+  set_option(line.options, "batch", std::to_string(line.speed.batch));
+  set_option(line.options, "lr", "0.001");
   const Settings settings = check_options(line.options, line.data);
   REQUIRE(settings.has_images, "--memory needs an image dataset, not quadratics or pca");
   exchange::Placement(settings.workers, ranks, communicator.rank());

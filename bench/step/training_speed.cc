@@ -11,6 +11,8 @@
 #include "bench/step/clock.h"
 #include "bench/step/verdict.h"
 #include "bench/train/models/network.h"
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"
 
@@ -226,13 +228,13 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
 Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch,
                      const std::map<std::string, std::string>& others, int64_t samples) {
   Options options;
-  for (const auto& [name, value] : others) options.set(name, value);
-  options.set("model", c.model);
-  options.set("norm", c.norm);
-  options.set("dataset", fmt::format("synthetic:{}x{}x{},10,{},10", c.input.h, c.input.w, c.input.c, samples));
-  options.set("workers", std::to_string(workers));
-  options.set("batch", std::to_string(batch));
-  options.set("lr", "0.001");
+  for (const auto& [name, value] : others) set_option(options, name, value);
+  set_option(options, "model", c.model);
+  set_option(options, "norm", c.norm);
+  set_option(options, "dataset", fmt::format("synthetic:{}x{}x{},10,{},10", c.input.h, c.input.w, c.input.c, samples));
+  set_option(options, "workers", std::to_string(workers));
+  set_option(options, "batch", std::to_string(batch));
+  set_option(options, "lr", "0.001");
   return check_options(options);
 }
 

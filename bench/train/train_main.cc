@@ -11,10 +11,11 @@
 #include <optional>
 
 #include "bench/train/io/trace.h"
-#include "bench/train/run/case_runner.h"
-#include "bench/train/run/timing_run.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/command_line.h"
+#include "bench/train/parsing/parse_settings.h"
+#include "bench/train/run/case_runner.h"
+#include "bench/train/run/timing_run.h"
 #include "bench/train/tasks/python_process.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/partial_file.h"

@@ -21,6 +21,15 @@ INCLUDES = {
     "comm/codec": ["kernels/quantize"],
     "comm/*": ["comm/exchange", "comm/codec", "kernels/mix"],
     "partitions": ["kernels/base", "kernels/testing"],
+    "bench/train/settings": ["kernels", "comm", "partitions", "mpi.h"],
+    "bench/train/step": ["bench/train/settings"],
+    "bench/train/models": ["bench/train/step"],
+    "bench/train/tasks": ["bench/train/models"],
+    "bench/train/algorithms": ["bench/train/tasks"],
+    "bench/train/io": ["bench/train/algorithms", "bench/harness"],
+    "bench/train/parsing": ["bench/train/io"],
+    "bench/train/run": ["bench/train/parsing"],
+    "bench/train/testing": ["bench/train/run", "bench/train/train_main.cc"],
     "bench": ["kernels", "comm", "partitions", "mpi.h"],
 }
 CPP_FOLDERS = ("kernels", "comm", "partitions", "bench")
@@ -71,6 +80,8 @@ def check_includes(path: str, text: str) -> Iterator[str]:
         return
     if path.endswith("_test.cc"):
         listed = [*listed, "kernels/testing"]
+        if folder.startswith("bench/train/"):  # these tests may run the whole driver
+            listed.append("bench/train/testing")
     allowed = _reachable(listed) | {folder}
     for number, line in enumerate(text.splitlines(), 1):
         include = INCLUDE.match(line)

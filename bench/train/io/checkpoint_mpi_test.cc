@@ -11,6 +11,7 @@
 #include <fstream>
 
 #include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/testing/short_run.h"
 #include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <set>
 
+#include "bench/train/parsing/normal_form.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::train {
@@ -57,17 +58,6 @@ std::string file_name_word(const std::string& value) {
 
 }  // namespace
 
-std::vector<std::string> split_at(char separator, const std::string& text) {
-  std::vector<std::string> parts(1);
-  for (const char c : text) {
-    if (c == separator)
-      parts.emplace_back();
-    else
-      parts.back() += c;
-  }
-  return parts;
-}
-
 void require_no_slash(const std::string& name, const std::string& value) {
   REQUIRE(value.find('/') == std::string::npos,
           "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH", name, value);
@@ -93,7 +83,7 @@ Options from_case_string(const std::string& text) {
   Options options;
   for (std::size_t i = 0; i < kSegments.size(); ++i) {
     REQUIRE(!parts[i].empty(), "the {} of case '{}' is empty", kSegments[i].option, text);
-    options.set(kSegments[i].option, parts[i].substr(std::string_view(kSegments[i].mark).size()));
+    set_option(options, kSegments[i].option, parts[i].substr(std::string_view(kSegments[i].mark).size()));
   }
   std::set<std::string> given;
   for (std::size_t i = kSegments.size(); i < parts.size(); ++i) {
@@ -103,7 +93,7 @@ Options from_case_string(const std::string& text) {
             text);
     REQUIRE(name != "data", "a case cannot contain '{}': pass --data alongside --case", parts[i]);
     REQUIRE(given.insert(name).second, "case '{}' has {}= twice", text, name);
-    options.set(name, parts[i].substr(equals + 1));
+    set_option(options, name, parts[i].substr(equals + 1));
   }
   return options;
 }

@@ -10,9 +10,6 @@
 
 namespace skewbench::train {
 
-/// Splits at every separator, and keeps empty parts.
-std::vector<std::string> split_at(char separator, const std::string& text);
-
 /// Throws if the value of the option `name` cannot be a part of a case string.
 void require_no_slash(const std::string& name, const std::string& value);
 

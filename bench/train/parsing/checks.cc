@@ -8,6 +8,7 @@
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "comm/codec/codec.h"
 #include "kernels/base/error.h"

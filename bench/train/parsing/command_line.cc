@@ -10,7 +10,8 @@
 #include "bench/train/models/models.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/defaults.h"
-#include "bench/train/settings/settings.h"
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/version.h"
 #include "partitions/dataset_name.h"
@@ -123,7 +124,7 @@ void relocate(const char* option, const PythonFile& given, Options& options) {
               (given.arguments.empty() || given.arguments == name->arguments),
           "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
   name->file = given.file;
-  options.set(option, name->text());
+  set_option(options, option, name->text());
 }
 
 std::string help_text(bool all) {
@@ -197,7 +198,7 @@ std::string configs_text(std::istream& command_lines) {
     try {
       CommandLine line = parse_command_line(words);
       const std::pair dataset{line.data, line.options.text("dataset")};
-      if (hashed.contains(dataset)) line.options.set("dataset", hashed[dataset]);
+      if (hashed.contains(dataset)) set_option(line.options, "dataset", hashed[dataset]);
       const Settings settings = check_options(line.options, line.data, /*is_only_named=*/true);
       if (dataset.second.starts_with("file:")) hashed[dataset] = settings.options.text("dataset");
       answers += config_text(settings) + "\n";
@@ -215,7 +216,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   CommandLine line;
   if (given.contains("case")) {
     line.options = from_case_string(given["case"]);
-    line.options.set("dataset", partitions::pin_published_dataset(line.options.text("dataset")));
+    set_option(line.options, "dataset", partitions::pin_published_dataset(line.options.text("dataset")));
   }
   if (given.contains("task")) {
     const std::optional<PythonFile> task = parse_python_file(given["task"]);
@@ -232,14 +233,14 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
     given.erase("algorithm");
   }
   if (given.contains("model") && parse_python_file(given["model"]))
-    for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);
+    for (const char* name : {"dataset", "norm"}) set_option(line.options, name, kOwn);
   std::set<std::string> named;
   for (const auto& [name, value] : given) {
     if (value == "true" && std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
     named.insert(name);
     if (!line.options.all().contains(name)) continue;
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
-    line.options.set(name, value);
+    set_option(line.options, name, value);
   }
   if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"], ranks);
   for (const char* name : {"cuda-graph", "cuda-streams"})

@@ -8,6 +8,8 @@
 #include "bench/train/algorithms/participation.h"
 #include "bench/train/models/models.h"
 #include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
@@ -408,7 +410,7 @@ bool choose_method(const Alias& method, Options& options, std::set<std::string>&
   for (const auto& [name, value] : values)
     if (name != "algorithm" && named.contains(name) && options.text(name) != value) return false;
   for (const auto& [name, value] : values) {
-    options.set(name, value);
+    set_option(options, name, value);
     named.insert(name);
   }
   return true;
@@ -449,7 +451,7 @@ std::vector<std::string> fit_defaults(Options& options, std::set<std::string> na
     try {
       const Fit chosen = fit({options, named, data, ranks});
       if (!chosen || chosen->value == options.text(option)) continue;
-      options.set(option, chosen->value);
+      set_option(options, option, chosen->value);
       sentences.push_back(fmt::format("Chosen: {}, {}.", option_text(options, option), chosen->reason));
     } catch (const Error&) {
       // The default stays. A fault in the options comes up again later, when all ranks can agree on it.

@@ -4,30 +4,64 @@
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
+#include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
 #include "comm/topology/families.h"
+#include "comm/topology/network.h"
+#include "kernels/base/names.h"
 #include "partitions/dataset_name.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::train {
 namespace {
 
-void reset_option(Options& options, const char* name) { options.set(name, Options().text(name)); }
+template <class Table>
+std::vector<Named> names_in(const Table& table) {
+  std::vector<Named> names;
+  for (const auto& entry : table) names.push_back({entry.name, entry.description});
+  return names;
+}
+
+/// Returns the names that an option takes. Empty if they have no table.
+std::vector<Named> names_for(const std::string& option) {
+  if (option == "algorithm") return names_in(algorithm_table());
+  if (option == "codec") return names_in(codec::list_codecs());
+  if (option == "dataset") return list_all_datasets();
+  if (option == "model") return list_all_models();
+  if (option == "network") return topology::list_networks();
+  if (option == "norm") return names_in(norm_table());
+  if (option == "skew") return partitions::list_partitioners();
+  if (option == "weights") return topology::list_weights();
+  return {};
+}
+
+/// Returns the one spelling that a value has in case strings.
+std::string spelling_of(const std::string& option, const std::string& value) {
+  if (option == "model" || option == "algorithm")
+    if (const auto file = parse_python_file(value)) return file->text();
+  if (option == "device") return device_name(value);
+  if (option == "topology") return partitions::canonicalize(topology::listed_name(value));
+  const bool may_be_csv = option == "network" || option == "absence";
+  return partitions::canonicalize(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
+}
+
+void reset_option(Options& options, const char* name) { set_option(options, name, Options().text(name)); }
 
 /// quadratics and pca are both dataset and model. Either option is enough if the other has its default.
 void pair_dataset_and_model(Options& options) {
   for (const char* both : {"quadratics", "pca"}) {
-    if (split_argument(options.text("dataset")).name == both && options.is_default("model")) options.set("model", both);
+    if (split_argument(options.text("dataset")).name == both && options.is_default("model"))
+      set_option(options, "model", both);
     if (split_argument(options.text("model")).name == both && options.is_default("dataset"))
-      options.set("dataset", both);
+      set_option(options, "dataset", both);
   }
 }
 
 void replace_synonyms(Options& options) {
-  if (options.text("device") == "cuda" && options.text("kernels") == "hand") options.set("kernels", "auto");
-  if (options.text("exchange") == "neighbors") options.set("exchange", "neighbours");
-  if (options.text("norm") == "group:2") options.set("norm", "group");
+  if (options.text("device") == "cuda" && options.text("kernels") == "hand") set_option(options, "kernels", "auto");
+  if (options.text("exchange") == "neighbors") set_option(options, "exchange", "neighbours");
+  if (options.text("norm") == "group:2") set_option(options, "norm", "group");
 }
 
 /// If `option` names a Python file, makes it do so by content, and returns the name with the file's path.
@@ -37,7 +71,8 @@ std::optional<PythonFile> locate_python_file(const char* option, Options& option
   if (!name) return {};
   const partitions::NamedValue file =
       partitions::name_by_content("file:" + name->file + name->digits, data, is_only_named);
-  options.set(option, std::filesystem::path(split_argument(file.name).argument).filename().string() + name->arguments);
+  set_option(options, option,
+             std::filesystem::path(split_argument(file.name).argument).filename().string() + name->arguments);
   if (!file.located.empty()) name->file = split_argument(file.located).argument;
   return name;
 }
@@ -45,11 +80,11 @@ std::optional<PythonFile> locate_python_file(const char* option, Options& option
 void name_files_by_content(NormalForm& form, const std::string& data, bool is_only_named) {
   form.task = locate_python_file("model", form.options, data, is_only_named);
   const partitions::NamedValue dataset = partitions::name_dataset(form.options.text("dataset"), data, is_only_named);
-  form.options.set("dataset", dataset.name);
+  set_option(form.options, "dataset", dataset.name);
   form.located["dataset"] = dataset.located;
   for (const char* name : {"skew", "init", "network", "absence"}) {
     const partitions::NamedValue value = partitions::name_by_content(form.options.text(name), data, is_only_named);
-    form.options.set(name, value.name);
+    set_option(form.options, name, value.name);
     form.located[name] = value.located;
   }
   form.algorithm_file = locate_python_file("algorithm", form.options, data, is_only_named);
@@ -61,7 +96,7 @@ void name_topology(NormalForm& form, const std::string& data, bool is_only_named
   if (graph == "base:2") graph = "base";
   REQUIRE(prefix.empty() || !graph.empty(), "spanning_tree needs a graph, as in spanning_tree:torus");
   const auto [name, located] = partitions::name_by_content(topology::with_explicit_seed(graph), data, is_only_named);
-  form.options.set("topology", prefix + name);
+  set_option(form.options, "topology", prefix + name);
   form.located["topology"] = located.empty() ? "" : prefix + located;
 }
 
@@ -69,14 +104,15 @@ void name_topology(NormalForm& form, const std::string& data, bool is_only_named
 void spell_dataset(Options& options) {
   const auto [dataset, parameters, has_parameters] = split_argument(options.text("dataset"));
   if (dataset == "quadratics")
-    options.set("dataset", Parameters(dataset, quadratics_parameters(), parameters).canonical_name());
-  if (dataset == "pca") options.set("dataset", Parameters(dataset, pca_parameters(), parameters).canonical_name());
+    set_option(options, "dataset", Parameters(dataset, quadratics_parameters(), parameters).canonical_name());
+  if (dataset == "pca")
+    set_option(options, "dataset", Parameters(dataset, pca_parameters(), parameters).canonical_name());
 }
 
 /// Does the same for the algorithm and the codec.
 void spell_algorithm_and_codec(Options& options) {
-  options.set("algorithm", find_algorithm(options.text("algorithm")).parameters.canonical_name());
-  options.set("codec", codec::Choice(options.text("codec")).canonical_name());
+  set_option(options, "algorithm", find_algorithm(options.text("algorithm")).parameters.canonical_name());
+  set_option(options, "codec", codec::Choice(options.text("codec")).canonical_name());
 }
 
 bool model_has_norms(const std::string& model) {
@@ -85,11 +121,11 @@ bool model_has_norms(const std::string& model) {
 
 void drop_options_without_effect(Options& options) {
   if (options.text("model") == "quadratics" && options.text("batch") == "1") reset_option(options, "batch");
-  if (options.is_default("norm") && !model_has_norms(options.text("model"))) options.set("norm", "none");
+  if (options.is_default("norm") && !model_has_norms(options.text("model"))) set_option(options, "norm", "none");
   if (options.number("momentum") == 0) reset_option(options, "momentum-kind");
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   const std::string warning = check_codec_of(algorithm.entry, codec::Choice(options.text("codec")));
-  if (warning.empty()) options.set("as-published", "false");
+  if (warning.empty()) set_option(options, "as-published", "false");
 }
 
 /// Replaces the ring for algorithms that use only a part of it. RelaySum runs on a spanning tree. That of a ring is a
@@ -99,13 +135,17 @@ void substitute_for_ring(NormalForm& form) {
   const ChosenAlgorithm algorithm = find_algorithm(form.options.text("algorithm"));
   if (algorithm.entry.runs_on != trees && algorithm.entry.runs_on != no_edges) return;
   const std::string part = algorithm.entry.runs_on == trees ? "chain" : "none";
-  form.options.set("topology", part);
+  set_option(form.options, "topology", part);
   form.located["topology"] = part;
   form.choices.push_back(
       fmt::format("Chosen: --topology {}, the part of the ring that {} uses.", part, algorithm.entry.name));
 }
 
 }  // namespace
+
+void set_option(Options& options, const std::string& name, const std::string& value) {
+  options.set(name, spelling_of(name, value));
+}
 
 NormalForm normal_form_of(Options options, const std::string& data, bool is_only_named) {
   NormalForm form{std::move(options)};

@@ -11,6 +11,10 @@
 
 namespace skewbench::train {
 
+/// Sets an option to the canonical form of `value`: 1e-1 becomes 0.1, and FedAvg becomes fedavg.
+/// Throws for an unknown name.
+void set_option(Options& options, const std::string& name, const std::string& value);
+
 /// Options without synonyms, whose files are named by their content.
 struct NormalForm {
   Options options;

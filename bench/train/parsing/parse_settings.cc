@@ -1,12 +1,13 @@
-#include "bench/train/settings/settings.h"
 
 #include <algorithm>
 #include <sstream>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/models/architecture.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/checks.h"
 #include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 
@@ -226,25 +227,11 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   return settings;
 }
 
-std::map<std::string, std::string> config_of(const Settings& settings) {
-  std::map<std::string, std::string> config = settings.options.all();
-  if (settings.task) config["task"] = settings.options.text("model");
-  return config;
-}
-
 bool uses_all_reduce(const Settings& settings) {
   const ChosenAlgorithm algorithm = find_algorithm(settings.options.text("algorithm"));
   const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
   const codec::Choice& codec = settings.hyper.codec;
   return settings.algorithm_file || (averaging.uses_all_reduce && (codec.is_none() || codec.is_low_precision()));
-}
-
-std::string option_that_needs_images(const Settings& settings) {
-  const std::string& skew = settings.options.text("skew");
-  if (settings.augmentation.any()) return "--augment " + settings.options.text("augment");
-  if (split_argument(skew).name == "similar") return "--skew " + skew;
-  if (partitions::FeatureSkew(skew, settings.workers, 0).any()) return "--skew " + skew;
-  return "";
 }
 
 }  // namespace skewbench::train

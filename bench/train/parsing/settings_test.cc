@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "bench/train/parsing/command_line.h"
+#include "bench/train/parsing/normal_form.h"
 #include "bench/train/settings/learning_rate.h"
 #include "kernels/base/error.h"
 #include "kernels/testing/test_arrays.h"
@@ -15,7 +16,7 @@ constexpr const char* kStandard = "train:fashion_mnist/lenet/group/ring/n16/iid/
 
 Options with(const std::map<std::string, std::string>& changes) {
   Options options;
-  for (const auto& [name, value] : changes) options.set(name, value);
+  for (const auto& [name, value] : changes) set_option(options, name, value);
   return options;
 }
 
@@ -44,7 +45,7 @@ TEST(CaseString, EachOptionRoundTrips) {
 TEST(CaseString, AllOptionsTogetherSortedByKey) {
   Options options;
   for (const auto& [name, default_value] : kDefaults.all())
-    options.set(name, is_digits_only(name) ? "12" : std::string("not-") + name);
+    set_option(options, name, is_digits_only(name) ? "12" : std::string("not-") + name);
   const std::string text = to_case_string(options);
   EXPECT_EQ(from_case_string(text), options);
   const std::string segments = "train:not-dataset/not-model/not-norm/not-topology/n12/not-skew/not-algorithm/seed12/";
@@ -162,7 +163,8 @@ TEST(CaseString, RejectsMalformedInput) {
 
 TEST(Options, SuggestTheNearestName) {
   Options options;
-  EXPECT_NE(refusal([&] { options.set("wrkers", "4"); }).find("'wrkers'; did you mean 'workers'"), std::string::npos);
+  EXPECT_NE(refusal([&] { set_option(options, "wrkers", "4"); }).find("'wrkers'; did you mean 'workers'"),
+            std::string::npos);
   EXPECT_EQ(options, Options());
 }
 

@@ -7,6 +7,8 @@
 #include <filesystem>
 #include <utility>
 
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/temporary_folder.h"
@@ -21,8 +23,8 @@ std::string verdict_of(const Choices& choices) {
   Options options;
   for (const auto& [name, value] :
        Choices{{"dataset", "synthetic:4x4x1,2,64,16"}, {"model", "logistic"}, {"batch", "4"}})
-    options.set(name, value);
-  for (const auto& [name, value] : choices) options.set(name, value);
+    set_option(options, name, value);
+  for (const auto& [name, value] : choices) set_option(options, name, value);
   const TemporaryFolder folder;  // only rank 0 writes
   const Settings settings = check_options(options);
   Progress progress(stdout, communicator.rank() == 0);

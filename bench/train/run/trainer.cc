@@ -6,8 +6,9 @@
 #include <sstream>
 
 #include "bench/train/algorithms/python_algorithm.h"
-#include "bench/train/run/saved_model.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/evaluation.h"
+#include "bench/train/run/saved_model.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
 #include "kernels/device/capabilities.h"

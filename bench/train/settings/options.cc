@@ -1,12 +1,7 @@
 #include "bench/train/settings/options.h"
 
-#include "bench/train/algorithms/algorithm.h"
-#include "bench/train/settings/python_file.h"
-#include "bench/train/tasks/make_task.h"
-#include "comm/topology/network.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
-#include "partitions/value_name.h"
 
 namespace skewbench::train {
 
@@ -124,40 +119,6 @@ const std::vector<OptionGroup>& case_options() {
   return table;
 }
 
-namespace {
-
-template <class Table>
-std::vector<Named> names_in(const Table& table) {
-  std::vector<Named> names;
-  for (const auto& entry : table) names.push_back({entry.name, entry.description});
-  return names;
-}
-
-/// Returns the names that an option takes. Empty if they have no table.
-std::vector<Named> names_for(const std::string& option) {
-  if (option == "algorithm") return names_in(algorithm_table());
-  if (option == "codec") return names_in(codec::list_codecs());
-  if (option == "dataset") return list_all_datasets();
-  if (option == "model") return list_all_models();
-  if (option == "network") return topology::list_networks();
-  if (option == "norm") return names_in(norm_table());
-  if (option == "skew") return partitions::list_partitioners();
-  if (option == "weights") return topology::list_weights();
-  return {};
-}
-
-/// Returns the one spelling that a value has in case strings.
-std::string spelling_of(const std::string& option, const std::string& value) {
-  if (option == "model" || option == "algorithm")
-    if (const auto file = parse_python_file(value)) return file->text();
-  if (option == "device") return device_name(value);
-  if (option == "topology") return partitions::canonicalize(topology::listed_name(value));
-  const bool may_be_csv = option == "network" || option == "absence";
-  return partitions::canonicalize(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
-}
-
-}  // namespace
-
 Options::Options() {
   for (const OptionGroup& group : case_options())
     for (const Option& option : group.options) values_[option.name] = option.default_value;
@@ -184,7 +145,18 @@ void Options::set(const std::string& name, const std::string& value) {
     for (const auto& option : values_) known.push_back(option.first);
     fail_unknown("option", name, known);
   }
-  at->second = spelling_of(name, value);
+  at->second = value;
+}
+
+std::vector<std::string> split_at(char separator, const std::string& text) {
+  std::vector<std::string> parts(1);
+  for (const char c : text) {
+    if (c == separator)
+      parts.emplace_back();
+    else
+      parts.back() += c;
+  }
+  return parts;
 }
 
 }  // namespace skewbench::train

@@ -22,8 +22,7 @@ struct OptionGroup {
 };
 const std::vector<OptionGroup>& case_options();
 
-/// The value of every option, initially its default. Values are normalised: 1e-1 becomes 0.1,
-/// and FedAvg becomes fedavg.
+/// The value of every option, initially its default.
 class Options {
  public:
   Options();
@@ -32,6 +31,7 @@ class Options {
   int64_t integer(const std::string& name) const;
   bool flag(const std::string& name) const;  ///< throws unless the value is "true" or "false"
   bool is_default(const std::string& name) const;
+  /// Stores a value that is already canonical. For user input, call set_option() in parsing/normal_form.h.
   /// Throws for an unknown name, and suggests the nearest one.
   void set(const std::string& name, const std::string& value);
   const std::map<std::string, std::string>& all() const { return values_; }
@@ -40,5 +40,8 @@ class Options {
  private:
   std::map<std::string, std::string> values_;
 };
+
+/// Splits at every separator, and keeps empty parts.
+std::vector<std::string> split_at(char separator, const std::string& text);
 
 }  // namespace skewbench::train

@@ -4,7 +4,7 @@
 #include <charconv>
 #include <map>
 
-#include "bench/train/parsing/case_string.h"
+#include "bench/train/settings/options.h"
 #include "kernels/base/error.h"
 #include "partitions/value_name.h"
 

@@ -1,16 +1,17 @@
-// The parsed and validated options of a run. check_options() is where most invalid runs are rejected.
+// The parsed and validated options of a run. parsing/parse_settings.h creates them.
 #pragma once
 
 #include <map>
 #include <string>
 
-#include "bench/train/models/architecture.h"
+#include "bench/train/settings/hyperparameters.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
 #include "bench/train/settings/python_file.h"
-#include "bench/train/step/context.h"
+#include "comm/exchange/simulated_clock.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/queue.h"
+#include "partitions/sampler.h"
 
 namespace skewbench::train {
 
@@ -62,16 +63,8 @@ struct Settings {
   std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
 };
 
-/// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it
-/// is loaded. Files in options are looked up in the folder `data` and hashed; only an edge list is also parsed. With
-/// `is_only_named`, a file whose hash is already given may be missing. Such settings identify a case but cannot be run.
-Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
-
 /// Returns the `config` group of a result: every option, and `task` if there is one.
 std::map<std::string, std::string> config_of(const Settings& settings);
-
-/// Returns whether the algorithm may average by all-reduce throughout the run.
-bool uses_all_reduce(const Settings& settings);
 
 /// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
 std::string option_that_needs_images(const Settings& settings);

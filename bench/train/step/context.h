@@ -15,16 +15,14 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/settings/absence.h"
-#include "bench/train/step/data_feed.h"
+#include "bench/train/settings/hyperparameters.h"
 #include "bench/train/settings/sample_count.h"
+#include "bench/train/step/data_feed.h"
 #include "bench/train/step/task.h"
-#include "comm/codec/codecs.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/exchange.h"
 #include "comm/exchange/phase_timer.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/parameters.h"
 #include "kernels/device/state.h"
 #include "kernels/mix/mix.h"
 #include "kernels/quantize/low_precision.h"
@@ -32,26 +30,6 @@
 #include "kernels/squared_distance/squared_distance.h"
 
 namespace skewbench::train {
-
-/// The common hyperparameters, and the parameters of the chosen algorithm.
-struct Hyperparameters {
-  double lr = 0;  ///< base learning rate, before the schedule
-  double momentum = 0.9, weight_decay = 0;
-  bool is_nesterov = true;  ///< false: heavy ball
-  bool is_adam = false;     ///< uses `momentum` as beta1
-  bool is_adamw = false;    ///< Adam whose weight decay is not part of the gradient
-  int64_t batch = 32;
-  std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
-  bool mix_statistics = false;        ///< running statistics are exchanged like parameters
-  bool freeze_statistics = false;
-  bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
-  bool reduces_by_library = false;  ///< --all-reduce library
-  uint64_t seed = 1;
-  Absence absence{};
-  bool has_partial_rounds = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
-  codec::Choice codec{};            ///< for algorithms that support compression
-  Parameters algorithm{};           ///< from --algorithm NAME:...
-};
 
 /// One zero-initialised flat vector per worker, declared as named state. v(i) is the vector of local worker i.
 template <class T>

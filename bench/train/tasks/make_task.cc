@@ -15,6 +15,7 @@
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
 #include "partitions/dataset_name.h"
+#include "partitions/feature_skew.h"
 #include "partitions/similarity.h"
 
 namespace skewbench::train {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "bench/train/settings/settings.h"
+#include "bench/train/step/context.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/random.h"
 

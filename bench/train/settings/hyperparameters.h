@@ -1,0 +1,33 @@
+// The settings that an algorithm reads during a step.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "bench/train/settings/absence.h"
+#include "comm/codec/codecs.h"
+#include "kernels/base/parameters.h"
+
+namespace skewbench::train {
+
+/// The common hyperparameters, and the parameters of the chosen algorithm.
+struct Hyperparameters {
+  double lr = 0;  ///< base learning rate, before the schedule
+  double momentum = 0.9, weight_decay = 0;
+  bool is_nesterov = true;  ///< false: heavy ball
+  bool is_adam = false;     ///< uses `momentum` as beta1
+  bool is_adamw = false;    ///< Adam whose weight decay is not part of the gradient
+  int64_t batch = 32;
+  std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
+  bool mix_statistics = false;        ///< running statistics are exchanged like parameters
+  bool freeze_statistics = false;
+  bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
+  bool reduces_by_library = false;  ///< --all-reduce library
+  uint64_t seed = 1;
+  Absence absence{};
+  bool has_partial_rounds = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
+  codec::Choice codec{};            ///< for algorithms that support compression
+  Parameters algorithm{};           ///< from --algorithm NAME:...
+};
+
+}  // namespace skewbench::train
