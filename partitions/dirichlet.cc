@@ -154,8 +154,8 @@ Partition classes_partition(int64_t each, std::span<const int32_t> labels, int c
   const Supplies input(labels, classes, workers, seed);
   const int64_t present = std::ssize(input.buckets);
   REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
-  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes", workers, each,
-          present);
+  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes; raise --workers",
+          workers, each, present);
   Table<double> log_counts{workers, present};
   std::ranges::fill(log_counts.values, -std::numeric_limits<double>::infinity());
   std::vector<int64_t> holders(input.buckets.size());

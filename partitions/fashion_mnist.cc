@@ -54,16 +54,6 @@ std::filesystem::path find_fashion_mnist(const std::string& directory) {
   return find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
 }
 
-int64_t fashion_mnist_samples(const std::string& directory) {
-  constexpr int64_t kPublished = 60'000;
-  try {
-    InputFile labels(find_data_file(find_fashion_mnist(directory), "train-labels-idx1-ubyte"));
-    return read_count(labels, kLabelsMagic, "labels");
-  } catch (const Error&) {
-    return kPublished;
-  }
-}
-
 Dataset load_fashion_mnist(const std::string& directory) {
   const auto folder = find_fashion_mnist(directory);
   Dataset dataset;

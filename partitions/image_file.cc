@@ -77,8 +77,7 @@ std::vector<int64_t> read_integers(const Array& array) {
   return values;
 }
 
-Split load_split(hid_t file, const std::string& path, const std::string& part, std::vector<int64_t>& shape,
-                 bool with_images) {
+Split load_split(hid_t file, const std::string& path, const std::string& part, std::vector<int64_t>& shape) {
   const Array images = open_array(file, path, part + "/images", {"samples", "height", "width", "channels"});
   REQUIRE(H5Tget_size(images.type) == 1 && H5Tget_sign(images.type) == H5T_SGN_NONE,
           "{} must be of type uint8: scale the pixels to 0 to 255 and write images.astype('uint8')", images.name);
@@ -94,10 +93,10 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
   Split split;
   split.count = static_cast<int64_t>(images.dims[0]);
   const haddr_t offset = H5Dget_offset(images.set);  // undefined for chunked or external storage
-  if (with_images && offset != HADDR_UNDEF) {
+  if (offset != HADDR_UNDEF) {
     split.file = std::make_shared<MappedSamples>(hdf5::file_name(images.set), images.name, static_cast<int64_t>(offset),
                                                  split.count, product(images.dims) / split.count);
-  } else if (with_images) {
+  } else {
     split.samples.resize(static_cast<std::size_t>(product(images.dims)));
     read(images, H5T_NATIVE_UINT8, split.samples.data());
   }
@@ -111,15 +110,15 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
 
 }  // namespace
 
-Dataset load_image_file(const std::string& path, bool with_images) {
+Dataset load_image_file(const std::string& path) {
   const Handle file = hdf5::open_input(path);
   REQUIRE(H5Lexists(file, "source_keys", H5P_DEFAULT) <= 0 || hdf5::read_text(file, kContentDigits),
           "{} is incomplete: run the same 'skewbench data prepare' again to finish it", path);
   Dataset dataset;
   dataset.source = path;
   std::vector<int64_t> train, test;
-  dataset.train = load_split(file, path, "train", train, with_images);
-  dataset.test = load_split(file, path, "test", test, with_images);
+  dataset.train = load_split(file, path, "train", train);
+  dataset.test = load_split(file, path, "test", test);
   REQUIRE(test[0] <= train[0] && test[1] <= train[1] && test[2] == train[2],
           "test/images of {} has shape {}, but train/images has {}: test images need the same channels and must not be "
           "larger",

@@ -29,9 +29,10 @@ Partition label_partition(double percent, std::span<const int32_t> labels, int c
 }
 
 Partition label_mod_partition(std::span<const int32_t> labels, int classes, int workers) {
-  REQUIRE(workers <= classes,
-          "label-mod gives every worker a class of its own, so {} classes are too few for {} workers", classes,
-          workers);
+  REQUIRE(
+      workers <= classes,
+      "label-mod gives every worker a class of its own, so {0} classes are too few for {1} workers; try --workers {0}",
+      classes, workers);
   Partition partition(static_cast<std::size_t>(workers));
   for (std::size_t i = 0; i < labels.size(); ++i) {
     partition[static_cast<std::size_t>(labels[i] % workers)].push_back(static_cast<int64_t>(i));

@@ -20,8 +20,6 @@ std::filesystem::path find_ag_news(const std::string& directory);
 /// big-endian magic 0x803 (images) or 0x801 (labels), one count per dimension, then unsigned bytes.
 /// Accepts any number of samples. Rejects images that are not 28x28 and labels above 9.
 Dataset load_fashion_mnist(const std::string& directory);
-/// Returns the number of training samples in those files, or the published number if they cannot be read.
-int64_t fashion_mnist_samples(const std::string& directory);
 
 /// Loads the "binary version" of CIFAR-10: data_batch_1.bin .. _5.bin and test_batch.bin.
 /// A record is one label and three 32x32 planes (R, G, B), converted to H, W, C.
@@ -41,8 +39,8 @@ Dataset load_ag_news(const std::string& directory);
 /// Loads user images from an HDF5 file. {train,test}/images are uint8 [samples, height, width, channels].
 /// {train,test}/labels are integers [samples] from 0 to 65,535, and the highest label determines the number of classes.
 /// train/groups is optional and holds integers [samples]. Training images may be larger than test images.
-/// Rejects other layouts and incompletely stored datasets. Without `with_images`, it reads all but the pixels.
-Dataset load_image_file(const std::string& path, bool with_images = true);
+/// Rejects other layouts and incompletely stored datasets.
+Dataset load_image_file(const std::string& path);
 
 /// Generates u8 images from a recipe "HxWxC,CLASSES,TRAIN,TEST". Rejects numbers below 1 and totals over 64 GiB.
 ///

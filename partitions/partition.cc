@@ -95,9 +95,11 @@ Partition without_held_out(const Partition& whole, const std::vector<int64_t>& k
 
 Partition partition_of_file(const Request& r) {
   PartitionFile file = read_partition_file(r.text);
-  REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
-  REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text,
-          file.dataset, file.partition.size(), r.workers);
+  REQUIRE(file.dataset == r.dataset, "{0} is a partition of {1}, not {2}; try --dataset {1}", r.text, file.dataset,
+          r.dataset);
+  REQUIRE(std::ssize(file.partition) == r.workers,
+          "{0} is a partition of {1} over {2} workers, not {3}; try --workers {2}", r.text, file.dataset,
+          file.partition.size(), r.workers);
   const bool has_holdout = r.samples && !r.samples->train.places.empty();
   const std::size_t all = r.labels.size() + (has_holdout ? r.samples->test.labels.size() : 0);
   for (const auto& shard : file.partition) {
@@ -204,7 +206,8 @@ Partition make_partition(const std::string& spec, std::span<const int32_t> label
   const Partitioner& partitioner = find_partitioner(parts.name);
   const double argument = parse_argument(partitioner, parts);
   REQUIRE(workers >= 1, "the number of workers must be at least 1, not {}", workers);
-  REQUIRE(workers <= std::ssize(labels), "{} samples are too few for {} workers", labels.size(), workers);
+  REQUIRE(workers <= std::ssize(labels), "{} samples are too few for {} workers; lower --workers", labels.size(),
+          workers);
   check_labels(labels, classes);
   Partition partition = partitioner.make({parts.argument, argument, labels, classes, workers, seed, dataset, samples});
   for (std::size_t w = 0; w < partition.size(); ++w) {

@@ -5,7 +5,6 @@
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
 #include "partitions/loaders.h"
-#include "partitions/outline.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -93,11 +92,6 @@ Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int
 }
 
 }  // namespace
-
-Outline outline_of_recipe(const std::string& text) {
-  const Recipe recipe = parse_recipe(text);
-  return {{recipe.height, recipe.width, recipe.channels}, recipe.train, std::min(recipe.classes, recipe.train)};
-}
 
 Dataset make_synthetic(const std::string& recipe_text, uint64_t seed) {
   const Recipe recipe = parse_recipe(recipe_text);

@@ -127,7 +127,9 @@ bool Topology::has_weights() const {
 
 const MixingMatrix& Topology::mixing(int64_t step, int lane) const {
   if (weights.empty()) {
-    for (const Graph& each : graphs) REQUIRE(why_no_weights(each).empty(), "{}: {}", name, why_no_weights(each));
+    for (const Graph& each : graphs)
+      REQUIRE(why_no_weights(each).empty(), "{}: {}; push-sum (--algorithm sgp) needs no such weights", name,
+              why_no_weights(each));
     for (const Graph& each : graphs) weights.push_back(mixing_matrix(each, weight_rule));
   }
   return weights.at(static_cast<size_t>(step % period * lanes + lane));

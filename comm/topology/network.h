@@ -67,8 +67,6 @@ std::string with_file_prefix(const std::string& name);
 /// Reads a file of links, as docs/networks.md describes it. Throws with the line number for a wrong entry,
 /// and for a missing pair of the sites that the workers occupy.
 Sites read_sites(const std::string& path, int workers);
-/// Returns how many sites such a file names.
-int count_sites(const std::string& path);
 /// Returns a warning if `network`, as make_network() takes it, is a file with more sites than workers. Otherwise "".
 std::string unused_sites_warning(const std::string& network, int workers);
 /// Returns the sites in the order of their numbers, if their names differ in nothing else. Otherwise the order stays.

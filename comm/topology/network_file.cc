@@ -187,8 +187,6 @@ std::vector<int> order_of_sites(const std::vector<Site>& sites) {
   return order;
 }
 
-int count_sites(const std::string& path) { return read_link_rows(path).site_count(); }
-
 std::string unused_sites_warning(const std::string& network, int workers) {
   constexpr std::size_t kMaxNames = 3;
   const NameWithArgument typed = split_argument(with_file_prefix(network));

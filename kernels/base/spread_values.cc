@@ -38,7 +38,8 @@ SpreadValues::SpreadValues(std::string_view what, const std::string& text, Limit
   }
   values_ = numbers(what, text, ',');
   REQUIRE(values_.size() == 1 || values_.size() == workers_ || values_.size() == workers_ * workers_,
-          "{} has {} values for {} workers; give one value, or one per worker", what, values_.size(), workers);
+          "{} has {} values for {} workers; give one value, or one per worker, or change --workers", what,
+          values_.size(), workers);
   for (const double value : values_)
     REQUIRE(value >= limits.least && value <= limits.most, "{} must be from {} to {}, not {}", what, limits.least,
             limits.most, value);

@@ -36,8 +36,8 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
   explicit FedBuff(Context<T>& c)
       : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
-    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().canonical_name(), busy,
-            ctx.workers());
+    REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}; raise --workers",
+            ctx.parameters().canonical_name(), busy, ctx.workers());
     ctx.for_each_worker([&](int i) {
       ctx.copy(ctx.x(i), trained(i));
       ctx.copy(ctx.x(i), taken(i));

@@ -120,7 +120,7 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
   const AlgorithmEntry& entry = algorithm.entry;
   try {
     REQUIRE(topology.name != "none" || entry.runs_on == no_edges,
-            "it needs links, and the topology none is for no_communication");
+            "it needs links, and the topology none is for --algorithm no_communication");
     entry.runs_on(topology);
   } catch (const Error& error) {
     const topology::Graph& graph = topology.graph(0);
@@ -156,7 +156,7 @@ std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& cod
     if (supports_codec(other, codec)) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
   REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.canonical_name(),
           entry.name, known);
-  REQUIRE(supports_codec(entry, codec), "--codec {}: {} supports only bf16 and int8; this codec is for {}",
+  REQUIRE(supports_codec(entry, codec), "--codec {}: {} supports only bf16 and int8; this codec is for --algorithm {}",
           codec.canonical_name(), entry.name, known);
   if (codec.is_low_precision()) return "";
   const bool is_difference = entry.codecs == Codecs::differences;

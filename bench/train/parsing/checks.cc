@@ -283,8 +283,9 @@ void check_participation(const Settings& settings, const ChosenAlgorithm& algori
 void check_mean_route(const Settings& settings, const ChosenAlgorithm& algorithm) {
   const Options& options = settings.options;
   REQUIRE(options.is_default("mean-route") || uses_all_reduce(settings),
-          "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
-          settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
+          "--mean-route {} has no effect on {}{}; it is for --algorithm {}", options.text("mean-route"),
+          algorithm.entry.name, settings.hyper.codec.is_none() ? "" : " with a codec",
+          algorithms_with(&AlgorithmEntry::uses_all_reduce));
   REQUIRE(!settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::hub,
           "--mean-route {} needs all workers in every round; rounds of some go through a hub",
           options.text("mean-route"));

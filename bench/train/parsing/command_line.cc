@@ -242,7 +242,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
     set_option(line.options, name, value);
   }
-  if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"], ranks);
+  if (!given.contains("case")) line.choices = apply_defaults(line.options, named, given["data"], ranks);
   for (const char* name : {"cuda-graph", "cuda-streams"})
     REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name,
             given[name]);

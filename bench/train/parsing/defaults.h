@@ -1,4 +1,4 @@
-// Defaults that follow from the options which the user has named, so that a default is no reason to refuse a run.
+// The defaults that depend on other options: --device, --workers and --topology.
 #pragma once
 
 #include <set>
@@ -9,12 +9,9 @@
 
 namespace skewbench::train {
 
-/// Changes the options outside `named` whose default does not fit the others, and likewise the parameters that a
-/// value leaves out. A default that fits stays. A method from the literature, such as FedProx, becomes its options.
-/// Files are looked up in the folder `data`. Each of the `ranks` needs a worker.
-/// Returns a sentence for the log about each change.
-/// Does not throw for bad values, which check_options() reports.
-std::vector<std::string> fit_defaults(Options& options, std::set<std::string> named, const std::string& data,
-                                      int ranks);
+/// Expands an algorithm alias such as FedProx, and sets those defaults for the options that are not in `given`.
+/// Returns a log message for each change. Invalid values are left for check_options() to report.
+std::vector<std::string> apply_defaults(Options& options, std::set<std::string> given, const std::string& data_folder,
+                                        int ranks);
 
 }  // namespace skewbench::train

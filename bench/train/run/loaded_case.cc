@@ -8,8 +8,8 @@
 #include "bench/train/io/checkpoint.h"
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
-#include "bench/train/run/host_images.h"
 #include "bench/train/parsing/checks.h"
+#include "bench/train/run/host_images.h"
 #include "bench/train/tasks/python_task.h"
 #include "kernels/device/device.h"
 #include "kernels/products/dnnl_version.h"
@@ -80,8 +80,8 @@ TextPairs own_platform(const LoadedCase<T>& run) {
   return own;
 }
 
-/// Throws if one step draws more samples than the data or the whole run has. The default batch cannot give way to a
-/// task's data, because the case is named before the task runs. So that gets a note for the log instead.
+/// Throws if one step draws more samples than the data or the whole run has.
+/// With --task and the default --batch, it returns a note for the log instead.
 template <class T>
 std::string check_size_of_step(const LoadedCase<T>& run) {
   const Settings& settings = run.settings;
@@ -96,7 +96,8 @@ std::string check_size_of_step(const LoadedCase<T>& run) {
           "--workers",
           settings.workers, settings.hyper.batch, settings.hyper.batch * settings.workers,
           run.data.dataset.samples_per_epoch());
-  fail("--epochs {} is less than one step; an epoch has {:g}", settings.epochs.count, samples.steps_in(1));
+  fail("--epochs {} is less than one step; an epoch has {:g}; raise --epochs or lower --batch", settings.epochs.count,
+       samples.steps_in(1));
 }
 
 }  // namespace

@@ -126,8 +126,8 @@ void require_saved_model(hid_t file, const Settings& settings) {
       hdf5::take(H5Gopen2(file, "config", H5P_DEFAULT), H5Gclose, "--init: {} is not a result", path);
   for (const char* option : {"model", "norm", "pixels"}) {
     const std::string saved = hdf5::read_text(config, option).value_or("unknown");
-    REQUIRE(saved == settings.options.text(option), "--init: {} was trained with --{} {}, not {}", path, option, saved,
-            settings.options.text(option));
+    REQUIRE(saved == settings.options.text(option), "--init: {0} was trained with --{1} {2}, not {3}; pass --{1} {2}",
+            path, option, saved, settings.options.text(option));
   }
 }
 

@@ -80,7 +80,8 @@ constexpr ColourStatistics kImagenetColours{{0.485, 0.456, 0.406}, {0.229, 0.224
 
 InputTransform normalised_by(const ColourStatistics& colours, const std::string& pixels,
                              const partitions::Dataset& dataset) {
-  REQUIRE(dataset.channel_mean.size() == 3, "--pixels {} needs images with 3 channels; those of {} have {}", pixels,
+  REQUIRE(dataset.channel_mean.size() == 3,
+          "--pixels {} needs images with 3 channels; those of {} have {}; change --dataset or --pixels", pixels,
           dataset.name, dataset.channel_mean.size());
   InputTransform transform;
   for (int c = 0; c < 3; ++c) {

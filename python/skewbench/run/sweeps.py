@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import time
-from collections import Counter
 from dataclasses import dataclass
 
 from skewbench import Error
@@ -97,19 +96,12 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     complete = sum(known[case.name].complete for case in sweep.cases)
     count = "1 case" if len(sweep.cases) == 1 else f"{len(sweep.cases)} cases"
     say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
-    _explain_chosen_batches(sweep.cases)
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
     explain_kept_results(outcomes)
     for sentence in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(sentence)
-
-
-def _explain_chosen_batches(cases: list[Case]) -> None:
-    chosen = Counter(case.config["batch"] for case in cases if "/batch=" in case.text and "batch" not in case.options)
-    for batch, count in chosen.items():
-        say(f"Chosen: batch {batch} for {count} of the cases, because the default needs more samples.")
 
 
 def explain_kept_results(outcomes: list[Outcome]) -> None:

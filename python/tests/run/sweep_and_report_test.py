@@ -9,6 +9,7 @@ reason = "to try the whole way"
 [defaults]
 dataset = "synthetic:8x8x1,4,160,40"
 model = "mlp"
+batch = 20
 epochs = "6steps"
 
 [[grid]]
@@ -21,7 +22,6 @@ def test_a_sweep_runs_once_and_its_report_has_the_accuracies(cli, tmp_path):
     (tmp_path / "small.toml").write_text(SWEEP)
     log = cli("sweep", "run", "small.toml").stdout
     assert "small: 4 PASSED" in log
-    assert "Chosen: batch 20 for 2 of the cases" in log
     assert "4 with a result, 0 to run" in cli("sweep", "run", "small.toml").stdout
 
     table = cli("report", "small.toml").stdout
