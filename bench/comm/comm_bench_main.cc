@@ -42,7 +42,8 @@ struct CommandLine {
 };
 
 void add_timeout(CLI::App& app, double& timeout) {
-  app.add_option("--patience", timeout,
+  app.add_option("--patience", timeout)->check(CLI::NonNegativeNumber)->group("");  // the former name, hidden
+  app.add_option("--timeout", timeout,
                  "Abort after this many seconds without progress\non any rank; 0 disables the limit")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
@@ -86,9 +87,9 @@ void add_options(CLI::App& app, CommandLine& line) {
   app.footer(footer);
 }
 
-/// Parses --patience early, because the watchdog starts before MPI.
+/// Parses --timeout early, because the watchdog starts before MPI.
 /// Errors are left to the full parse, which reports them once.
-double patience_of(int argc, char** argv) {
+double parse_timeout(int argc, char** argv) {
   double timeout = exchange::kTimeout;
   CLI::App app;
   app.set_help_flag();
@@ -266,7 +267,7 @@ int main(int argc, char** argv) {
   CLI::App app("Verifies and times the communication rounds of decentralized learning.", "comm_bench");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   try {
-    const exchange::MpiSession session(&argc, &argv, bench_comm::patience_of(argc, argv),
+    const exchange::MpiSession session(&argc, &argv, bench_comm::parse_timeout(argc, argv),
                                        bench_comm::may_use_gpu(argc, argv));
     const exchange::Communicator communicator;
     line.axes.ranks = {communicator.size()};

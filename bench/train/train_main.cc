@@ -113,7 +113,7 @@ int run(int argc, char** argv) {
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     settings.threads = line.threads;
     settings.comm_trace = line.comm_trace || !line.time_on.empty();
-    if (line.comm_trace) agreed([&] { check_can_be_replayed(settings, communicator, "--timetable"); });
+    if (line.comm_trace) agreed([&] { check_can_be_replayed(settings, communicator, "--comm-trace"); });
     if (!line.time_on.empty()) {
       fmt::print("{}", agreed([&] { return time_on_networks(settings, line.time_on, communicator); }));
       return 0;

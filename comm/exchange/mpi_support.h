@@ -35,7 +35,7 @@ inline constexpr int64_t kUsualPieceBytes = 1 << 20;
 
 class Communicator;
 
-/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds.
+/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose `timeout` is in seconds.
 /// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.
 class MpiSession {
  public:

@@ -184,7 +184,7 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
   REQUIRE(is_same_case || (identity_.continues && identity_.continues(provenance.case_string, past.costs.step)),
           "{} belongs to case {}, not {}; move it away", path, provenance.case_string, identity_.case_string);
   const std::string changed = what_changed(provenance.program, provenance.data);
-  REQUIRE(changed.empty() || rules_.if_changed != IfChanged::refuse,
+  REQUIRE(changed.empty() || rules_.if_changed != IfChanged::error,
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to "
           "discard it",
           changed, path);

@@ -17,11 +17,11 @@
 namespace skewbench::train {
 
 /// Policy for a checkpoint that was written by a different program or with different data.
-enum class IfChanged { refuse, resume, restart };
+enum class IfChanged { error, resume, restart };
 
 struct CheckpointRules {
   double seconds = 600;  ///< interval between checkpoints; 0 means only on request
-  IfChanged if_changed = IfChanged::refuse;
+  IfChanged if_changed = IfChanged::error;
 };
 
 /// The progress of a run, saved in addition to its declared state.

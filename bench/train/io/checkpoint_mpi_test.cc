@@ -48,7 +48,7 @@ class CheckpointTest : public testing::Test {
   void wait() { MPI_CALL(MPI_Barrier(world_.handle())); }
   std::string file(int64_t step) const { return folder_ / fmt::format("run.step-{}.checkpoint", step); }
   Checkpoints checkpoints(const exchange::Communicator& communicator, const Checkpoints::Identity& identity = kIdentity,
-                          IfChanged if_changed = IfChanged::refuse) const {
+                          IfChanged if_changed = IfChanged::error) const {
     return {folder_ / "run.h5", identity, {0, if_changed}, communicator};
   }
 
@@ -192,7 +192,7 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   SmallState state(world_);
   state.set(3);
   EXPECT_EQ(checkpoints(world_).write(state.state, past_at(3)), "");
-  const auto why = [&](Checkpoints::Identity identity, IfChanged if_changed = IfChanged::refuse) {
+  const auto why = [&](Checkpoints::Identity identity, IfChanged if_changed = IfChanged::error) {
     return refusal([&] { checkpoints(world_, identity, if_changed).read(state.state); });
   };
   const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program,

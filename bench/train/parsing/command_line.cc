@@ -37,18 +37,17 @@ const OptionGroup kExecution = {
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
-     {"patience", fmt::format("{}", exchange::kTimeout),
+     {"timeout", fmt::format("{}", exchange::kTimeout),
       "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
       "SKEWBENCH_HEARTBEATS=off."},
      {"preflight", "false",
       "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the "
       "exchange."},
-     {"timetable", "false",
+     {"comm-trace", "false",
       "Store what each step computes and sends, so that the run can be timed on other networks. Needs one rank."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
       "Minutes between checkpoints. 0: only on SIGTERM, SIGINT or SIGUSR1."},
-     {"if-changed", "refuse",
-      "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
+     {"if-changed", "error", "Action if the program or data changed since the checkpoint: error | resume | restart."}}};
 
 const OptionGroup kOutput = {
     "Case and result",
@@ -82,12 +81,20 @@ std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
   return groups;
 }
 
+/// Former option names, which are accepted but not listed.
+const std::map<std::string, std::string> kRenamedOptions = {{"--patience", "--timeout"},
+                                                            {"--timetable", "--comm-trace"}};
+
 Option find_option(const std::string& dashed_name) {
+  const std::string name = in_lower_case(dashed_name);
+  if (kRenamedOptions.contains(name)) return find_option(kRenamedOptions.at(name));
   static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
   std::vector<std::string> known;
   for (const OptionGroup& group : groups)
-    for (const Option& option : group.options)
-      if (known.emplace_back("--" + option.name) == in_lower_case(dashed_name)) return option;
+    for (const Option& option : group.options) {
+      if ("--" + option.name == name) return option;
+      known.push_back("--" + option.name);
+    }
   fail("unknown option '{}'{} See --help-all", dashed_name, hint_at_nearest(dashed_name, known));
 }
 
@@ -265,9 +272,9 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   const std::vector<std::string> saved = {"none", "average", "all"};
   if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
   line.preflight = given["preflight"] != "false";
-  line.comm_trace = given["timetable"] != "false";
-  line.timeout = parse_number(given["patience"], "--patience");
-  REQUIRE(line.timeout >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.timeout);
+  line.comm_trace = given["comm-trace"] != "false";
+  line.timeout = parse_number(given["timeout"], "--timeout");
+  REQUIRE(line.timeout >= 0, "--timeout must be a number of seconds, or 0 for no limit, not {}", line.timeout);
   const int64_t threads = parse_integer(given["threads"], "--threads");
   REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
@@ -281,7 +288,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}",
           given["checkpoint-every"]);
-  const std::vector<std::string> actions = {"refuse", "resume", "restart"};  // in the order of IfChanged
+  if (given["if-changed"] == "refuse") given["if-changed"] = "error";       // the former name
+  const std::vector<std::string> actions = {"error", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);
   line.checkpoints.if_changed = static_cast<IfChanged>(action - actions.begin());

@@ -118,7 +118,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
 }
 
 /// A checkpoint holds the timetable with worker 0: the number of steps, and then a word for each character.
-/// It has no words if the run records none. --timetable is not part of the case, so a resumed run may differ in it.
+/// It has no words if the run records none. --comm-trace is not part of the case, so a resumed run may differ in it.
 template <class T>
 void Trainer<T>::declare_comm_trace() {
   const auto write = [this](int worker) {
@@ -131,7 +131,7 @@ void Trainer<T>::declare_comm_trace() {
   const auto read = [this](int worker, std::span<const int64_t> words) {
     if (worker != 0 || !comm_trace_) return;
     REQUIRE(!words.empty(),
-            "cannot resume: the checkpoint was written without --timetable; omit that option, or delete the run's "
+            "cannot resume: the checkpoint was written without --comm-trace; omit that option, or delete the run's "
             "checkpoints to start anew");
     std::istringstream text(std::string(words.begin() + 1, words.end()));
     *comm_trace_ = topology::CommTrace(text);

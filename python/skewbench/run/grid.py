@@ -18,7 +18,7 @@ from skewbench.sweeps.sweep_file import EXAMPLES
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
 # These are off unless they are given.
-SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "timetable", "trace")
+SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "comm_trace", "timetable", "trace")
 
 
 @dataclass

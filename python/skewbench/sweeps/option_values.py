@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
+NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "timeout", "patience"}
 
 
 def same_value(left: str | None, right: str | None) -> bool:

@@ -37,7 +37,7 @@ KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
     *LAUNCH,
     *("device", "threads", "kernels", "exchange"),
-    *("checkpoint-every", "if-changed", "preflight", "save-model", "timetable", "trace"),
+    *("checkpoint-every", "if-changed", "preflight", "save-model", "comm-trace", "timetable", "trace"),
 }
 
 

@@ -143,10 +143,10 @@ class Faults(HostsTest):
         self.assertRegex(self.finish(self.start_on(cluster, SMALL | changes, out)), r"resuming after step [1-9]")
         self.assert_bits_of_one_host(out, changes)
 
-    def test_a_message_may_take_longer_than_the_patience(self):
+    def test_a_message_may_take_longer_than_the_timeout(self):
         changes = {"dataset": "synthetic:48x48x1,4,84,40", "epochs": "1steps", "workers": "2"}  # a vector has 1.2 MB
         cluster, out = self.make_hosts(2, rate="200kbit"), self.folder / "slow.h5"
-        process = self.start_on(cluster, SMALL | changes | {"patience": "3"}, out)
+        process = self.start_on(cluster, SMALL | changes | {"timeout": "3"}, out)
         self.wait_for_line(process, lambda line: " parameters; " in line)
         time.sleep(7)  # enough for 175 KB
         self.assertFalse(out.exists())
@@ -156,7 +156,7 @@ class Faults(HostsTest):
 
     def test_a_host_that_is_cut_off_is_named_and_the_command_ends(self):
         cluster = self.make_hosts(2, rate="10mbit")
-        command = [*COMMAND, "--ranks", "2", *words(ENDLESS), "--patience", "3", "--out", self.folder / "cut_off.h5"]
+        command = [*COMMAND, "--ranks", "2", *words(ENDLESS), "--timeout", "3", "--out", self.folder / "cut_off.h5"]
         process = subprocess.Popen(
             command,
             env=os.environ | {"MPIRUN": shlex.join(cluster.launcher(TRAIN).command)},

@@ -208,7 +208,7 @@ class Training(TaskTest):
             "os.kill(os.getpid(), signal.SIGTERM); time.sleep(RANK * 3)"
         )
         code, output = self.finish(
-            {**again, "patience": "2"}, 2, SKEWBENCH_EVENT=signal_both
+            {**again, "timeout": "2"}, 2, SKEWBENCH_EVENT=signal_both
         )  # the slow gradient is not a hang
         self.assertEqual(code, 42, output)
         self.fails(r"(task\(\)|ON_LOADING) has changed", again, out=self.out, ON_LOADING="train[0][0].add_(1)")

@@ -95,7 +95,7 @@ class Termination(RunTest):
 
     def test_a_rank_that_hangs_is_named_after_the_timeout(self):
         for _ in range(20):
-            output = self.end(lambda _, ranks: os.kill(ranks[2], signal.SIGSTOP), ("patience", "1"))
+            output = self.end(lambda _, ranks: os.kill(ranks[2], signal.SIGSTOP), ("timeout", "1"))
             self.assertIn("timed out", output)
             if self.assert_named(output, 2) == 2:
                 return
@@ -111,4 +111,4 @@ class Termination(RunTest):
             launch.send_signal(signal.SIGSTOP, [ranks[1], ranks[2]])
             launch.send_signal(signal.SIGTERM, launch.local_ranks(launcher))
 
-        self.assertRegex(self.reports(self.end(hang_and_terminate, ("patience", "0")))[0], "wait.*: timed out")
+        self.assertRegex(self.reports(self.end(hang_and_terminate, ("timeout", "0")))[0], "wait.*: timed out")

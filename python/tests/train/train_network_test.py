@@ -96,9 +96,9 @@ class Refusals(TrainTest):
         self.assert_refused("so omit --latency 0.5", *small(latency="0.5"), "--time-on", "gaia", out=None)
 
     def test_a_timetable_needs_one_rank_and_steps_that_do_not_depend_on_the_clock(self):
-        self.assert_refused("--timetable runs on one rank, not on 2", *small(), "--timetable", ranks=2)
-        self.assert_refused("does not apply to ad_psgd", *small(algorithm="ad_psgd"), "--timetable")
-        self.assert_refused("does not apply to --stream 32", *small(stream="32"), "--timetable")
+        self.assert_refused("--comm-trace runs on one rank, not on 2", *small(), "--comm-trace", ranks=2)
+        self.assert_refused("does not apply to ad_psgd", *small(algorithm="ad_psgd"), "--comm-trace")
+        self.assert_refused("does not apply to --stream 32", *small(stream="32"), "--comm-trace")
 
     def test_time_on_needs_messages_of_fixed_sizes(self):
         line = small(algorithm="gaia", topology="complete")

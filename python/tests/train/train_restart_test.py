@@ -20,7 +20,7 @@ from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_eva
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
 # If Open MPI 5's launcher is killed during start-up, a rank can stay in MPI_Init. Only the watchdog then ends it.
-OFTEN = {**CASE, "checkpoint-every": "0.0002", "patience": "30"}
+OFTEN = {**CASE, "checkpoint-every": "0.0002", "timeout": "30"}
 ON_REQUEST = {**CASE, "checkpoint-every": "0"}
 IGNORING_XFSZ = (
     "sh",
@@ -274,7 +274,7 @@ class Restart(RunTest):
         self.restart(options)
 
     def test_a_timetable_goes_on_after_a_restart(self):
-        options = ON_REQUEST | {"epochs": "750", "algorithm": "d_psgd:every=7", "timetable": ""}
+        options = ON_REQUEST | {"epochs": "750", "algorithm": "d_psgd:every=7", "comm-trace": ""}
         process = self.begin(options, ranks=1)
         self.request_stop(process)
         self.ended(process, 42)
@@ -283,13 +283,13 @@ class Restart(RunTest):
 
     def test_a_run_may_resume_without_its_timetable(self):
         options = ON_REQUEST | {"epochs": "750"}  # one rank must not finish before the signal arrives
-        self.stop(options | {"timetable": ""}, ranks=1)
+        self.stop(options | {"comm-trace": ""}, ranks=1)
         self.want, _ = contents(self.result(1, *options.items()))
         self.restart(options)
-        self.assertNotIn("timetable", read_run(self.out).environment)
+        self.assertNotIn("comm-trace", read_run(self.out).environment)
 
     def test_a_timetable_cannot_begin_after_a_restart(self):
         self.stop()
-        output = self.ended(self.start(ON_REQUEST | {"timetable": ""}, 1, self.out), 1)
-        self.assertIn("the checkpoint was written without --timetable", output)
+        output = self.ended(self.start(ON_REQUEST | {"comm-trace": ""}, 1, self.out), 1)
+        self.assertIn("the checkpoint was written without --comm-trace", output)
         self.restart()
