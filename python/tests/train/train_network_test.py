@@ -22,7 +22,7 @@ from tests.train.helpers import (
 )
 
 RELAY = ("algorithm", "relaysgd"), ("topology", "double_binary_trees")
-# With those two, these have every kind of event in a timetable.
+# With those two, these have every kind of event in a communication trace.
 SAMPLED = ("algorithm", "fedavg:every=2,fraction=0.5"), ("topology", "complete"), ("epochs", "8steps")
 DELAYED = ("algorithm", "streaming_diloco:every=4,fragments=2"), ("topology", "complete")
 SHARED_SCALE = *ALL_REDUCE, ("codec", "ternary")
@@ -95,7 +95,7 @@ class Refusals(TrainTest):
         )
         self.assert_refused("so omit --latency 0.5", *small(latency="0.5"), "--time-on", "gaia", out=None)
 
-    def test_a_timetable_needs_one_rank_and_steps_that_do_not_depend_on_the_clock(self):
+    def test_a_comm_trace_needs_one_rank_and_steps_that_do_not_depend_on_the_clock(self):
         self.assert_refused("--comm-trace runs on one rank, not on 2", *small(), "--comm-trace", ranks=2)
         self.assert_refused("does not apply to ad_psgd", *small(algorithm="ad_psgd"), "--comm-trace")
         self.assert_refused("does not apply to --stream 32", *small(stream="32"), "--comm-trace")

@@ -273,7 +273,7 @@ class Restart(RunTest):
         changed.write_bytes(content)
         self.restart(options)
 
-    def test_a_timetable_goes_on_after_a_restart(self):
+    def test_a_comm_trace_goes_on_after_a_restart(self):
         options = ON_REQUEST | {"epochs": "750", "algorithm": "d_psgd:every=7", "comm-trace": ""}
         process = self.begin(options, ranks=1)
         self.request_stop(process)
@@ -281,14 +281,14 @@ class Restart(RunTest):
         self.assertIn("resuming after step", self.run_train(options, 1, self.out))
         self.assertEqual(read_run(self.out).timetable, read_run(self.result(1, *options.items())).timetable)
 
-    def test_a_run_may_resume_without_its_timetable(self):
+    def test_a_run_may_resume_without_its_comm_trace(self):
         options = ON_REQUEST | {"epochs": "750"}  # one rank must not finish before the signal arrives
         self.stop(options | {"comm-trace": ""}, ranks=1)
         self.want, _ = contents(self.result(1, *options.items()))
         self.restart(options)
-        self.assertNotIn("comm-trace", read_run(self.out).environment)
+        self.assertNotIn("timetable", read_run(self.out).environment)
 
-    def test_a_timetable_cannot_begin_after_a_restart(self):
+    def test_a_comm_trace_cannot_begin_after_a_restart(self):
         self.stop()
         output = self.ended(self.start(ON_REQUEST | {"comm-trace": ""}, 1, self.out), 1)
         self.assertIn("the checkpoint was written without --comm-trace", output)
