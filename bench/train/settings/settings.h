@@ -61,6 +61,8 @@ struct Settings {
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case
   std::vector<std::string> choices{};  ///< sentences for the log, about the options that the driver has chosen
   std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
+
+  std::string replica_check = "sample";  ///< or all; not part of the case
 };
 
 /// Returns the `config` group of a result: every option, and `task` if there is one.
