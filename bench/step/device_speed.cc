@@ -107,7 +107,7 @@ class DeviceRun {
   static constexpr int64_t kLongestHold = 1 << 23;
 
   void gradient() { ctx_.train(0, ctx_.x(0), ctx_.gradient()); }
-  void update() { ctx_.step_of(ctx_.optimizer(), ctx_.x(0), ctx_.gradient(), ctx_.x(0), {momentum_(0)}); }
+  void update() { ctx_.optimizer_step(ctx_.optimizer(), ctx_.x(0), ctx_.gradient(), ctx_.x(0), {momentum_(0)}); }
 
   const Settings& settings_;
   const CaseData data_;

@@ -193,7 +193,7 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
   for (const AlgorithmEntry& entry : algorithm_table()) {
     Settings settings =
         settings_of(measured_networks("lenet").front(), communicator.size() * options.workers_per_rank / 2,
-                    options.batch, {{"algorithm", entry.name}, {"topology", entry.own_topology}});
+                    options.batch, {{"algorithm", entry.name}, {"topology", entry.default_topology}});
     const CaseData data = load_case(settings);
     const std::shared_ptr<Task<float>> task = make_task<float>(settings, data.dataset);
     const Network& network = dynamic_cast<const Network&>(*task);

@@ -46,7 +46,7 @@ Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* p
 
 Verdict check_gradient(Context<float>& ctx, Settings settings) {
   constexpr int64_t kSamples = 9;  // one more than LeNet's micro-batch; a whole batch would take the reference seconds
-  settings.hyper.plain_loops = true;
+  settings.hyper.reference_kernels = true;
   const auto reference = make_task<float>(settings, ctx.feed().dataset());
   return check_gradient(ctx.task(), *reference, ctx.x(ctx.first()), [&] { return ctx.draw(ctx.first(), kSamples); });
 }

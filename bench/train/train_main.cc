@@ -33,13 +33,13 @@ int train(CaseRunner& runner) {
 }
 
 /// Collective. Trains with a log on rank 0. Returns the exit code.
-int train_with_log(const Settings& settings, const CommandLine& line, const std::string& typed,
+int train_with_log(const Settings& settings, const CommandLine& line, const std::string& command_text,
                    const exchange::Communicator& communicator) {
   Progress progress(stdout, communicator.rank() == 0);
   const ProgressTicker ticker(progress);
   const std::string out =
       line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;
-  return train(*start_case(settings, out, typed, communicator, progress, line.checkpoints));
+  return train(*start_case(settings, out, command_text, communicator, progress, line.checkpoints));
 }
 
 /// Reads the rank from the launcher's environment, so it works before MPI is initialised.
@@ -49,7 +49,7 @@ bool is_rank_zero() {
   return true;
 }
 
-uint64_t hash_of_edges(const topology::Topology& topology) {
+uint64_t edge_hash(const topology::Topology& topology) {
   uint64_t hash = 0;
   for (const topology::Graph& graph : topology.graphs) {
     hash = hash * 31 + static_cast<uint64_t>(graph.edge_count());
@@ -64,7 +64,7 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
     settings = check_options(line.options, line.data);
     return exchange::Properties{{"case", settings->case_string},
-                                {"edges", std::to_string(hash_of_edges(settings->topology))},
+                                {"edges", std::to_string(edge_hash(settings->topology))},
                                 {"host", host_name()}};
   });
   const std::vector<std::string>& cases = all.at("case");
@@ -77,7 +77,7 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   return *settings;
 }
 
-/// Prints the sentence of an error, below the traceback if it has one.
+/// Prints an error message, below the traceback if it has one.
 void print_error(const std::string& prefix, std::string_view text) {
   const std::size_t end = text.rfind(kEndOfTraceback);
   fmt::print(stderr, "{}{}: {}\n", text.substr(0, end == text.npos ? 0 : end), prefix, text.substr(end + 1));

@@ -1,9 +1,9 @@
 // AD-PSGD: asynchronous gossip in pairs. Each worker i repeats at its own speed, and waits for no round:
 //   y = x_i,  g = gradient at y          takes the time of a batch, in which others may change x_i
 //   x_i = x_j = (x_i + x_j) / 2          for a random neighbour j; takes the time of a model there and one back,
-//                                        while j computes on
+//                                        while j keeps computing
 //   x_i = sgd_step(x_i) with g
-// A worker counts by its steps per second, so under skew it minimises another loss. With rate=step_time,
+// Workers are weighted by their steps per second, which biases the loss under skew. With rate=step_time,
 // worker i's learning rate is multiplied by t_i mean_j(1 / t_j), where t_i is the time of its step on free links.
 // That evens it out, and keeps the mean rate of updates.
 //
@@ -30,11 +30,11 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
     for (int i = 0; i < ctx.workers(); ++i) mean_frequency += 1 / step_seconds(i) / ctx.workers();
   }
   const topology::Graph& graph = ctx.exchange().topology().graph(0);
-  const bool rate_follows_time = ctx.parameters().word("rate") == "step_time";
+  const bool scales_lr = ctx.parameters().word("rate") == "step_time";
   LocalStep<T> local{ctx};
   Vectors<T> read = ctx.vectors("read_model");  // y
-  const ForAllWorkers<int32_t> partner{ctx, "partner"};
-  const ForAllWorkers<int64_t> changes{ctx, "changes_since_read"};
+  const ReplicatedArray<int32_t> partner{ctx, "partner"};
+  const ReplicatedArray<int64_t> changes{ctx, "changes_since_read"};
   double mean_frequency = 0;
 
   void start_gradient(int i) {
@@ -50,8 +50,9 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
                   Purpose::partner);
     const int j = neighbours.empty() ? i : neighbours[random.below(neighbours.size())];
     partner[i] = j;
-    const double there = this->arrival(i, j), back = this->arrival(j, i);
-    this->schedule(i, j == i ? now : std::max(there, back + ctx.clock().network().link(i, j).latency));
+    const double request_arrival = this->arrival(i, j), reply_arrival = this->arrival(j, i);
+    this->schedule(i,
+                   j == i ? now : std::max(request_arrival, reply_arrival + ctx.clock().network().link(i, j).latency));
   }
 
   bool plan_event(int i) override {
@@ -88,10 +89,10 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
   }
 
   void update(int i) {
-    sgd::Options optimizer = ctx.optimizer_of(i);
-    if (rate_follows_time) optimizer.lr *= step_seconds(i) * mean_frequency;
+    sgd::Options optimizer = ctx.worker_optimizer(i);
+    if (scales_lr) optimizer.lr *= step_seconds(i) * mean_frequency;
     ctx.train(i, read(i), ctx.gradient());
-    ctx.step_of(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
+    ctx.optimizer_step(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
     ctx.copy(ctx.x(i), read(i));
   }
 
@@ -116,7 +117,7 @@ const Registered<AdPsgd> ad_psgd{
          "asynchronous gossip: after each gradient, a worker averages with one random neighbour (Lian et al. 2018)",
      .paper = "https://arxiv.org/abs/1710.06952",
      .runs_on = one_undirected_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"rate", "equal", "equal | step_time",
                      "the workers' learning rates: the same, or in proportion to the time of a step"}},
      .rejects = {kNoStreams},

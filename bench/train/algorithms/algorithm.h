@@ -26,11 +26,11 @@ class Algorithm {
   virtual void step() = 0;
   /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
-  /// The elements of the longest exact mean, given those of a model. The run reports the route of that mean.
-  virtual int64_t length_of_mean(int64_t of_model) const { return of_model; }
-  /// A sentence for the start of the log, or nothing.
+  /// The element count of the largest all-reduce. The result reports the algorithm that is simulated for it.
+  virtual int64_t all_reduce_length(int64_t model_length) const { return model_length; }
+  /// A message for the start of the log, or "".
   virtual std::string note() const { return ""; }
-  /// Collective. Returns what the result of a finished run should warn of, or "".
+  /// Collective. Returns a warning about the finished run, or "".
   virtual std::string closing_warning() { return ""; }
   /// The process that runs the algorithm, if it is written in Python.
   virtual PythonProcess* python() { return nullptr; }
@@ -87,19 +87,20 @@ struct Alias {
 struct AlgorithmEntry {
   std::string name;  ///< must match the file name
   std::string description;
-  std::string paper{};            ///< a link to the paper that it comes from
-  std::vector<Alias> known_as{};  ///< the command line turns them into options, so that a case has one spelling
+  std::string paper{};           ///< a link to the paper that it comes from
+  std::vector<Alias> aliases{};  ///< the command line turns them into options, so that a case has one string
   void (*runs_on)(const topology::Topology&);
-  std::string own_topology;  ///< taken if the default does not fit, and in tests; must exist for any number of workers
+  std::string
+      default_topology;  ///< taken if the default does not fit, and in tests; must exist for any number of workers
   std::vector<Parameter> parameters{};
   std::vector<Rejection> rejects{};
   /// Name of the vectors that still hold the local step's result after step(), for --eval-point.
   const char* before_mixing = nullptr;
   bool tolerates_message_loss = false;   ///< allows --drop; set it if the source defines how to handle a lost message
   bool tolerates_absence = false;        ///< allows --absence
-  bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on the virtual clock
+  bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on simulated time
   bool has_own_weights = false;          ///< ignores the topology's mixing weights, so --weights is rejected
-  bool uses_all_reduce = false;          ///< averages exactly throughout the run, so --all-reduce is allowed
+  bool uses_all_reduce = false;          ///< uses all-reduce throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected
   const char* shares_samples = nullptr;  ///< a parameter that makes it send samples unless it is 0
   /// If set, a run warns unless the mixing matrix is symmetric with all eigenvalues above the result.
@@ -117,23 +118,23 @@ const std::vector<AlgorithmEntry>& algorithm_table();
 /// and suggests the nearest.
 struct ChosenAlgorithm {
   const AlgorithmEntry& entry;
-  Parameters parameters;                  ///< includes those of `below`, whose tunable parameter is limited to its list
-  const AlgorithmEntry* below = nullptr;  ///< the algorithm that the parameter `over` names
+  Parameters parameters;  ///< includes those of `wrapped`, whose tunable parameter is limited to its list
+  const AlgorithmEntry* wrapped = nullptr;  ///< the algorithm that the parameter `over` names
 };
 ChosenAlgorithm find_algorithm(const std::string& text);
 
-/// Returns why the algorithm, or the one below it, rejects a value of an option, otherwise "".
+/// Returns why the algorithm, or the one it wraps, rejects a value of an option, otherwise "".
 /// `value` must not be the default.
 std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value);
 
 /// Throws if the algorithm does not support the topology.
 /// Returns a warning if its mixing weights may cause divergence, otherwise "".
-std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology);
+std::string check_topology_support(const ChosenAlgorithm& algorithm, const topology::Topology& topology);
 
 bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec);
 
 /// Throws if the algorithm does not support the codec. Returns a warning if the codec causes divergence, otherwise "".
-std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec);
+std::string check_codec_support(const AlgorithmEntry& entry, const codec::Choice& codec);
 
 template <class T>
 std::unique_ptr<Algorithm> make_algorithm(const AlgorithmEntry& entry, Context<T>& ctx) {

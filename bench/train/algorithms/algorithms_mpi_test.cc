@@ -32,7 +32,7 @@ void expect_equal(const Matrix& got, const Matrix& want) {
 
 std::string case_of(const AlgorithmEntry& entry, const std::string& algorithm, int workers,
                     const std::string& options) {
-  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/weight-decay={}", entry.own_topology,
+  return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/weight-decay={}", entry.default_topology,
                      workers, algorithm, options);
 }
 
@@ -152,7 +152,7 @@ TEST(Algorithms, InjectionThatCountsOnceLeavesTheMeanGradientAsItIs) {
 TEST(Algorithms, PushSumNeedsNoDoublyStochasticWeights) {
   AlgorithmEntry entry = find_algorithm("sgp").entry;
   for (const char* graph : {"star", "binary_tree"}) {  // out-degrees differ, so the push-sum weights are not 1
-    entry.own_topology = graph;
+    entry.default_topology = graph;
     for (const char* options : {"0.03/lr=0.05", "0/drop=0.2"}) {
       Problem problem(case_of(entry, "sgp", 7, options), 3);
       expect_equal(problem.run(20), problem.formula(formulas::table().at("sgp"), 20));
@@ -166,7 +166,7 @@ TEST(Algorithms, LocalStepsSkipNoGraphAndSaveTheirBytes) {  // as many steps as 
                                     {"sgp", "star"},
                                     {"choco", "ring"}}) {
     AlgorithmEntry entry = find_algorithm(name).entry;
-    entry.own_topology = graph;
+    entry.default_topology = graph;
     Problem problem(case_of(entry, name + ":every=3", 8, "0.03"), 3);
     SCOPED_TRACE(problem.settings.case_string);
     int64_t bytes = 0, bytes_of_every_step = 0;
@@ -301,7 +301,7 @@ TEST(Algorithms, ThoseThatSendSamplesShareTheirStatistics) {  // they train a si
     if (!entry.sends_samples) continue;
     const Settings settings = parse_case(
         fmt::format("train:synthetic:12x12x1,3,60,20/lenet5/batch/{}/n3/iid/{}/seed1/batch=3/running-stats=mixed",
-                    entry.own_topology, entry.name));
+                    entry.default_topology, entry.name));
     const CaseData data = load_case(settings);
     Trainer<float> trainer(settings, data.dataset, data.partition, alone);
     trainer.step(0);
@@ -433,7 +433,7 @@ TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
 TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
   for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
     AlgorithmEntry entry = find_algorithm(name).entry;
-    entry.own_topology = "star";
+    entry.default_topology = "star";
     Problem problem(case_of(entry, name, 7, "0/lr-schedule=warmup:2"), 3);
     SCOPED_TRACE(name);
     expect_equal(problem.run(20), problem.formula(formulas::table().at(name), 20));
@@ -494,7 +494,7 @@ TEST(Algorithms, MomentumOverGossipWarnsWhereItDiverges) {
       AlgorithmEntry entry = find_algorithm(name).entry;
       // The first is rejected, and the second is stable despite the warning.
       if (entry.name == "dpa" && (graph == "base" || graph == "exponential")) continue;
-      entry.own_topology = graph;
+      entry.default_topology = graph;
       Problem problem(case_of(entry, name, 16, "0/lr=0.01/momentum=0.95"), 3);
       const Matrix x = problem.run(600, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));
       EXPECT_EQ(std::abs(x[0][0]) < 100, problem.settings.warning.empty())
@@ -507,13 +507,13 @@ TEST(Algorithms, UnsupportedTopologiesAreRejected) {
                                                      {"relaysgd", "complete", 3},
                                                      {"all_reduce_sgd", "ring", 4},
                                                      {"all_reduce_sgd", "exponential_one_peer", 4}})
-    EXPECT_THROW(check_topology_of(find_algorithm(algorithm), topology::make_topology(topology, workers)), Error)
+    EXPECT_THROW(check_topology_support(find_algorithm(algorithm), topology::make_topology(topology, workers)), Error)
         << algorithm << " on " << topology;
   for (const auto& [algorithm, topology, workers] : {std::tuple{"relaysgd", "chain", 4},
                                                      {"relaysgd", "double_binary_trees", 4},
                                                      {"all_reduce_sgd", "complete", 4},
                                                      {"d_psgd", "ring", 4}})
-    EXPECT_NO_THROW(check_topology_of(find_algorithm(algorithm), topology::make_topology(topology, workers)));
+    EXPECT_NO_THROW(check_topology_support(find_algorithm(algorithm), topology::make_topology(topology, workers)));
 }
 
 }  // namespace skewbench::train::algorithms_mpi_test

@@ -1,4 +1,4 @@
-// SGD with the exact mean gradient, the reference without decentralization:
+// SGD with all-reduced gradients, the baseline without decentralization:
 //   g   = 1/n sum_i g_i(x_i)       in worker order (comm/all_reduce)
 //   x_i = sgd_step(x_i, g)         identical on all workers, so each rank computes it once
 //
@@ -25,9 +25,9 @@ struct AllReduceSgd : Algorithm {
     ctx.complete_models = [this] { ctx.for_each_worker([&](int i) { ctx.copy(model, ctx.x(i)); }); };
   }
   Context<T>& ctx;
-  MeanOfAll<T> mean{ctx};
+  AllReduceMean<T> mean{ctx};
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
-  /// If so, each worker needs a vector of its own. Otherwise all train on `model`.
+  /// With local running statistics, each worker needs a vector of its own. Otherwise all train on `model`.
   const bool has_local_statistics = ctx.exchanged() < ctx.layout().size();
   T* const model = has_local_statistics ? ctx.x(ctx.first()) : ctx.shared_vector("model");
   T* const momentum = ctx.hyper().momentum != 0 || ctx.hyper().is_adam ? ctx.shared_vector("momentum") : nullptr;
@@ -35,7 +35,7 @@ struct AllReduceSgd : Algorithm {
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, has_local_statistics ? ctx.x(i) : model, gradient(i)); });
-    const T* average = mean.of(gradient);
+    const T* average = mean.reduce(gradient);
     if (!has_local_statistics) return update_model(average);
 
     ctx.copy(average, gradient(ctx.first()), ctx.exchanged());  // keeps that worker's batch statistics
@@ -46,7 +46,7 @@ struct AllReduceSgd : Algorithm {
     }
   }
 
-  void update_model(const T* g) { ctx.step_of(ctx.optimizer(), model, g, model, {momentum}, {second_moment}); }
+  void update_model(const T* g) { ctx.optimizer_step(ctx.optimizer(), model, g, model, {momentum}, {second_moment}); }
 
   /// The optimiser's rule for running statistics, with the same roundings (kernels/sgd/sgd.h). Overwrites `batch`.
   void update_statistics(T* x, T* batch) {
@@ -58,11 +58,11 @@ struct AllReduceSgd : Algorithm {
 
 const Registered<AllReduceSgd> all_reduce_sgd{
     {.name = "all_reduce_sgd",
-     .description = "SGD with the exact mean of all gradients, the reference without decentralization",
-     .known_as = {{"BSP", "all_reduce_sgd"},
-                  {"DDP", "all_reduce_sgd", "the same gradients; PyTorch also broadcasts running statistics"}},
+     .description = "SGD with an all-reduce of the gradients, the baseline without decentralization",
+     .aliases = {{"BSP", "all_reduce_sgd"},
+                 {"DDP", "all_reduce_sgd", "the same gradients; PyTorch also broadcasts running statistics"}},
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .has_own_weights = true,
      .uses_all_reduce = true,
      .codecs = Codecs::sums}};

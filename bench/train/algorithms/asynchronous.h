@@ -1,12 +1,12 @@
 // The base of asynchronous algorithms, whose workers wait for no round.
 //
 // Every worker has at most one pending event, such as the end of a gradient or the arrival of a message.
-// Events happen in the order of (virtual time, worker). Their times do not depend on the data,
+// Events happen in the order of (simulated time, worker). Their times do not depend on the data,
 // so every rank plans the events of all workers.
 //
 // A step of the driver has the next batches in time, as many as there are busy workers, whichever compute them.
 // So epochs and the learning rate follow the samples drawn, and an evaluation or a checkpoint sees all that has
-// happened up to one virtual time.
+// happened up to one simulated time.
 //
 // A step is planned first and then run. Planning puts the work of each event into the earliest wave that
 // follows the work it depends on. A wave is one round of the exchange, with empty messages on idle edges.
@@ -25,10 +25,11 @@ inline const Rejection kNoStreams = {"stream", "its events are planned without w
 
 /// One number for each worker of the run, the same on every rank.
 template <class Number>
-class ForAllWorkers {
+class ReplicatedArray {
  public:
   template <class T>
-  ForAllWorkers(Context<T>& ctx, const char* name) : values_(ctx.template shared_record<Number>(name, ctx.workers())) {}
+  ReplicatedArray(Context<T>& ctx, const char* name)
+      : values_(ctx.template shared_record<Number>(name, ctx.workers())) {}
   Number& operator[](int worker) const { return values_[static_cast<std::size_t>(worker)]; }
 
  private:
@@ -117,7 +118,7 @@ class Asynchronous : public Algorithm {
   Context<T>& ctx;
   const int64_t busy;  ///< workers that train at any time
   double now = 0;
-  const ForAllWorkers<int64_t> updates{ctx, "updates"};
+  const ReplicatedArray<int64_t> updates{ctx, "updates"};
 
  private:
   static constexpr double kNever = -1;
@@ -138,9 +139,9 @@ class Asynchronous : public Algorithm {
     }
   }
 
-  const ForAllWorkers<double> due_{ctx, "event_time"}, uplink_free_{ctx, "uplink_free"},
+  const ReplicatedArray<double> due_{ctx, "event_time"}, uplink_free_{ctx, "uplink_free"},
       downlink_free_{ctx, "downlink_free"};
-  const ForAllWorkers<int64_t> staleness_sum_{ctx, "staleness_sum"};
+  const ReplicatedArray<int64_t> staleness_sum_{ctx, "staleness_sum"};
   const int channel_ = ctx.exchange().open({.name = "model",
                                             .addressing = exchange::Addressing::per_edge,
                                             .element_bytes = sizeof(T),

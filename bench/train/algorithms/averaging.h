@@ -1,4 +1,4 @@
-// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers.
+// Averaging schemes for algorithms: RelaySum on a tree, and all-reduce over all workers.
 // Gossip is in step_halves.h.
 #pragma once
 
@@ -52,11 +52,11 @@ class RelayAverage {
 /// The mean by all-reduce. With another codec than bf16 or int8, each worker sends its message to all others,
 /// and every rank decodes and sums them.
 template <class T>
-class MeanOfAll {
+class AllReduceMean {
  public:
-  explicit MeanOfAll(Context<T>& ctx) : MeanOfAll(ctx, ctx.hyper().codec) {}
+  explicit AllReduceMean(Context<T>& ctx) : AllReduceMean(ctx, ctx.hyper().codec) {}
   /// `codec` is that of the run, or none.
-  MeanOfAll(Context<T>& ctx, const codec::Choice& codec)
+  AllReduceMean(Context<T>& ctx, const codec::Choice& codec)
       : ctx_(ctx), weight_(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers()) {
     if (codec.is_none()) {
       std::optional<all_reduce::Method> method;
@@ -78,19 +78,19 @@ class MeanOfAll {
 
   /// Returns sum_j weight[j] source(j) over all workers: ctx.exchanged() elements, valid until the next call.
   /// Throws with another codec than bf16 or int8.
-  const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
+  const T* reduce(const Vectors<T>& source, const std::vector<double>& weight) {
     if (encoded_) return encoded_->combine(weight, source);
     REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.canonical_name());
     return all_reduce_->combine(weight, source);
   }
-  /// The same over some workers, where weight[k] is that of members[k].
-  const T* among(const std::vector<int>& members, const Vectors<T>& source, const std::vector<double>& weight) {
+  /// Like reduce(), over some workers, where weight[k] is that of members[k].
+  const T* reduce_subset(const std::vector<int>& members, const Vectors<T>& source, const std::vector<double>& weight) {
     if (encoded_) return encoded_->combine_among(members, weight, source);
     return all_reduce_.value().combine_among(members, weight, source);
   }
   /// 1/n sum_j source(j).
-  const T* of(const Vectors<T>& source) {
-    if (!compressed_) return of(source, weight_);
+  const T* reduce(const Vectors<T>& source) {
+    if (!compressed_) return reduce(source, weight_);
     compressed_->run(/*phase=*/0, source);
     ctx_.zero(sum_.data(), ctx_.exchanged());
     compressed_->add({{for_one_, [this](int) { return sum_.data(); }}});

@@ -32,7 +32,7 @@ const Registered<CentralSgd> central_sgd{
     {.name = "central_sgd",
      .description = "a parameter server averages the gradients and broadcasts its model",
      .runs_on = star,
-     .own_topology = "star",
+     .default_topology = "star",
      .has_own_weights = true,
      .codecs = Codecs::sums}};
 

@@ -4,7 +4,7 @@
 //   c_i = x_i - h_i                         the corrections' sum is 0
 // Tang et al., "D2: Decentralized training over decentralized data", ICML 2018:
 // x = W (2 x - x' - lr (g - g')), ' being the step before. Three implementations agree at a constant learning rate.
-// When the rate changes by a factor q, they use different c_i:
+// When the learning rate changes by a factor q, they use different c_i:
 //   update       c_i                           epfml/relaysgd algorithms.py d2, used in published runs;
 //                                              also with local momentum
 //   difference   c_i + (1 - q) (h'_i - x'_i)   epfml/quasi-global-momentum decentralized_d2.py:
@@ -73,9 +73,9 @@ struct D2 : Algorithm {
 
   void prepare(int i, T* h, T* c) {
     local.take(i, h);
-    if (form == "slope") ctx.combine_parameters({{ctx.change_of_lr(), c}}, c);
+    if (form == "slope") ctx.combine_parameters({{ctx.lr_ratio(), c}}, c);
     if (update) {
-      ctx.combine_parameters({{1, c}, {1 - ctx.change_of_lr(), (*update)(i)}}, c);
+      ctx.combine_parameters({{1, c}, {1 - ctx.lr_ratio(), (*update)(i)}}, c);
       ctx.combine_parameters({{1, h}, {-1, ctx.x(i)}}, (*update)(i));
     }
     ctx.combine_parameters({{1, h}, {mu, c}}, h);
@@ -86,12 +86,12 @@ const Registered<D2> d2{
     {.name = "d2",
      .description = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
      .paper = "https://arxiv.org/abs/1803.07068",
-     .known_as = {{"exact diffusion", "d2 --weights lazy --momentum 0"},
-                  {"EDM", "d2 --weights lazy --momentum-kind heavy_ball",
-                   "exact diffusion with momentum; not checked against its code"},
-                  {"GUT", "d2:mu=0.9 --momentum 0", "Global Update Tracking; tune mu"}},
+     .aliases = {{"exact diffusion", "d2 --weights lazy --momentum 0"},
+                 {"EDM", "d2 --weights lazy --momentum-kind heavy_ball",
+                  "exact diffusion with momentum; not checked against its code"},
+                 {"GUT", "d2:mu=0.9 --momentum 0", "Global Update Tracking; tune mu"}},
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"form", "update", "update | difference | slope",
                      "effect of a learning rate change on the correction; update (none) matches published runs, the "
                      "others were published without momentum"},
@@ -99,7 +99,7 @@ const Registered<D2> d2{
                      "weight of the correction; below 1 this is Global Update Tracking (GUT, Aketi et al. 2023)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
-     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); },
+     .eigenvalues_above = [](const Parameters& parameters) { return -1 / (1 + 2 * parameters.number("mu")); },
      .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

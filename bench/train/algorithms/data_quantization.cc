@@ -16,7 +16,7 @@
 // so this reproduces none of the paper's numbers.
 //
 // Worker 0 computes the running statistics as means over the workers' quantised batches.
-// Importance sampling would bias them, so it requires a network without running statistics.
+// Importance sampling would bias them, so it requires a model without running statistics.
 #include <numeric>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -30,22 +30,22 @@ namespace skewbench::train {
 template <class T>
 struct DataQuantization : Algorithm {
   explicit DataQuantization(Context<T>& c) : ctx(c) {
-    REQUIRE(share == 1 || ctx.layout().statistics_begin() == ctx.layout().size(),
-            "data_quantization:select={} would bias the running statistics; use --norm group or none", share);
-    REQUIRE(share == 1 || ctx.task().why_no_batch_of_one().empty(),
-            "data_quantization:select={} makes batches of one sample, where {}; use --norm group or none", share,
+    REQUIRE(fraction == 1 || ctx.layout().statistics_begin() == ctx.layout().size(),
+            "data_quantization:select={} would bias the running statistics; use --norm group or none", fraction);
+    REQUIRE(fraction == 1 || ctx.task().why_no_batch_of_one().empty(),
+            "data_quantization:select={} makes batches of one sample, where {}; use --norm group or none", fraction,
             ctx.task().why_no_batch_of_one());
     REQUIRE(!has_cache || !ctx.feed().has_feature_skew(),
             "data_quantization:cache=on needs the samples of the dataset, which a feature skew changes");
-    if (!workers_need_model) ctx.complete_models = [this] { show_server_model(); };
+    if (!workers_need_model) ctx.complete_models = [this] { broadcast_server_model(); };
   }
   Context<T>& ctx;
   const partitions::Dataset& data = ctx.feed().dataset();
-  const double share = ctx.parameters().number("select");
+  const double fraction = ctx.parameters().number("select");
   const bool has_cache = ctx.parameters().word("cache") == "on", sends_difference = !ctx.hyper().codec.is_none();
-  const bool workers_need_model = sends_difference || share < 1;
+  const bool workers_need_model = sends_difference || fraction < 1;
   const int64_t original_bytes = data.train_shape().bytes();
-  SampleMessages samples{data.train_shape(), data.classes, ctx.parameters().count("bits"), share < 1,
+  SampleMessages samples{data.train_shape(), data.classes, ctx.parameters().count("bits"), fraction < 1,
                          has_cache ? &data.train : nullptr};
   LocalStep<T> local{ctx};
   ParameterServer<T> server{ctx};
@@ -66,12 +66,12 @@ struct DataQuantization : Algorithm {
     ctx.for_each_worker([&](int i) {
       const Batch& batch = ctx.feed().draw_originals(i, ctx.hyper().batch);
       std::vector<std::byte>& message = messages[static_cast<std::size_t>(i - ctx.first())];
-      message =
-          samples.encode(share < 1 ? chosen(i, batch).batch() : batch, ctx.state().template worker<int32_t>(sent, i));
+      message = samples.encode(fraction < 1 ? importance_sample(i, batch).batch() : batch,
+                               ctx.state().template worker<int32_t>(sent, i));
       ctx.exchange().post(up, i, {message.data(), i == 0 ? 0 : std::ssize(message)});
       if (!sends_difference) return;
-      gradient_of(i, i, copy_of(batch), difference(i));
-      gradient_of(i, i, decoded(message), ctx.gradient());
+      compute_gradient(i, i, copy_samples(batch), difference(i));
+      compute_gradient(i, i, decoded(message), ctx.gradient());
       ctx.combine_with_mixed_statistics({{1, difference(i)}, {-1, ctx.gradient()}}, difference(i));
     });
     ctx.exchange().run(/*phase=*/0, {up});
@@ -82,14 +82,14 @@ struct DataQuantization : Algorithm {
       const exchange::Slice message =
           j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : ctx.exchange().received(up, j, 0);
       Samples received = decoded({message.as<std::byte>(), static_cast<std::size_t>(message.count)});
-      ctx.record_loss(0, gradient_of(0, j, std::move(received), ctx.gradient()));
+      ctx.record_loss(0, compute_gradient(0, j, std::move(received), ctx.gradient()));
       ctx.combine_with_all_statistics({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient);
     }
     if (server.is_here()) local.update(0, gradient, ctx.x(0));
     if (workers_need_model) server.broadcast(ctx.layout().size());
   }
 
-  void show_server_model() {
+  void broadcast_server_model() {
     const T* model = broadcast.combine_among({0}, {1.0}, ctx.x);
     ctx.for_each_worker([&](int i) { ctx.copy(model, ctx.x(i)); });
   }
@@ -100,7 +100,7 @@ struct DataQuantization : Algorithm {
     return received;
   }
 
-  Samples copy_of(const Batch& originals) const {
+  Samples copy_samples(const Batch& originals) const {
     Samples copy;
     copy.values.assign(originals.samples, originals.samples + originals.count * original_bytes);
     copy.labels.assign(originals.labels, originals.labels + originals.count);
@@ -108,13 +108,13 @@ struct DataQuantization : Algorithm {
   }
 
   /// Loss and gradient on samples of `sender`, computed by `worker`. Every worker augments them alike.
-  double gradient_of(int worker, int sender, Samples of_sender, T* gradient) {
-    if (of_sender.labels.empty()) {
+  double compute_gradient(int worker, int sender, Samples sender_samples, T* gradient) {
+    if (sender_samples.labels.empty()) {
       ctx.zero(gradient, ctx.layout().size());
       return 0;
     }
-    ctx.feed().augment(sender, ctx.step(), of_sender.values);
-    Batch batch = of_sender.batch();
+    ctx.feed().augment(sender, ctx.step(), sender_samples.values);
+    Batch batch = sender_samples.batch();
     batch.worker = sender;
     batch.before = ctx.step() * ctx.hyper().batch;
     return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
@@ -122,8 +122,8 @@ struct DataQuantization : Algorithm {
 
   /// Samples a batch by importance. The weights make the mean over the selection an unbiased
   /// estimate of the batch mean.
-  Samples chosen(int worker, const Batch& batch) {
-    Samples seen = copy_of(batch);
+  Samples importance_sample(int worker, const Batch& batch) {
+    Samples seen = copy_samples(batch);
     ctx.feed().augment(worker, ctx.step(), seen.values);
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)
@@ -133,19 +133,19 @@ struct DataQuantization : Algorithm {
     const double mean = std::accumulate(loss.begin(), loss.end(), 0.0) / static_cast<double>(batch.count);
     Random random(ctx.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx.step()),
                   Purpose::importance);
-    Samples some;
+    Samples selected;
     for (int64_t k = 0; k < batch.count; ++k) {
       const double probability =
-          std::min(1.0, share * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);
+          std::min(1.0, fraction * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);
       if (random.uniform() >= probability) continue;
-      some.values.insert(some.values.end(), batch.samples + k * original_bytes,
-                         batch.samples + (k + 1) * original_bytes);
-      some.labels.push_back(batch.labels[k]);
-      some.numbers.push_back(batch.numbers[k]);
-      some.weights.push_back(static_cast<float>(1 / probability / static_cast<double>(batch.count)));
+      selected.values.insert(selected.values.end(), batch.samples + k * original_bytes,
+                             batch.samples + (k + 1) * original_bytes);
+      selected.labels.push_back(batch.labels[k]);
+      selected.numbers.push_back(batch.numbers[k]);
+      selected.weights.push_back(static_cast<float>(1 / probability / static_cast<double>(batch.count)));
     }
-    for (float& weight : some.weights) weight *= static_cast<float>(some.weights.size());
-    return some;
+    for (float& weight : selected.weights) weight *= static_cast<float>(selected.weights.size());
+    return selected;
   }
 };
 
@@ -155,7 +155,7 @@ const Registered<DataQuantization> data_quantization{
                     "et al. 2020)",
      .paper = "https://arxiv.org/abs/2012.07913",
      .runs_on = star,
-     .own_topology = "star",
+     .default_topology = "star",
      .parameters = {{"bits", "4", "1 | 2 | 3 | 4 | 5 | 6 | 7 | 8", "bits per sample value"},
                     {"select", "1", "(0, 1]", "fraction of the samples to send, preferring those with a high loss"},
                     {"cache", "off", "off | on", "send a repeated sample as its index"}},

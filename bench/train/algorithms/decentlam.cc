@@ -1,5 +1,5 @@
 // DecentLaM: momentum over whole D-PSGD steps, so that it does not amplify the bias from data heterogeneity.
-//   e_i = (x_i - sum_j w_ij (x_j - lr g_j)) / lr      0 at a rate of 0
+//   e_i = (x_i - sum_j w_ij (x_j - lr g_j)) / lr      0 at a learning rate of 0
 //   m_i = beta m_i + e_i
 //   x_i = x_i - lr m_i
 // Yuan et al., "DecentLaM: Decentralized momentum SGD for large-batch deep training", ICCV 2021, arXiv 2104.11981.
@@ -25,8 +25,8 @@ struct DecentLam : Algorithm {
       T *x = ctx.x(i), *m = momentum(i), *moved = ctx.gradient();
       ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, moved);  // rounded once
       ctx.copy(averaged(i), x);                                    // x - lr e, and the running statistics
-      ctx.combine_parameters({{1, x}, {-beta, m, Times::rate}}, x);
-      if (ctx.lr() > 0) ctx.combine_parameters({{beta, m}, {1, moved, Times::per_rate}}, m);
+      ctx.combine_parameters({{1, x}, {-beta, m, Times::lr}}, x);
+      if (ctx.lr() > 0) ctx.combine_parameters({{beta, m}, {1, moved, Times::inverse_lr}}, m);
     });
   }
 
@@ -42,7 +42,7 @@ const Registered<DecentLam> decentlam{
      .description = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
      .paper = "https://arxiv.org/abs/2104.11981",
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
      .tolerates_absence = true,
      .eigenvalues_above = [](const Parameters&) { return -1.0; },

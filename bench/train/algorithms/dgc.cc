@@ -37,8 +37,13 @@ struct Dgc : Algorithm {
              decay_momentum = ctx.vectors("decay_momentum");
 
   void step() override {
-    const std::vector<SparsePart> parts = parts_of_step();
-    ctx.for_each_worker_in_parallel([&](int i) { is_official ? accumulate_direction(i) : accumulate_step(i); });
+    const std::vector<SparsePart> parts = current_parts();
+    ctx.for_each_worker_in_parallel([&](int i) {
+      if (is_official)
+        accumulate_direction(i);
+      else
+        accumulate_step(i);
+    });
     ctx.for_each_worker([&](int i) {
       updates.take_largest(i, parts, unsent(i));
       if (ctx.parameters().word("masking") == "on" && local.momentum(i)) updates.clear_taken(i, local.momentum(i));
@@ -65,12 +70,12 @@ struct Dgc : Algorithm {
     direction.frozen_statistics = true;
     T *x = ctx.x(i), *v = unsent(i), *gradient = ctx.gradient();
     ctx.train(i, x, gradient);
-    ctx.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
+    ctx.optimizer_step(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
     ctx.zero(gradient, ctx.layout().statistics_begin());  // keeps the batch statistics
-    ctx.step_of(decay, x, gradient, x, {decay.decoupled_decay ? nullptr : decay_momentum(i)});
+    ctx.optimizer_step(decay, x, gradient, x, {decay.decoupled_decay ? nullptr : decay_momentum(i)});
   }
 
-  double sent_share() const {
+  double density() const {
     const double last = ctx.parameters().number("share"), length = ctx.parameters().number("stage");
     const double stage = length > 0 ? std::floor(ctx.epoch() / length) : 5;
     if (is_official) return stage < 5 ? std::pow(last, (stage + 1) / 6) : last;
@@ -78,17 +83,17 @@ struct Dgc : Algorithm {
                      : last;
   }
 
-  std::vector<SparsePart> parts_of_step() const {
+  std::vector<SparsePart> current_parts() const {
     std::vector<SparsePart> parts;
     const bool has_one_top = ctx.parameters().word("top") == "model";
     if (has_one_top) {
-      const auto k = static_cast<int64_t>(sent_share() * static_cast<double>(ctx.layout().parameters()));
+      const auto k = static_cast<int64_t>(density() * static_cast<double>(ctx.layout().parameters()));
       parts.push_back({0, ctx.layout().statistics_begin(), std::max<int64_t>(1, k)});
     }
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
       if (has_one_top && tensor.kind != TensorKind::running_statistic) continue;
-      const double wanted = sent_share() * static_cast<double>(tensor.length);
+      const double wanted = density() * static_cast<double>(tensor.length);
       const bool is_whole =
           tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
       const int64_t k = is_whole ? tensor.length
@@ -104,7 +109,7 @@ const Registered<Dgc> dgc{
      .description = "sends the largest coordinates of accumulated updates, with momentum correction (Lin et al. 2018)",
      .paper = "https://arxiv.org/abs/1712.01887",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters = {{"form", "quagmire", "quagmire | official",
                      "follow the skew study of Hsieh et al. 2020, or the authors' code"},
                     {"share", "0.001", "(0, 1]", "fraction of the coordinates to send"},

@@ -36,7 +36,7 @@ struct FedAvg : LocalRounds<T> {
     const double g = 1 - mu * reach(i);
     reach_momentum(i) = optimizer.momentum * reach_momentum(i) + g;
     const double m = reach_momentum(i);
-    // Adam moves by the rate.
+    // Adam moves by the learning rate.
     reach(i) += optimizer.lr * (ctx.hyper().is_adam ? 1 : optimizer.nesterov ? g + optimizer.momentum * m : m);
   }
 
@@ -46,9 +46,9 @@ struct FedAvg : LocalRounds<T> {
   }
 
   void normalise() {
-    const double mean_reach = this->mean_of_numbers([&](int i) { return reach(i); });
+    const double mean_reach = this->scalar_mean([&](int i) { return reach(i); });
     this->for_each_member([&](int i) {
-      const double scale = reach(i) != 0 ? mean_reach / reach(i) : 1;  // a rate of 0 reaches nowhere
+      const double scale = reach(i) != 0 ? mean_reach / reach(i) : 1;  // 0 at a learning rate of 0
       ctx.combine_parameters({{1, ctx.x(i)}, {-1, start}}, ctx.x(i));
       ctx.combine_parameters({{1, start}, {scale, ctx.x(i)}}, ctx.x(i));
       reach(i) = 0;
@@ -59,15 +59,15 @@ struct FedAvg : LocalRounds<T> {
 
 const Registered<FedAvg> fedavg{
     {.name = "fedavg",
-     .description = "local SGD steps with a periodic exact average of all models (McMahan et al. 2017)",
+     .description = "local SGD steps with a periodic all-reduce of all models (McMahan et al. 2017)",
      .paper = "https://arxiv.org/abs/1602.05629",
-     .known_as = {{"Local SGD", "fedavg:every=8", "or another period"},
-                  {"FedProx", "fedavg:mu=0.01", "tune mu"},
-                  {"FedNova", "fedavg:epochs=1,momentum=reset,nova=on --momentum-kind heavy_ball"}},
+     .aliases = {{"Local SGD", "fedavg:every=8", "or another period"},
+                 {"FedProx", "fedavg:mu=0.01", "tune mu"},
+                 {"FedNova", "fedavg:epochs=1,momentum=reset,nova=on --momentum-kind heavy_ball"}},
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters =
-         round_parameters("50", {{"mu", "0", "[0, inf)", "FedProx: strength of the pull towards the last average"},
+         round_parameters("50", {{"mu", "0", "[0, inf)", "FedProx: weight of the proximal term"},
                                  {"nova", "off", "off | on",
                                   "FedNova: normalise each update by its local steps, which differ only with epochs"}}),
      .tolerates_absence = true,

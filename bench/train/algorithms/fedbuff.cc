@@ -24,7 +24,7 @@ struct ServerWave {
   };
   std::vector<int> batches;
   std::vector<Arrival> arrivals;
-  std::vector<int> takers;
+  std::vector<int> downloads;
   bool updates_server = false;
 };
 
@@ -40,22 +40,22 @@ struct FedBuff : Asynchronous<T, ServerWave> {
             ctx.parameters().canonical_name(), busy, ctx.workers());
     ctx.for_each_worker([&](int i) {
       ctx.copy(ctx.x(i), trained(i));
-      ctx.copy(ctx.x(i), taken(i));
+      ctx.copy(ctx.x(i), downloaded(i));
     });
     const std::vector<int64_t> order =
         permutation(ctx.workers(), Random(ctx.hyper().seed, 1, 0, Purpose::participation));
     for (const int64_t i : std::span(order).first(static_cast<std::size_t>(busy)))
       start_training(static_cast<int>(i), 0);
-    ctx.complete_models = [this] { spread_server_model(); };
+    ctx.complete_models = [this] { broadcast_server_model(); };
   }
   const int64_t every = ctx.parameters().count("every"), capacity = ctx.parameters().count("buffer");
   const bool resets = ctx.parameters().word("momentum") == "reset";
   LocalStep<T> local{ctx};
   // y; and z_taken, which becomes d.
-  Vectors<T> trained = ctx.vectors("local_model"), taken = ctx.vectors("taken_model");
+  Vectors<T> trained = ctx.vectors("local_model"), downloaded = ctx.vectors("taken_model");
   const int buffer =
       ctx.state().declare_edges("server_buffer", scalar_type<T>(), ctx.layout().size(), {{kServer, kServer}});
-  const ForAllWorkers<int64_t> steps_left{ctx, "steps_left"}, taken_version{ctx, "taken_version"};
+  const ReplicatedArray<int64_t> steps_left{ctx, "steps_left"}, downloaded_version{ctx, "taken_version"};
   int64_t& arrivals = ctx.template shared_record<int64_t>("arrivals")[0];
   std::size_t server_wave = 0;  // the earliest wave of this step that may use z or B
   exchange::Meter uncounted;
@@ -71,14 +71,14 @@ struct FedBuff : Asynchronous<T, ServerWave> {
 
   void start_training(int i, double start) {
     steps_left[i] = every;
-    taken_version[i] = version();
+    downloaded_version[i] = version();
     this->schedule(i, start + this->batch_seconds(i));
   }
 
   bool plan_event(int i) override {
     if (steps_left[i] == 0) {
       plan_arrival(i);
-      plan_taking(choose_idle_worker());
+      plan_download(choose_idle_worker());
       return false;
     }
     this->wave(free_wave(i)).batches.push_back(i);
@@ -88,7 +88,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   }
 
   void plan_arrival(int i) {
-    const int64_t staleness = version() - taken_version[i];
+    const int64_t staleness = version() - downloaded_version[i];
     this->count_update(i, staleness);
     server_wave = std::max(server_wave, free_wave(i));
     this->wave(server_wave)
@@ -96,8 +96,8 @@ struct FedBuff : Asynchronous<T, ServerWave> {
     if (++arrivals % capacity == 0) this->wave(server_wave++).updates_server = true;
   }
 
-  void plan_taking(int i) {
-    this->wave(server_wave).takers.push_back(i);
+  void plan_download(int i) {
+    this->wave(server_wave).downloads.push_back(i);
     free_wave(i) = server_wave + 1;
     start_training(i, this->arrival(kServer, i));
   }
@@ -116,33 +116,34 @@ struct FedBuff : Asynchronous<T, ServerWave> {
     std::vector<typename Base::Message> messages;
     for (const ServerWave::Arrival& arrival : wave.arrivals) {
       if (hosts(arrival.worker)) form_difference(arrival.worker);
-      messages.push_back({arrival.worker, kServer, taken});
+      messages.push_back({arrival.worker, kServer, downloaded});
     }
-    for (const int i : wave.takers) messages.push_back({kServer, i, ctx.x});
+    for (const int i : wave.downloads) messages.push_back({kServer, i, ctx.x});
     if (messages.empty()) return;
     this->send(messages);
     for (const auto [i, weight] : wave.arrivals)
-      if (hosts(kServer)) add_to_buffer(this->received({i, kServer, taken}), weight);
-    for (const int i : wave.takers)
-      if (hosts(i)) take(i, this->received({kServer, i, ctx.x}));
+      if (hosts(kServer)) add_to_buffer(this->received({i, kServer, downloaded}), weight);
+    for (const int i : wave.downloads)
+      if (hosts(i)) download(i, this->received({kServer, i, ctx.x}));
     if (wave.updates_server && hosts(kServer)) update_server();
   }
 
   void take_local_step(int i) {
-    sgd::Options optimizer = ctx.optimizer_of(i);
+    sgd::Options optimizer = ctx.worker_optimizer(i);
     if (resets) optimizer.correct_moments(ctx.updates_so_far(i) % every);
     ctx.train(i, trained(i), ctx.gradient());
-    ctx.step_of(optimizer, trained(i), ctx.gradient(), trained(i), {local.momentum(i)}, {local.second_moment(i)});
+    ctx.optimizer_step(optimizer, trained(i), ctx.gradient(), trained(i), {local.momentum(i)},
+                       {local.second_moment(i)});
   }
 
   void form_difference(int i) {
-    ctx.combine_parameters({{1, taken(i)}, {-1, trained(i)}}, taken(i));
-    ctx.combine_mixed_statistics({{1, trained(i)}}, taken(i));
+    ctx.combine_parameters({{1, downloaded(i)}, {-1, trained(i)}}, downloaded(i));
+    ctx.combine_mixed_statistics({{1, trained(i)}}, downloaded(i));
   }
 
-  void take(int i, const T* z) {
+  void download(int i, const T* z) {
     ctx.copy(z, trained(i), ctx.exchanged());
-    ctx.copy(z, taken(i), ctx.exchanged());
+    ctx.copy(z, downloaded(i), ctx.exchanged());
     if (resets) local.reset(i);
   }
 
@@ -154,14 +155,14 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   }
 
   void update_server() {
-    const double share = 1 / static_cast<double>(capacity);
-    ctx.combine_parameters({{1, ctx.x(kServer)}, {-ctx.parameters().number("server_rate") * share, sum()}},
+    const double scale = 1 / static_cast<double>(capacity);
+    ctx.combine_parameters({{1, ctx.x(kServer)}, {-ctx.parameters().number("server_rate") * scale, sum()}},
                            ctx.x(kServer));
-    ctx.combine_mixed_statistics({{share, sum()}}, ctx.x(kServer));
+    ctx.combine_mixed_statistics({{scale, sum()}}, ctx.x(kServer));
     ctx.zero(sum(), ctx.layout().size());
   }
 
-  void spread_server_model() {
+  void broadcast_server_model() {
     const T* z = broadcast.combine_among({kServer}, {1.0}, ctx.x);
     ctx.for_each_worker([&](int i) {
       ctx.copy(z, ctx.x(i), ctx.exchanged());
@@ -183,15 +184,14 @@ const Registered<FedBuff> fedbuff{
          "asynchronous federated learning: a server applies the updates in groups as they arrive (Nguyen et al. 2022)",
      .paper = "https://arxiv.org/abs/2106.06639",
      .runs_on = star,
-     .own_topology = "star",
-     .parameters = {{"every", "10", "1 ..",
-                     "local steps of a worker between taking the model and delivering its update"},
-                    {"buffer", "10", "1 ..", "updates that the server collects for one step"},
-                    {"busy", "0", "0 ..", "workers that train at any time; 0: all"},
-                    {"momentum", "keep", "keep | reset", "whether a worker's moments survive its taking the model"},
-                    {"discount", "0.5", "[0, inf)",
-                     "an update that is s server steps old has the weight (1 + s)^-discount"},
-                    {"server_rate", "1", "(0, 100]", "learning rate of the server's step"}},
+     .default_topology = "star",
+     .parameters =
+         {{"every", "10", "1 ..", "local steps of a worker between downloading the model and uploading its update"},
+          {"buffer", "10", "1 ..", "updates that the server collects for one step"},
+          {"busy", "0", "0 ..", "workers that train at any time; 0: all"},
+          {"momentum", "keep", "keep | reset", "whether a worker keeps its moments when it downloads the model"},
+          {"discount", "0.5", "[0, inf)", "an update that is s server steps old has the weight (1 + s)^-discount"},
+          {"server_rate", "1", "(0, 100]", "learning rate of the server's step"}},
      .rejects = {kNoStreams},
      .is_asynchronous = true,
      .has_own_weights = true}};

@@ -23,28 +23,28 @@ struct Gaia : Algorithm {
   LocalStep<T> local{ctx};
   SparseUpdates<T> updates{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent");
-  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;
+  const double update_weight = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;
 
   double threshold() const {
     const double first = ctx.parameters().number("threshold");
     const std::string& decay = ctx.parameters().word("decay");
-    return decay == "rate"   ? first * ctx.lr_factor()
-           : decay == "sqrt" ? first / std::sqrt(static_cast<double>(ctx.step() + 1))
-                             : first;
+    if (decay == "rate") return first * ctx.lr_factor();
+    if (decay == "sqrt") return first / std::sqrt(static_cast<double>(ctx.step() + 1));
+    return first;
   }
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) {
       T *x = ctx.x(i), *v = unsent(i);
       local.take(i, half(i));
-      updates.accumulate(share, x, half(i), v);
-      ctx.combine_parameters({{share, half(i)}, {-share, x}, {1, x}}, x);
+      updates.accumulate(update_weight, x, half(i), v);
+      ctx.combine_parameters({{update_weight, half(i)}, {-update_weight, x}, {1, x}}, x);
       ctx.copy_unexchanged(half(i), x);
     });
     ctx.for_each_worker([&](int i) { updates.take_significant(i, threshold(), ctx.x(i), unsent(i)); });
     updates.exchange();
-    const auto parts_of = [&](int64_t length) { return updates.significant_parts(length); };
-    ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, parts_of, ctx.x(i)); });
+    const auto message_parts = [&](int64_t length) { return updates.significant_parts(length); };
+    ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, message_parts, ctx.x(i)); });
   }
 };
 
@@ -53,7 +53,7 @@ const Registered<Gaia> gaia{
      .description = "local SGD steps; significant changes are broadcast (Hsieh et al. 2017)",
      .paper = "https://www.usenix.org/conference/nsdi17/technical-sessions/presentation/hsieh",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters = {{"threshold", "0.2", "[0, inf)", "relative change at which a parameter is sent"},
                     {"decay", "rate", "rate | sqrt | none",
                      "threshold decay: with the learning rate, or as 1/sqrt(step) (recalled from the paper)"},

@@ -29,7 +29,7 @@ struct GradientTracking : Algorithm {
              tracks_momentum = ctx.parameters().word("form") == "momentum";
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx};
-  std::optional<MeanOfAll<T>> mean;
+  std::optional<AllReduceMean<T>> mean;
   Vectors<T> correction = ctx.vectors("correction"), tracked = ctx.vectors("tracked", Keep::scratch);
   Vectors<T> averaged = ctx.vectors("averaged", Keep::scratch), moved = ctx.vectors("moved", Keep::scratch);
 
@@ -63,7 +63,7 @@ struct GradientTracking : Algorithm {
   /// Leaves the first gradients in `tracked`.
   void start_momentum() {
     ctx.for_each_worker_in_parallel([&](int i) { ctx.train_with_decay(i, ctx.x(i), tracked(i)); });
-    const T* mean_gradient = mean->of(tracked);
+    const T* mean_gradient = mean->reduce(tracked);
     const double scale = 1 / (1 - ctx.hyper().momentum);
     ctx.for_each_worker([&](int i) {
       ctx.combine_parameters({{scale, mean_gradient}, {-scale, tracked(i)}}, correction(i));
@@ -83,10 +83,10 @@ const Registered<GradientTracking> gradient_tracking{
     {.name = "gradient_tracking",
      .description = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
      .paper = "https://arxiv.org/abs/1602.00591",
-     .known_as = {{"DIGing", "gradient_tracking:form=qg --momentum 0"},
-                  {"Momentum Tracking", "gradient_tracking:form=momentum"}},
+     .aliases = {{"DIGing", "gradient_tracking:form=qg --momentum 0"},
+                 {"Momentum Tracking", "gradient_tracking:form=momentum"}},
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"form", "relaysgd", "relaysgd | qg | momentum",
                      "what is tracked: whole updates, gradients before momentum is applied, or the momentum (Momentum "
                      "Tracking, Takezawa et al. 2023)"}},

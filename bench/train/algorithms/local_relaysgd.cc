@@ -29,9 +29,10 @@ struct LocalRelaySgd : Algorithm {
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
     if (steps_since_average() > 0) return;
-    const double rate = ctx.parameters().number("outer_rate");
-    ctx.for_each_worker(
-        [&](int i) { ctx.combine_parameters({{rate, ctx.x(i)}, {1 - rate, start(i)}, {-1, ctx.initial()}}, own(i)); });
+    const double outer_lr = ctx.parameters().number("outer_rate");
+    ctx.for_each_worker([&](int i) {
+      ctx.combine_parameters({{outer_lr, ctx.x(i)}, {1 - outer_lr, start(i)}, {-1, ctx.initial()}}, own(i));
+    });
     relay.add_relayed(own);
     ctx.for_each_worker([&](int i) {
       ctx.combine_parameters({{1, ctx.initial()}, {1.0 / ctx.workers(), own(i)}}, ctx.x(i));
@@ -53,7 +54,7 @@ const Registered<LocalRelaySgd> local_relaysgd{
     {.name = "local_relaysgd",
      .description = "RelaySGD with local steps and compressed differences (our own combination)",
      .runs_on = one_tree,
-     .own_topology = "binary_tree",
+     .default_topology = "binary_tree",
      .parameters = {{"every", "1", "1 ..", "steps between two rounds of messages"},
                     {"outer_rate", "1", "(0, 10]", "factor for the change of a round; it makes up for the delays"}},
      .rejects = {{"running-stats=mixed", "it relays only the parameters"}},

@@ -1,18 +1,18 @@
-// Rounds of local training between two exact averages. Moments are never averaged,
+// Rounds of local training between two all-reduces. Moments are never averaged,
 // and momentum=reset clears them after each round.
 //
 // With every=K a round has K steps, and all workers have the same weight p_i = 1/n.
 // With epochs=E a round is that of McMahan et al.: every worker makes E passes over its own shard,
-// each ending with a short batch if needed, and p_i is its share of all samples. The round has as many
+// each ending with a short batch if needed, and p_i is its fraction of all samples. The round has as many
 // steps as E passes over a shard of the mean size. A worker's batches are spread evenly over those steps,
-// so it may take several in one step, or none. The training loss weights all samples equally. If all workers take part,
+// so it may take several in one step, or none. The training loss weights all samples equally. With full participation,
 // it divides by the nominal samples of the steps, which may differ from those of a round by up to one step.
 // With last=merge the short batch joins the one before it. With last=drop it is drawn with that one,
 // but not trained on. A shard that is smaller than a batch is always one batch.
 //
 // With fraction < 1 or --absence, a round has only some workers as members (participation.h),
 // and the mean weighs them by p_i / sum p_j. The others neither compute nor send, and keep their moments.
-// They are evaluated with the common model. A round without members only takes its time.
+// They are evaluated with the common model. A round without members only advances the simulated time.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
@@ -29,14 +29,14 @@ inline std::vector<Parameter> round_parameters(const char* every, std::vector<Pa
       {{"every", every, "1 ..", "steps between two averages"},
        {"epochs", "0", "0 ..",
         "local passes between two averages, which are then weighted by shard size; 0: use every"},
-       {"fraction", "1", "(0, 1]", "share of the workers that is sampled for a round, rounded, and at least one"},
-       {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
+       {"fraction", "1", "(0, 1]", "fraction of the workers that is sampled for a round, rounded, and at least one"},
+       {"momentum", "keep", "keep | reset", "whether the local moments are kept after averaging"},
        {"last", "auto", "auto | drop | merge",
         "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
   return own;
 }
 
-/// The base of federated algorithms. It runs the local steps, and a subclass decides what becomes of them.
+/// The base of federated algorithms. It runs the local steps, and a subclass aggregates the results.
 template <class T>
 class LocalRounds : public Algorithm {
  public:
@@ -56,8 +56,8 @@ class LocalRounds : public Algorithm {
               "{}: worker {} has only one sample, but {}; use another --skew or --seed", canonical_name, i,
               why_not_one_);
     double total = 0;
-    for (int i = 0; i < ctx.workers(); ++i) total += shares_.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
-    for (double& share : shares_) share /= total;
+    for (int i = 0; i < ctx.workers(); ++i) total += weights_.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
+    for (double& weight : weights_) weight /= total;
     if (is_partial) prepare_partial_rounds();
     if (!ctx.hyper().codec.is_none()) remember_start();
   }
@@ -89,7 +89,7 @@ class LocalRounds : public Algorithm {
 
   void step() override {
     move_to(ctx.step(), round_);
-    if (round_.members.empty()) ctx.let_step_pass();
+    if (round_.members.empty()) ctx.idle_step();
     if (is_partial && since_average_ == 0) for_each_member([&](int i) { join_round(i); });
     if (epochs_ > 0)
       for_each_member([&](int i) { train_by_epochs(i); });
@@ -108,7 +108,7 @@ class LocalRounds : public Algorithm {
  protected:
   /// Applies ctx.gradient() to x_i. Overrides add their corrections before or after it.
   virtual void local_step(int i, const sgd::Options& optimizer) {
-    ctx.step_of(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local_.momentum(i)}, {local_.second_moment(i)});
+    ctx.optimizer_step(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local_.momentum(i)}, {local_.second_moment(i)});
   }
   /// Collective. Returns the model with which the next round starts: ctx.exchanged() elements.
   virtual const T* end_round() = 0;
@@ -124,23 +124,23 @@ class LocalRounds : public Algorithm {
   }
 
   /// Returns sum_j p_j over the members.
-  double share_of_members() const {
+  double total_member_weight() const {
     if (!is_partial) return 1;
     double sum = 0;
-    for (const int j : round_.members) sum += share(j);
+    for (const int j : round_.members) sum += worker_weight(j);
     return sum;
   }
 
   /// Collective. Returns the weighted mean of the members' vectors, valid until the next call.
   const T* mean(const Vectors<T>& source) {
-    if (!is_partial) return mean_.of(source, shares_);
+    if (!is_partial) return mean_.reduce(source, weights_);
     std::vector<double> weights;
-    const double total = share_of_members();
-    for (const int j : round_.members) weights.push_back(share(j) / total);
-    return mean_.among(round_.members, source, weights);
+    const double total = total_member_weight();
+    for (const int j : round_.members) weights.push_back(worker_weight(j) / total);
+    return mean_.reduce_subset(round_.members, source, weights);
   }
 
-  /// Collective. The same for their models. With a codec the members send the round's change, which is much smaller
+  /// Collective. Averages the members' models. With a codec they send the round's change, which is much smaller
   /// than a model and so has less rounding error. That overwrites their x_i.
   const T* mean_model() {
     if (ctx.hyper().codec.is_none()) return mean(ctx.x);
@@ -151,11 +151,11 @@ class LocalRounds : public Algorithm {
     return model;
   }
 
-  /// Collective. The same for a number. Among members it travels with the vectors:
+  /// Collective. Averages a scalar. With partial participation it is sent with the vectors:
   /// it costs its bytes up and down, but no time.
-  double mean_of_numbers(const std::function<double(int)>& number) {
+  double scalar_mean(const std::function<double(int)>& number) {
     std::vector<double> terms;
-    ctx.for_each_worker([&](int i) { terms.push_back(share(i) * number(i)); });
+    ctx.for_each_worker([&](int i) { terms.push_back(worker_weight(i) * number(i)); });
     if (!is_partial) {
       terms = ctx.all_gather(terms);
     } else {
@@ -164,7 +164,7 @@ class LocalRounds : public Algorithm {
     }
     double sum = 0;
     for (const int j : round_.members) sum += terms[static_cast<std::size_t>(j)];
-    return sum / share_of_members();
+    return sum / total_member_weight();
   }
 
   /// Returns a vector that always holds the model at the start of the round. Call it in a constructor.
@@ -177,10 +177,10 @@ class LocalRounds : public Algorithm {
 
   Context<T>& ctx;
   const bool resets = ctx.parameters().word("momentum") == "reset";
-  const bool is_partial = ctx.hyper().has_partial_rounds;
+  const bool is_partial = ctx.hyper().partial_participation;
 
  private:
-  double share(int worker) const { return shares_[static_cast<std::size_t>(worker)]; }
+  double worker_weight(int worker) const { return weights_[static_cast<std::size_t>(worker)]; }
 
   void prepare_partial_rounds() {
     remember_start();
@@ -211,12 +211,12 @@ class LocalRounds : public Algorithm {
     const int64_t every = ctx.parameters().count("every");  // skewscout may change it in any step
     const double length =
         std::max(1.0, epochs_ > 0 ? ctx.samples().full_steps_in(static_cast<double>(epochs_)) : every);
-    const auto begin_of = [&](int64_t number) { return std::llround(static_cast<double>(number) * length); };
+    const auto first_step = [&](int64_t number) { return std::llround(static_cast<double>(number) * length); };
     auto number = static_cast<int64_t>(static_cast<double>(step) / length);
-    while (begin_of(number + 1) <= step) ++number;
-    if (begin_of(number) == round.begin && begin_of(number + 1) == round.end) return;
-    round = {number, begin_of(number), begin_of(number + 1)};
-    round.members = sample_members(round, ctx.workers(), wanted_, ctx.hyper().absence, ctx.hyper().seed);
+    while (first_step(number + 1) <= step) ++number;
+    if (first_step(number) == round.begin && first_step(number + 1) == round.end) return;
+    round = {number, first_step(number), first_step(number + 1)};
+    round.members = sample_members(round, ctx.workers(), workers_per_round_, ctx.hyper().absence, ctx.hyper().seed);
   }
 
   void train_one_batch(int i) {
@@ -233,7 +233,7 @@ class LocalRounds : public Algorithm {
       Batch samples = ctx.draw(i, count);
       if (last_ == "drop") samples.count = std::min(count, ctx.hyper().batch);
       const double loss = ctx.loss_and_gradient(i, ctx.x(i), samples, ctx.gradient());
-      ctx.record_loss_of_part(i, loss, count);
+      ctx.record_partial_batch_loss(i, loss, count);
       update(i, resets ? k : earlier_rounds * epochs_ * batches_per_pass(i) + k);
     }
   }
@@ -270,14 +270,14 @@ class LocalRounds : public Algorithm {
   }
 
   const int64_t epochs_ = ctx.parameters().count("epochs");
-  const int wanted_ = wanted_members(ctx.parameters().number("fraction"), ctx.workers());
+  const int workers_per_round_ = workers_per_round(ctx.parameters().number("fraction"), ctx.workers());
   const std::string last_ = ctx.parameters().word("last"), why_not_one_ = ctx.task().why_no_batch_of_one();
-  std::vector<double> shares_;  // p_i of all workers
+  std::vector<double> weights_;  // p_i of all workers
   LocalStep<T> local_{ctx};
-  MeanOfAll<T> mean_{ctx};
+  AllReduceMean<T> mean_{ctx};
   Buffer<T> mean_model_{ctx.memory()};
   int64_t& since_average_ = ctx.template shared_record<int64_t>("steps_since_average")[0];
-  Round round_;  // of the current step; it follows from the step, so it is no state
+  Round round_;  // of the current step; it follows from the step, so it is not checkpointed
   T* start_ = nullptr;
   int rounds_taken_ = -1;  // state handle
 };

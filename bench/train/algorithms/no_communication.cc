@@ -1,7 +1,7 @@
 // The baseline without communication: each worker trains on its own data, from the common initial model.
 //   x_i = sgd_step(x_i)
 //
-// An algorithm is worth its messages only where it beats this.
+// Communication is useful only if it improves on this baseline.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -21,7 +21,7 @@ const Registered<NoCommunication> no_communication{
     {.name = "no_communication",
      .description = "each worker trains alone on its own data, the baseline that sends nothing",
      .runs_on = no_edges,
-     .own_topology = "none",
+     .default_topology = "none",
      .rejects = {{"running-stats=mixed", "it exchanges nothing"}},
      .tolerates_absence = true,
      .has_own_weights = true}};

@@ -1,4 +1,4 @@
-// Who takes part in a round of a federated algorithm: a sample of the workers that are present in all of its steps.
+// Client sampling for federated algorithms: a round samples from the workers that are present in all of its steps.
 #pragma once
 
 #include <algorithm>
@@ -18,8 +18,8 @@ struct Round {
   bool has(int worker) const { return std::ranges::binary_search(members, worker); }
 };
 
-/// Returns how many workers a round wants: that fraction of them, rounded, and at least one.
-inline int wanted_members(double fraction, int workers) {
+/// Returns the number of workers to sample per round: that fraction of them, rounded, and at least one.
+inline int workers_per_round(double fraction, int workers) {
   return std::max(1, static_cast<int>(std::lround(fraction * workers)));
 }
 

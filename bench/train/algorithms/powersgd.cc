@@ -1,4 +1,4 @@
-// PowerSGD: all-reduce of two thin factors of each gradient matrix, by one step of a power iteration.
+// PowerSGD: all-reduce of two low-rank factors of each gradient matrix, by one step of a power iteration.
 // For a tensor of n rows and m columns, P is n x rank and Q is m x rank:
 //   M_i = g_i + e_i                           error feedback
 //   P   = mean_i M_i orthonormal(Q)           first all-reduce; Q is that of the last step, or random
@@ -6,13 +6,13 @@
 //   g   = orthonormal(P) Q',  e_i = M_i - g
 //   x_i = sgd_step(x_i, g)                    identical on all workers
 // A tensor is compressed only if that more than halves it: 2 rank (n + m) < n m.
-// The other tensors and mixed running statistics travel whole with P, and get their exact mean.
+// The other tensors and mixed running statistics are all-reduced uncompressed, together with P.
 //
 // Vogels, Karimireddy and Jaggi, "PowerSGD: practical low-rank gradient compression for distributed optimization",
 // NeurIPS 2019, as in PyTorch's powerSGD_hook. We differ from that in three ways:
 // - It starts with 1,000 steps of plain all-reduce by default. We compress from the first step.
 // - It sends the whole tensors in a third all-reduce.
-// - Up to rank 2, a zero column gives it NaN, or with an epsilon stays zero for good. Here a zero or dependent
+// - Up to rank 2, a zero column gives it NaN, or with an epsilon stays zero permanently. Here a zero or dependent
 //   column of P becomes zero, and one of Q starts again from its random values.
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/all_reduce/all_reduce.h"
@@ -94,9 +94,9 @@ struct PowerSgd : Algorithm {
   };
   std::vector<WorkerProducts> products =
       std::vector<WorkerProducts>(static_cast<std::size_t>(ctx.last() - ctx.first()));
-  WorkerProducts& products_of(int i) { return products[static_cast<std::size_t>(i - ctx.first())]; }
+  WorkerProducts& worker_products(int i) { return products[static_cast<std::size_t>(i - ctx.first())]; }
 
-  int64_t length_of_mean(int64_t) const override { return std::max(plan.first_length, plan.second_length); }
+  int64_t all_reduce_length(int64_t) const override { return std::max(plan.first_length, plan.second_length); }
   std::string note() const override {
     if (!plan.factored.empty()) return "";
     return fmt::format("factors of rank {} would halve no tensor of this model, so powersgd compresses nothing", rank);
@@ -109,7 +109,7 @@ struct PowerSgd : Algorithm {
     ctx.copy(first_mean->combine(weights, message), first.data(), plan.first_length);
 
     run(orthonormalise_p);
-    ctx.for_each_worker_in_parallel([&](int i) { run(products_of(i).q); });
+    ctx.for_each_worker_in_parallel([&](int i) { run(worker_products(i).q); });
     if (second_mean) ctx.copy(second_mean->combine(weights, message), q, plan.second_length);
 
     transfer(whole, TransferKind::unpack, first.data(), mean_gradient.data());
@@ -124,7 +124,7 @@ struct PowerSgd : Algorithm {
   void write_first_message(int i) {
     transfer(whole, TransferKind::pack, gradient(i), message(i));
     transfer(matrices, TransferKind::add, gradient(i), error(i));
-    run(products_of(i).p);
+    run(worker_products(i).p);
   }
 
   void make_groups() {
@@ -133,25 +133,25 @@ struct PowerSgd : Algorithm {
     orthonormalise_p =
         group([&](const Factored& m) { return Orthonormalise{rank, m.rows, first.data() + m.p, nullptr}; });
     p_times_q = group([&](const Factored& m) {
-      return Product{m.rows, rank, m.columns, p_of(m).transposed(), q_of(m), mean_gradient.data() + m.offset};
+      return Product{m.rows, rank, m.columns, p_factor(m).transposed(), q_factor(m), mean_gradient.data() + m.offset};
     });
     for (int i = ctx.first(); i < ctx.last(); ++i) {
-      products_of(i).p = group([&](const Factored& m) {
-        return Product{rank, m.columns, m.rows, q_of(m), matrix_of(i, m).transposed(), message(i) + m.p};
+      worker_products(i).p = group([&](const Factored& m) {
+        return Product{rank, m.columns, m.rows, q_factor(m), gradient_matrix(i, m).transposed(), message(i) + m.p};
       });
-      products_of(i).q = group([&](const Factored& m) {
-        return Product{rank, m.rows, m.columns, p_of(m), matrix_of(i, m), message(i) + m.q};
+      worker_products(i).q = group([&](const Factored& m) {
+        return Product{rank, m.rows, m.columns, p_factor(m), gradient_matrix(i, m), message(i) + m.q};
       });
     }
   }
 
-  /// Uploads problem_of(m) for every factored tensor m.
-  template <class ProblemOf, class Problem = std::invoke_result_t<ProblemOf, Factored>>
-  low_rank::Group<Problem> group(ProblemOf problem_of) {
+  /// Uploads make_problem(m) for every factored tensor m.
+  template <class MakeProblem, class Problem = std::invoke_result_t<MakeProblem, Factored>>
+  low_rank::Group<Problem> group(MakeProblem make_problem) {
     std::vector<Problem> problems;
     int64_t outputs = 0;
     for (const Factored& m : plan.factored) {
-      problems.push_back(problem_of(m));
+      problems.push_back(make_problem(m));
       outputs += problems.back().bytes_written() / 4;
     }
     const Block& block = group_memory.emplace_back(ctx.memory(), std::ssize(problems) * int64_t{sizeof(Problem)});
@@ -160,9 +160,11 @@ struct PowerSgd : Algorithm {
   }
 
   // P', Q' and M_i.
-  auto p_of(const Factored& m) const { return low_rank::row_major<T>(first.data() + m.p, m.rows); }
-  auto q_of(const Factored& m) const { return low_rank::row_major<T>(q + m.q, m.columns); }
-  auto matrix_of(int i, const Factored& m) const { return low_rank::row_major<T>(error(i) + m.offset, m.columns); }
+  auto p_factor(const Factored& m) const { return low_rank::row_major<T>(first.data() + m.p, m.rows); }
+  auto q_factor(const Factored& m) const { return low_rank::row_major<T>(q + m.q, m.columns); }
+  auto gradient_matrix(int i, const Factored& m) const {
+    return low_rank::row_major<T>(error(i) + m.offset, m.columns);
+  }
 
   void transfer(const quantize::SegmentTable& tensors, TransferKind kind, const T* from, T* to) {
     const exchange::PhaseTimer timer(ctx.meter(), exchange::Phase::compute);
@@ -184,10 +186,11 @@ struct PowerSgd : Algorithm {
 
 const Registered<PowerSgd> powersgd{
     {.name = "powersgd",
-     .description = "all-reduce of two thin factors of each gradient matrix, with error feedback (Vogels et al. 2019)",
+     .description =
+         "all-reduce of two low-rank factors of each gradient matrix, with error feedback (Vogels et al. 2019)",
      .paper = "https://arxiv.org/abs/1905.13727",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters = {{"rank", "2", "1 ..", "columns of each factor; a tensor that they would not halve is sent whole"}},
      .has_own_weights = true,
      .uses_all_reduce = true}};

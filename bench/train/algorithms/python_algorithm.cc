@@ -311,7 +311,7 @@ const AlgorithmEntry& python_algorithm_entry() {
       .name = "an algorithm in Python",
       .description = "",
       .runs_on = one_lane_with_weights,
-      .own_topology = "ring",
+      .default_topology = "ring",
       .rejects = {{"running-stats=mixed", "it decides itself what is sent, so let it yield w.statistics"}}};
   return entry;
 }

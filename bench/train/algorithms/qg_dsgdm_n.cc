@@ -41,14 +41,14 @@ struct QgDsgdmN : Algorithm {
       if (is_adam)
         follow(i, length);
       else
-        ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
+        ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::inverse_lr}}, momentum);
       ctx.copy(averaged(i), x);
     });
   }
 
   void take(int i) {
     if (!is_adam || ctx.is_absent(i)) return local.take(i, half(i), /*keep_momentum=*/true);
-    sgd::Options adam = ctx.optimizer_of(i);
+    sgd::Options adam = ctx.worker_optimizer(i);
     adam.dampened = has_local_first;
     ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
@@ -58,8 +58,8 @@ struct QgDsgdmN : Algorithm {
   void follow(int i, double length) {
     T* u = ctx.x(i);
     ctx.combine_parameters({{1 / (length + 1e-8), u}}, u);
-    ctx.step_of({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {local.momentum(i), !has_local_first},
-                {local.second_moment(i)});
+    ctx.optimizer_step({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u,
+                       {local.momentum(i), !has_local_first}, {local.second_moment(i)});
   }
 };
 
@@ -68,9 +68,9 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
      .description =
          "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
      .paper = "https://arxiv.org/abs/2102.04761",
-     .known_as = {{"QG-DSGDm", "qg_dsgdm_n --momentum-kind heavy_ball", "DPA's table means qg_gutm:mu=0"}},
+     .aliases = {{"QG-DSGDm", "qg_dsgdm_n --momentum-kind heavy_ball", "DPA's table means qg_gutm:mu=0"}},
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"mu", "0.9", "[0, 1)", "decay factor of the quasi-global momentum"},
                     {"adam", "published", "published | local_first",
                      "with --optimizer adam: the paper's variant (per its author), or the code's later default with a "

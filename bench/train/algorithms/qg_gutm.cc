@@ -28,13 +28,13 @@ struct QgGutm : Algorithm {
   }
 
   void prepare(int i, T* x, T* d, T* r) {
-    constexpr auto kPerRate = Context<T>::Times::per_rate;
-    const double q = ctx.change_of_lr();  // q / lr = 1 / lr'
+    constexpr auto kInverseLr = Context<T>::Times::inverse_lr;
+    const double q = ctx.lr_ratio();  // q / lr = 1 / lr'
     T* y = ctx.gradient();
     ctx.train_with_decay(i, x, y);
     ctx.combine_parameters({{1, x}, {-1, r}}, r);  // rounded once
-    ctx.combine_parameters({{1, d}, {q, r, kPerRate}}, r);
-    ctx.combine_parameters({{1, y}, {q, gap(i), kPerRate}}, d);
+    ctx.combine_parameters({{1, d}, {q, r, kInverseLr}}, r);
+    ctx.combine_parameters({{1, y}, {q, gap(i), kInverseLr}}, d);
     ctx.combine_parameters({{1, d}, {-mu, r}}, y);
     ctx.combine_parameters({{1, x}, {1 + ctx.hyper().momentum, gap(i)}}, r);
     ctx.combine_parameters({{1, x}, {1, gap(i)}}, x);  // h, with the running statistics of x
@@ -47,11 +47,11 @@ const Registered<QgGutm> qg_gutm{
      .description = "Global Update Tracking with quasi-global momentum (Aketi et al. 2023)",
      .paper = "https://arxiv.org/abs/2305.04792",
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"mu", "0.01", "[0, 1]", "weight of the tracking correction; unstable above 1 - momentum"}},
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
      .before_mixing = "half_step",
-     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); },
+     .eigenvalues_above = [](const Parameters& parameters) { return -1 / (1 + 2 * parameters.number("mu")); },
      .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -42,9 +42,9 @@ const Registered<RelaySgd> relaysgd{
     {.name = "relaysgd",
      .description = "local SGD step, then RelaySum averaging on a tree (Vogels et al. 2021)",
      .paper = "https://arxiv.org/abs/2110.04175",
-     .known_as = {{"RelaySum", "relaysgd --topology double_binary_trees", "or another tree"}},
+     .aliases = {{"RelaySum", "relaysgd --topology double_binary_trees", "or another tree"}},
      .runs_on = trees,
-     .own_topology = "binary_tree",
+     .default_topology = "binary_tree",
      .parameters = {{"missing", "initial", "initial | own | previous | counts",
                      "substitute for missing models: the initial model, the worker's own, its previous average, or "
                      "none (divide by the count)"}},

@@ -36,7 +36,7 @@ const Registered<RelaySgdGrad> relaysgd_grad{
      .description = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
      .paper = "https://arxiv.org/abs/2110.04175",
      .runs_on = trees,
-     .own_topology = "binary_tree",
+     .default_topology = "binary_tree",
      .tolerates_message_loss = true,
      .has_own_weights = true}};
 

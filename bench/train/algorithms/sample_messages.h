@@ -57,8 +57,9 @@ class SampleMessages {
             "only byte samples can be quantised, but these values have {} bytes",
             partitions::element_bytes(shape.type));
     REQUIRE(bits >= 1 && bits <= 8, "samples are quantised to 1 to 8 bits, not {}", bits);
-    REQUIRE(bits_of_sample() >= 8, "a sample of {} values at {} bits each is too short: it must fill at least one byte",
-            shape.elements(), bits);
+    REQUIRE(bits_per_sample() >= 8,
+            "a sample of {} values at {} bits each is too short: it must fill at least one byte", shape.elements(),
+            bits);
     const int last = (1 << bits_) - 1;
     for (int v = 0; v < 256; ++v)
       level_[static_cast<std::size_t>(v)] = static_cast<uint8_t>((2 * v * last + 255) / 510);
@@ -67,7 +68,7 @@ class SampleMessages {
   }
 
   /// Returns the size of a message of `count` samples.
-  int64_t bytes(int64_t count) const { return (count * bits_of_sample() + 7) / 8; }
+  int64_t bytes(int64_t count) const { return (count * bits_per_sample() + 7) / 8; }
 
   /// Encodes a batch. Throws if its augmentation is still pending (--augment on a device).
   /// With a cache, `sent` has one bit per training sample, which is set once the sample has been sent.
@@ -77,11 +78,12 @@ class SampleMessages {
             batch.count);
     std::vector<std::byte> message;
     message.reserve(static_cast<std::size_t>(bytes(batch.count)) + 8);
-    uint64_t waiting = 0;  // bits that do not fill a byte yet
+    uint64_t pending_bits = 0;  // bits that do not fill a byte yet
     int count = 0;
     const auto put = [&](uint64_t value, int bits) {
-      waiting |= value << count;
-      for (count += bits; count >= 8; count -= 8, waiting >>= 8) message.push_back(static_cast<std::byte>(waiting));
+      pending_bits |= value << count;
+      for (count += bits; count >= 8; count -= 8, pending_bits >>= 8)
+        message.push_back(static_cast<std::byte>(pending_bits));
     };
     for (int64_t i = 0; i < batch.count; ++i) {
       if (has_weights_) put(std::bit_cast<uint32_t>(batch.weights ? batch.weights[i] : 1.0f), 32);
@@ -98,23 +100,23 @@ class SampleMessages {
       for (const std::byte v : std::span(batch.samples + i * shape_.bytes(), static_cast<std::size_t>(shape_.bytes())))
         put(level_[static_cast<std::size_t>(v)], bits_);
     }
-    if (count > 0) message.push_back(static_cast<std::byte>(waiting));
+    if (count > 0) message.push_back(static_cast<std::byte>(pending_bits));
     return message;
   }
 
   /// Appends a message's samples to `out`.
   void decode(std::span<const std::byte> message, Samples& out) const {
-    uint64_t waiting = 0;
+    uint64_t pending_bits = 0;
     int count = 0;
     const std::byte* next = message.data();
     const auto take = [&](int bits) {
-      for (; count < bits; count += 8) waiting |= static_cast<uint64_t>(*next++) << count;
-      const uint64_t value = waiting & ((uint64_t{1} << bits) - 1);
-      waiting >>= bits;
+      for (; count < bits; count += 8) pending_bits |= static_cast<uint64_t>(*next++) << count;
+      const uint64_t value = pending_bits & ((uint64_t{1} << bits) - 1);
+      pending_bits >>= bits;
       count -= bits;
       return value;
     };
-    const int64_t shortest = cache_ ? (has_weights_ ? 33 : 1) + number_bits_ : bits_of_sample();
+    const int64_t shortest = cache_ ? (has_weights_ ? 33 : 1) + number_bits_ : bits_per_sample();
     while (8 * (message.data() + message.size() - next) + count >= shortest) {
       if (has_weights_) out.weights.push_back(std::bit_cast<float>(static_cast<uint32_t>(take(32))));
       if (cache_ && take(1)) {
@@ -130,7 +132,7 @@ class SampleMessages {
   }
 
  private:
-  int64_t bits_of_sample() const {
+  int64_t bits_per_sample() const {
     return (has_weights_ ? 32 : 0) + (cache_ ? 1 : 0) + label_bits_ + shape_.bytes() * bits_;
   }
 

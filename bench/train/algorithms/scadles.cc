@@ -57,10 +57,10 @@ class Injection {
     ctx_.for_each_worker(
         [&](int i) { ctx_.exchange().post(channel_, i, {sent_[index(i)].data(), std::ssize(sent_[index(i)])}); });
     ctx_.exchange().run(/*phase=*/0, {channel_});
-    together_.assign(own.size(), {});
+    merged_.assign(own.size(), {});
     std::vector<Batch> batches;
     for (int i = ctx_.first(); i < ctx_.last(); ++i) {
-      Samples& all = together_[index(i)];
+      Samples& all = merged_[index(i)];
       messages_.decode(messages_.encode(own[index(i)]), all);
       for (int j = 0; j < ctx_.workers(); ++j) {
         if (j == i) continue;
@@ -92,7 +92,7 @@ class Injection {
   SampleMessages messages_;
   int channel_, bytes_;                       // handles
   std::vector<std::vector<std::byte>> sent_;  // the last round's messages, which local receivers read in place
-  std::vector<Samples> together_;
+  std::vector<Samples> merged_;
 };
 
 /// Computes the weighted mean gradient from the largest coordinates only, in steps where the error is small.
@@ -104,54 +104,55 @@ class Injection {
 template <class T>
 class AdaptiveTopK {
  public:
-  /// Sends the fraction `share` of each tensor, and at least one coordinate. Records the number of sparse steps.
-  AdaptiveTopK(Context<T>& ctx, double delta, double share, bool has_memory)
+  /// Sends the fraction `density` of each tensor, and at least one coordinate. Records the number of sparse steps.
+  AdaptiveTopK(Context<T>& ctx, double delta, double density, bool has_memory)
       : ctx_(ctx), delta_(delta), has_memory_(has_memory), updates_(ctx) {
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
       const bool is_whole = tensor.kind == TensorKind::running_statistic;
-      const auto k = std::max<int64_t>(1, static_cast<int64_t>(share * static_cast<double>(tensor.length)));
+      const auto k = std::max<int64_t>(1, static_cast<int64_t>(density * static_cast<double>(tensor.length)));
       parts_.push_back({tensor.offset, tensor.length, is_whole ? tensor.length : k, is_whole});
     }
-    ctx.record("steps_cut", "steps so far that sent only the top-k coordinates", [this](int i) { return of(i)[1]; });
+    ctx.record("steps_cut", "steps so far that sent only the top-k coordinates",
+               [this](int i) { return sparse_steps(i); });
   }
 
   /// Returns sum_i weight[i] gradient(i) in the first ctx.exchanged() elements of ctx.gradient(),
   /// or null in a dense step.
-  const T* sum_of(const Vectors<T>& gradient, const std::vector<double>& weight) {
+  const T* sparse_sum(const Vectors<T>& gradient, const std::vector<double>& weight) {
     T* const sum = ctx_.gradient();  // serves as the zero vector until the end
     ctx_.zero(sum, ctx_.layout().size());
     std::vector<int64_t> votes;
     ctx_.for_each_worker([&](int i) {
       const double w = weight[static_cast<std::size_t>(i)], own = w * ctx_.distance(gradient(i), sum);
-      ctx_.combine_with_mixed_statistics({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, rest_(i)}}, rest_(i));
-      const double whole = ctx_.distance(rest_(i), sum);
-      updates_.take_largest(i, parts_, rest_(i));
-      const double left = ctx_.distance(rest_(i), sum), top = std::sqrt(std::max(0.0, whole * whole - left * left));
+      ctx_.combine_with_mixed_statistics({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, residual_(i)}}, residual_(i));
+      const double whole = ctx_.distance(residual_(i), sum);
+      updates_.take_largest(i, parts_, residual_(i));
+      const double left = ctx_.distance(residual_(i), sum), top = std::sqrt(std::max(0.0, whole * whole - left * left));
       const double loss = own == 0 ? 0 : has_memory_ ? std::fabs(own - top) / own : left * left / (whole * whole);
-      double& mean = of(i)[0];
+      double& mean = mean_error(i);
       mean = ctx_.step() == 0 ? loss : 0.9 * mean + 0.1 * loss;
       votes.push_back(mean <= delta_);
     });
     int64_t yes = 0;
     for (const int64_t vote : ctx_.all_gather(votes)) yes += vote;
     if (yes < ctx_.workers() / 2) return nullptr;
-    ctx_.for_each_worker([&](int i) { ++of(i)[1]; });
+    ctx_.for_each_worker([&](int i) { ++sparse_steps(i); });
     updates_.exchange();
     updates_.add(ctx_.first(), /*with_own=*/true, [&](int64_t) { return parts_; }, sum);
     return sum;
   }
 
  private:
-  /// Returns the moving mean, followed by the number of steps that were cut.
-  double* of(int worker) const { return ctx_.state().template worker<double>(record_, worker).data(); }
+  double& mean_error(int worker) const { return ctx_.state().template worker<double>(record_, worker)[0]; }
+  double& sparse_steps(int worker) const { return ctx_.state().template worker<double>(record_, worker)[1]; }
 
   Context<T>& ctx_;
   double delta_;
   bool has_memory_;
   SparseUpdates<T> updates_;
   std::vector<SparsePart> parts_;
-  Vectors<T> rest_ = ctx_.vectors("cut_off");
+  Vectors<T> residual_ = ctx_.vectors("cut_off");
   int record_ = ctx_.state().declare_worker("adaptive_cut", ScalarType::f64, 2, Location::host);
 };
 
@@ -160,22 +161,22 @@ struct Scadles : Algorithm {
   explicit Scadles(Context<T>& c) : ctx(c) {
     const Parameters& p = ctx.parameters();
     if (p.number("sharers") > 0)
-      injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMax, ctx.hyper().batch));
-    if (p.number("delta") > 0) cut.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
+      injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMaxBatch, ctx.hyper().batch));
+    if (p.number("delta") > 0) top_k.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
   }
   Context<T>& ctx;
-  static constexpr int64_t kMin = 8, kMax = 1024;  // batch size limits
+  static constexpr int64_t kMinBatch = 8, kMaxBatch = 1024;  // batch size limits
   LocalStep<T> local{ctx};
-  MeanOfAll<T> mean{ctx};
+  AllReduceMean<T> mean{ctx};
   std::optional<Injection<T>> injection;
-  std::optional<AdaptiveTopK<T>> cut;
+  std::optional<AdaptiveTopK<T>> top_k;
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
     std::vector<Batch> batches;
     std::vector<int64_t> sizes;
     ctx.for_each_worker([&](int i) {
-      batches.push_back(ctx.draw(i, size_of_batch(i)));
+      batches.push_back(ctx.draw(i, batch_size(i)));
       sizes.push_back(batches.back().count);
       if (ctx.feed().streams() && ctx.parameters().word("buffer") == "truncated") ctx.feed().streams()->empty(i);
     });
@@ -190,23 +191,23 @@ struct Scadles : Algorithm {
       total += weight.back();
     }
     for (double& w : weight) w /= total;
-    const T* average = cut ? cut->sum_of(gradient, weight) : nullptr;
-    if (!average) average = mean.of(gradient, weight);
+    const T* average = top_k ? top_k->sparse_sum(gradient, weight) : nullptr;
+    if (!average) average = mean.reduce(gradient, weight);
     sgd::Options optimizer = ctx.optimizer();
     optimizer.lr *=
         std::min(ctx.parameters().number("cap"), total / static_cast<double>(ctx.workers() * ctx.hyper().batch));
     ctx.for_each_worker([&](int i) {
       ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
-      ctx.step_of(optimizer, ctx.x(i), gradient(i), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
+      ctx.optimizer_step(optimizer, ctx.x(i), gradient(i), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
     });
   }
 
-  int64_t size_of_batch(int i) {
+  int64_t batch_size(int i) {
     const Streams* const streams = ctx.feed().streams();
     if (!streams) return ctx.hyper().batch;
     return std::clamp<int64_t>(
-        ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kMin,
-        kMax);
+        ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kMinBatch,
+        kMaxBatch);
   }
 };
 
@@ -216,7 +217,7 @@ const Registered<Scadles> scadles{
          "SGD on streams, with rate-proportional batches, weighted gradients and shared samples (Tyagi and Swany 2022)",
      .paper = "https://arxiv.org/abs/2301.08897",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters =
          {{"batch", "second", "second | arrived",
            "one second of the stream (published), or all buffered samples; 8 to 1024"},

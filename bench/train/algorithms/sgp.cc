@@ -66,9 +66,9 @@ const Registered<Sgp> sgp{
     {.name = "sgp",
      .description = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
      .paper = "https://arxiv.org/abs/1811.10792",
-     .known_as = {{"push-sum", "sgp:exchanges=1"}},
+     .aliases = {{"push-sum", "sgp:exchanges=1"}},
      .runs_on = one_lane,
-     .own_topology = "exponential_one_peer",
+     .default_topology = "exponential_one_peer",
      .parameters = {{"exchanges", "2", "1 | 2", "averaging rounds per step"},
                     {"offsets", "published", "intended | published",
                      "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a "

@@ -51,11 +51,11 @@ class TravellingModels {
     std::vector<double> losses;
     ctx_.for_each_worker([&](int i) {
       const Batch& batch = draw_probe_batch(i, ctx_.parameters().count("probe"));
-      const T* visitor = ctx_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
-      losses.push_back(accuracy(i, own_(i), batch) - accuracy(i, visitor, batch));
+      const T* received_model = ctx_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
+      losses.push_back(accuracy(i, own_(i), batch) - accuracy(i, received_model, batch));
     });
     double mean = 0;
-    for (const double of_worker : ctx_.all_gather(losses)) mean += of_worker / n;
+    for (const double value : ctx_.all_gather(losses)) mean += value / n;
     return mean;
   }
 
@@ -109,7 +109,7 @@ class SkewScoutController {
     std::vector<int64_t> local;
     ctx.for_each_worker([&](int i) { local.push_back(std::exchange(bytes(i), 0)); });
     int64_t total = 0;
-    for (const int64_t of_worker : ctx.all_gather(local)) total += of_worker;
+    for (const int64_t value : ctx.all_gather(local)) total += value;
     return static_cast<double>(total) / static_cast<double>(ctx.workers() * ctx.exchanged() * int64_t{sizeof(T)});
   }
 
@@ -140,7 +140,7 @@ class ProportionalController : public SkewScoutController<T> {
 
  private:
   void choose_theta() override {
-    highest_rate_ = std::max(highest_rate_, ctx.lr_factor());
+    max_lr_factor_ = std::max(max_lr_factor_, ctx.lr_factor());
     if (over.name == "dgc")
       theta = budget(/*floor=*/0.02, /*gain=*/0.2) / ctx.workers();
     else if (over.name == "fedavg")
@@ -158,7 +158,7 @@ class ProportionalController : public SkewScoutController<T> {
 
   /// Returns C.
   double budget(double floor, double gain) const {
-    const double rate = ctx.lr_factor() >= highest_rate_ ? 1 : ctx.lr_factor();
+    const double rate = ctx.lr_factor() >= max_lr_factor_ ? 1 : ctx.lr_factor();
     return std::clamp(number("spend") * std::sqrt(rate) * (floor + gain * loss), 1e-9, 1.0);
   }
 
@@ -171,13 +171,13 @@ class ProportionalController : public SkewScoutController<T> {
   void steer_threshold(double budget) {
     constexpr int64_t kSteps = 10;  // between two corrections
     if (ctx.step() == 0 || ctx.step() % kSteps != 0) return;
-    const double of_all_reduce = kSteps * 2.0 * (ctx.workers() - 1) / ctx.workers();
-    const double excess = this->take_models_sent() / (budget * of_all_reduce);
+    const double all_reduce_models = kSteps * 2.0 * (ctx.workers() - 1) / ctx.workers();
+    const double excess = this->take_models_sent() / (budget * all_reduce_models);
     theta = std::clamp(theta * std::sqrt(std::clamp(excess, 0.5, 2.0)), 1e-3, 5.0);
   }
 
   int64_t& next_probe_ = ctx.template shared_record<int64_t>("next_probe")[0];
-  double& highest_rate_ = ctx.template shared_record<double>("highest_rate")[0];  // so far, as a factor
+  double& max_lr_factor_ = ctx.template shared_record<double>("highest_rate")[0];  // so far, as a factor
 };
 
 template <class T>
@@ -255,7 +255,7 @@ const Registered<SkewScout> skewscout{
                     "(our design, after Hsieh et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00189",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters = {{"over", "dgc", "", "the algorithm to tune; its parameters may follow"},
                     {"spend", "1", "(0, inf)", "factor on the bytes to send; raise it if accuracy is lost"},
                     {"controller", "proportional", "proportional | climb | none",

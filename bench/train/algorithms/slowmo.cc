@@ -1,4 +1,4 @@
-// SlowMo: D-PSGD, plus a periodic slow step with its own momentum, taken from the exact mean of all models:
+// SlowMo: D-PSGD, plus a periodic slow step with its own momentum, taken from an all-reduce of all models:
 //   m = sum_i x_i / n
 //   u = beta u + (z - m) / lr
 //   z = z - alpha lr u,  x_i = z            z starts as the common initial model, u as 0
@@ -19,7 +19,7 @@ struct SlowMo : Algorithm {
                 fires_at = ctx.parameters().word("fires") == "first" ? 0 : every - 1;
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx};
-  MeanOfAll<T> mean{ctx};
+  AllReduceMean<T> mean{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
   T *const slow_model = ctx.shared_vector("slow_model"), *const slow_momentum = ctx.shared_vector("slow_momentum");
   int64_t& since_average = ctx.template shared_record<int64_t>("steps_since_average")[0];
@@ -34,11 +34,11 @@ struct SlowMo : Algorithm {
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();
-    const T* average = mean.of(ctx.x);
+    const T* average = mean.reduce(ctx.x);
     ctx.combine_parameters({{1, slow_model}, {-1, average}}, moved);  // rounded once
-    ctx.combine_parameters({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}},
+    ctx.combine_parameters({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::inverse_lr}},
                            slow_momentum);
-    ctx.combine_parameters({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::rate}},
+    ctx.combine_parameters({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::lr}},
                            slow_model);
     ctx.for_each_worker([&](int i) {
       ctx.copy(average, ctx.x(i), ctx.exchanged());  // mixed running statistics take the mean, without momentum
@@ -49,10 +49,10 @@ struct SlowMo : Algorithm {
 
 const Registered<SlowMo> slowmo{
     {.name = "slowmo",
-     .description = "d_psgd with a periodic slow momentum step from the exact mean of all models (Wang et al. 2020)",
+     .description = "d_psgd with a periodic slow momentum step from an all-reduce of all models (Wang et al. 2020)",
      .paper = "https://arxiv.org/abs/1910.00643",
      .runs_on = any_graph,
-     .own_topology = "ring",
+     .default_topology = "ring",
      .parameters = {{"every", "48", "1 ..", "steps between slow steps"},
                     {"slow_momentum", "0.5", "[0, 1)",
                      "momentum of the slow steps; the authors found 0.2 best for 4 workers and 0.6 for 16"},

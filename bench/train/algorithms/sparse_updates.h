@@ -73,7 +73,7 @@ class SparseUpdates {
   void take_significant(int worker, double threshold, const T* w, T* v) {
     const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count;
     // Growing it later would free device memory, after which all CUDA graphs are captured again.
-    if (memory_.on_device()) of(worker).data.at_least(ctx_.exchanged());
+    if (memory_.on_device()) outgoing(worker).data.at_least(ctx_.exchanged());
     int64_t found = 0;
     run(quantize::Significant<T>{{count, threshold}, v, w, indices_.data(), found_.data()});
     memory_.download(&found, found_.data(), sizeof found);
@@ -91,30 +91,31 @@ class SparseUpdates {
 
   /// Zeroes `vector` at the indices in the worker's message.
   void clear_taken(int worker, T* vector) {
-    const Message& message = of(worker);
+    const Message& message = outgoing(worker);
     arrange(message.parts);
-    take_out(indices_of(message.data.data()), vector, ignored_.data());
+    take_out(message_indices(message.data.data()), vector, ignored_.data());
   }
 
   void exchange() {
-    ctx_.for_each_worker([&](int i) { ctx_.exchange().post(channel_, i, {of(i).data.data(), of(i).length}); });
+    ctx_.for_each_worker(
+        [&](int i) { ctx_.exchange().post(channel_, i, {outgoing(i).data.data(), outgoing(i).length}); });
     ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
   }
 
   /// Adds all workers' messages to `out` in worker order, skipping the parameters of `to` unless `with_own`.
-  /// parts_of(length) returns a message's parts.
-  template <class PartsOf>
-  void add(int to, bool with_own, PartsOf parts_of, T* out) {
+  /// message_parts(length) returns a message's parts.
+  template <class MessageParts>
+  void add(int to, bool with_own, MessageParts message_parts, T* out) {
     for (int from = 0; from < ctx_.workers(); ++from) {
-      const exchange::Slice slice = from == to ? exchange::Slice{of(to).data.data(), of(to).length}
+      const exchange::Slice slice = from == to ? exchange::Slice{outgoing(to).data.data(), outgoing(to).length}
                                                : ctx_.exchange().received(channel_, from, to);
       REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
               ctx_.parameters().canonical_name(), to, from);
-      arrange(parts_of(slice.count), from == to && !with_own ? ctx_.layout().statistics_begin() : 0);
+      arrange(message_parts(slice.count), from == to && !with_own ? ctx_.layout().statistics_begin() : 0);
       const T* const values = slice.as<T>();
       whole_.transfer(quantize::TransferKind::add, values, out);
       for (const quantize::Segment& s : sparse_.calls()) {
-        const int32_t* const indices = indices_of(values) + s.indices_at;
+        const int32_t* const indices = message_indices(values) + s.indices_at;
         run(quantize::Scatter<T>{{s.count, s.k}, indices, values + s.at, out + s.offset, true, sparse_.view()});
       }
     }
@@ -136,7 +137,7 @@ class SparseUpdates {
   void mix(std::initializer_list<mix::Input<T>> inputs, int64_t count, T* out) {
     mix::mix<T>(memory_, std::span(inputs.begin(), inputs.size()), count, out, 1);
   }
-  Message& of(int worker) { return messages_[static_cast<std::size_t>(worker - ctx_.first())]; }
+  Message& outgoing(int worker) { return messages_[static_cast<std::size_t>(worker - ctx_.first())]; }
 
   /// The length of a message, in elements.
   static int64_t elements(int64_t values, int64_t indices) {
@@ -150,8 +151,9 @@ class SparseUpdates {
     value_count_ = 0;
     index_count_ = 0;
     for (const SparsePart& part : parts) {
+      std::vector<quantize::Segment>& segments = part.is_whole ? whole : sparse;
       if (part.k > 0 && part.offset >= begin)
-        (part.is_whole ? whole : sparse).push_back({part.offset, part.count, value_count_, part.k, index_count_});
+        segments.push_back({part.offset, part.count, value_count_, part.k, index_count_});
       value_count_ += part.k;
       if (!part.is_whole) index_count_ += part.k;
     }
@@ -161,7 +163,9 @@ class SparseUpdates {
     arranged_begin_ = begin;
   }
 
-  const int32_t* indices_of(const T* message) const { return reinterpret_cast<const int32_t*>(message + value_count_); }
+  const int32_t* message_indices(const T* message) const {
+    return reinterpret_cast<const int32_t*>(message + value_count_);
+  }
 
   void take_out(const int32_t* indices, T* v, T* values) {
     for (const quantize::Segment& s : sparse_.calls())
@@ -171,7 +175,7 @@ class SparseUpdates {
   /// Builds the message from indices_.
   void take(int worker, std::vector<SparsePart> parts, T* v) {
     arrange(parts);
-    Message& message = of(worker);
+    Message& message = outgoing(worker);
     message.length = elements(value_count_, index_count_);
     // Headroom makes reallocation rare.
     if (message.data.size() < message.length)

@@ -1,16 +1,16 @@
-// Streaming DiLoCo: DiLoCo by fragments of the model, each of which travels while the workers compute on.
+// Streaming DiLoCo: DiLoCo by fragments of the model, each of which is sent while the workers compute.
 // With H = `every` and P fragments, fragment p = 0 .. P - 1 is due after the steps (p + 1) H / P + k H:
 //   a_p = mean_i x_ip                                     `delay` steps before, in the background
 //   d = z_p - a_p,  m_p = outer_momentum m_p + d          when due; the workers wait if a_p has not arrived
 //   z_p = z_p - outer_rate (d + outer_momentum m_p)
 //   x_ip = (1 - alpha) z_p + alpha x_ip
 // alpha = 0 discards what the fragment has learnt during the delay.
-// With one fragment, no delay and alpha = 0 these are the bits of diloco.
+// With one fragment, no delay and alpha = 0 it is bit-identical to diloco.
 //
 // Douillard et al., "Streaming DiLoCo with overlapping communication", 2025, as in pytorch/torchft,
 // whose default is alpha = 0. The paper has 0.5, from memory. Their fragments are groups of layers;
 // ours are consecutive ranges with equally many parameters, so any model has them.
-// Mixed running statistics travel with the last fragment, and take a_p in place of z_p.
+// Mixed running statistics are sent with the last fragment, and take a_p in place of z_p.
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/all_reduce/all_reduce.h"
 
@@ -30,20 +30,20 @@ struct StreamingDiLoCo : Algorithm {
     if (ctx.hyper().reduces_by_library) method = all_reduce::Method{all_reduce::Method::library};
     for (int64_t p = 0; p < parts; ++p)
       reductions.emplace_back(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(),
-                              begin_of(p + 1) - begin_of(p), method);
+                              fragment_begin(p + 1) - fragment_begin(p), method);
   }
   Context<T>& ctx;
   const int64_t every = ctx.parameters().count("every"), parts = ctx.parameters().count("fragments"),
                 gap = every / parts;
   const int64_t delay = ctx.parameters().count("delay");
-  const double rate = ctx.parameters().number("outer_rate"), beta = ctx.parameters().number("outer_momentum");
+  const double outer_lr = ctx.parameters().number("outer_rate"), beta = ctx.parameters().number("outer_momentum");
   const double alpha = ctx.parameters().number("alpha");
   LocalStep<T> local{ctx};
   T *const outer = ctx.shared_vector("outer_model"), *const momentum = ctx.shared_vector("outer_momentum");
   T* const mean = ctx.shared_vector("travelling_mean");
   std::deque<all_reduce::AllReduce<T>> reductions;  // [fragment]
 
-  int64_t length_of_mean(int64_t of_model) const override { return of_model / parts; }
+  int64_t all_reduce_length(int64_t model_length) const override { return model_length / parts; }
   int64_t steps_since_average() const override {
     const int64_t done = ctx.step() + 1;
     return parts == 1 || done < gap ? done % gap : 0;  // with several fragments, no step is a better end than another
@@ -63,22 +63,22 @@ struct StreamingDiLoCo : Algorithm {
   }
 
   void send(int64_t p) {
-    const int64_t begin = begin_of(p);
+    const int64_t begin = fragment_begin(p);
     const std::vector<double> weights(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers());
     const auto source = [&](int i) { return ctx.x(i) + begin; };
     const T* result = reductions[static_cast<std::size_t>(p)].combine(weights, source, exchange::Waiting::later);
-    ctx.copy(result, mean + begin, begin_of(p + 1) - begin);
+    ctx.copy(result, mean + begin, fragment_begin(p + 1) - begin);
   }
 
   void merge(int64_t p) {
-    const int64_t begin = begin_of(p), end = begin_of(p + 1),
+    const int64_t begin = fragment_begin(p), end = fragment_begin(p + 1),
                   statistics = std::min(end, ctx.layout().statistics_begin());
     ctx.clock().await_collective();
     ctx.copy(mean + statistics, outer + statistics, end - statistics);
     T* const d = mean;
     ctx.combine_range({{1, outer}, {-1, mean}}, d, begin, statistics);
     ctx.combine_range({{1, d}, {beta, momentum}}, momentum, begin, statistics);
-    ctx.combine_range({{-rate, d}, {-rate * beta, momentum}, {1, outer}}, outer, begin, statistics);
+    ctx.combine_range({{-outer_lr, d}, {-outer_lr * beta, momentum}, {1, outer}}, outer, begin, statistics);
     ctx.for_each_worker([&](int i) {
       if (alpha == 0)
         ctx.copy(outer + begin, ctx.x(i) + begin, end - begin);
@@ -88,7 +88,7 @@ struct StreamingDiLoCo : Algorithm {
   }
 
   /// Returns where a fragment begins in the flat vector, or for p = P where the last one ends.
-  int64_t begin_of(int64_t p) const {
+  int64_t fragment_begin(int64_t p) const {
     if (p == parts) return ctx.exchanged();
     int64_t before = p * ctx.layout().parameters() / parts;
     auto tensor = ctx.layout().tensors().begin();
@@ -99,15 +99,15 @@ struct StreamingDiLoCo : Algorithm {
 
 const Registered<StreamingDiLoCo> streaming_diloco{
     {.name = "streaming_diloco",
-     .description = "diloco by fragments of the model, which travel while the workers compute (Douillard et al. 2025)",
+     .description = "diloco by fragments of the model, sent while the workers compute (Douillard et al. 2025)",
      .paper = "https://arxiv.org/abs/2501.18512",
      .runs_on = complete_graph,
-     .own_topology = "complete",
+     .default_topology = "complete",
      .parameters = {{"every", "100", "1 ..", "steps between two averages of the same fragment"},
-                    {"fragments", "4", "1 ..", "parts of the model, which take turns; must divide every"},
-                    {"delay", "1", "0 ..", "steps that a fragment has for travelling; below every / fragments"},
+                    {"fragments", "4", "1 ..", "parts of the model, synchronised in turn; must divide every"},
+                    {"delay", "1", "0 ..", "steps that overlap a fragment's all-reduce; below every / fragments"},
                     {"alpha", "0", "[0, 1)",
-                     "share of a worker's own fragment that it keeps when the outer one arrives"},
+                     "fraction of a worker's own fragment that it keeps when the outer one arrives"},
                     {"outer_rate", "0.7", "(0, 10]", "learning rate of the outer step"},
                     {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}},
      .has_own_weights = true,

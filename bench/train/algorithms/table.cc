@@ -19,14 +19,14 @@ std::vector<AlgorithmEntry>& table() {  // constructed on first use, because fil
 constexpr const char* kOver = "over";
 
 /// Returns the tunable algorithm that the parameter `over` names, explicitly or by default. Null if there is none.
-const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string& argument) {
+const AlgorithmEntry* find_wrapped(const AlgorithmEntry& entry, const std::string& argument) {
   const auto over = std::ranges::find(entry.parameters, kOver, &Parameter::name);
   if (over == entry.parameters.end()) return nullptr;
   const std::string text = "," + argument + ",", start = fmt::format(",{}=", kOver);
   const std::size_t at = text.find(start), begin = at + start.size();
   const std::string name = at == text.npos ? over->standard : text.substr(begin, text.find(',', begin) - begin);
-  const auto below = std::ranges::find(table(), name, &AlgorithmEntry::name);
-  return below == table().end() || below->tunable.values.empty() ? nullptr : &*below;
+  const auto wrapped = std::ranges::find(table(), name, &AlgorithmEntry::name);
+  return wrapped == table().end() || wrapped->tunable.values.empty() ? nullptr : &*wrapped;
 }
 
 }  // namespace
@@ -51,25 +51,25 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
   for (const AlgorithmEntry& entry : table()) {
     known.push_back(entry.name);
     if (entry.name != typed.name) continue;
-    const AlgorithmEntry* below = find_below(entry, typed.argument);
+    const AlgorithmEntry* wrapped = find_wrapped(entry, typed.argument);
     std::vector<Parameter> parameters = entry.parameters;
-    for (Parameter parameter : below ? below->parameters : std::vector<Parameter>()) {
-      if (parameter.name == below->tunable.parameter)
-        parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
-      if (below->tunable.defaults.contains(parameter.name))
-        parameter.standard = below->tunable.defaults.at(parameter.name);
+    for (Parameter parameter : wrapped ? wrapped->parameters : std::vector<Parameter>()) {
+      if (parameter.name == wrapped->tunable.parameter)
+        parameter.range = fmt::format("{}", fmt::join(wrapped->tunable.values, " | "));
+      if (wrapped->tunable.defaults.contains(parameter.name))
+        parameter.standard = wrapped->tunable.defaults.at(parameter.name);
       parameters.push_back(std::move(parameter));
     }
-    return {entry, Parameters(entry.name, parameters, typed.argument), below};
+    return {entry, Parameters(entry.name, parameters, typed.argument), wrapped};
   }
   for (const AlgorithmEntry& entry : table())
-    for (const Alias& alias : entry.known_as)
+    for (const Alias& alias : entry.aliases)
       REQUIRE(bare_name(alias.name) != bare_name(typed.name), "for {}, use {}", alias.name, alias.advice());
   fail_unknown("algorithm", typed.name, known);
 }
 
 std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value) {
-  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.below}) {
+  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.wrapped}) {
     if (!entry) continue;
     for (const auto& [rejected, reason, form] : entry->rejects) {
       if (rejected != option && rejected != option + "=" + value) continue;
@@ -116,7 +116,7 @@ void no_edges(const topology::Topology& topology) {
   REQUIRE(topology.name == "none", "it has no use for the links of {}", topology.name);
 }
 
-std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology) {
+std::string check_topology_support(const ChosenAlgorithm& algorithm, const topology::Topology& topology) {
   const AlgorithmEntry& entry = algorithm.entry;
   try {
     REQUIRE(topology.name != "none" || entry.runs_on == no_edges,
@@ -127,7 +127,7 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
     const bool suggests_tree = entry.runs_on == trees && topology.graphs.size() == 1 && graph.is_symmetric() &&
                                !graph.is_complete() && graph.is_connected();
     fail("{}: {}; try --topology {}", entry.name, error.what(),
-         suggests_tree ? "spanning_tree:" + topology.name : std::string(entry.own_topology));
+         suggests_tree ? "spanning_tree:" + topology.name : std::string(entry.default_topology));
   }
   if (!entry.eigenvalues_above) return "";
   const double bound = entry.eigenvalues_above(algorithm.parameters);
@@ -146,7 +146,7 @@ bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec) {
   return entry.codecs == Codecs::low_precision ? codec.is_low_precision() : entry.codecs != Codecs::none;
 }
 
-std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec) {
+std::string check_codec_support(const AlgorithmEntry& entry, const codec::Choice& codec) {
   if (codec.is_none()) return "";
   REQUIRE(&entry != &python_algorithm_entry(),
           "--codec {}: {} decides itself what is sent, as in w.mean(h, codec=\"int8\")", codec.canonical_name(),

@@ -1,4 +1,4 @@
-// Tests sampled, absent and asynchronous workers and delayed means: bytes, virtual times,
+// Tests sampled, absent and asynchronous workers and delayed means: bytes, simulated times,
 // counts and references at uneven speeds.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
@@ -18,7 +18,7 @@ constexpr const char* kUnevenSpeeds = "/sample-time=uniform:0.001:0.02/latency=u
 
 std::string on_quadratics(const std::string& algorithm, int workers, const std::string& options = "",
                           std::string topology = "") {
-  if (topology.empty()) topology = find_algorithm(algorithm).entry.own_topology;
+  if (topology.empty()) topology = find_algorithm(algorithm).entry.default_topology;
   return fmt::format("train:quadratics/quadratics/none/{}/n{}/iid/{}/seed1/lr=0.01{}", topology, workers, algorithm,
                      options);
 }

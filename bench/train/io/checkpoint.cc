@@ -45,14 +45,14 @@ void transfer_rows(CheckpointStream& stream, std::vector<EvaluationRow>& rows) {
   for (EvaluationRow& row : rows) transfer_row(stream, row);
 }
 
-void transfer_past(CheckpointStream& stream, Past& past) {
+void transfer_past(CheckpointStream& stream, RunHistory& past) {
   stream.transfer(past.history);
   transfer_row(stream, past.costs);
   transfer_rows(stream, past.rows);
 }
 
 /// Returns a stream that writes or reads `bytes`, which must outlive it.
-CheckpointStream stream_of(std::string& bytes, CheckpointStream::Direction direction) {
+CheckpointStream memory_stream(std::string& bytes, CheckpointStream::Direction direction) {
   return {direction, {0, std::ssize(bytes)}, [&bytes, direction](int64_t offset, std::span<std::byte> piece) {
             if (direction == CheckpointStream::Direction::read)
               std::memcpy(piece.data(), bytes.data() + offset, piece.size());
@@ -66,16 +66,16 @@ void broadcast_values(const CheckpointStream::Content& content, const exchange::
   std::string bytes;
   if (communicator.rank() == 0) {
     bytes.resize(static_cast<std::size_t>(CheckpointStream::measure(content)));
-    CheckpointStream writer = stream_of(bytes, CheckpointStream::Direction::write);
+    CheckpointStream writer = memory_stream(bytes, CheckpointStream::Direction::write);
     content(writer);
   }
   exchange::broadcast(communicator, bytes, /*root=*/0);
-  CheckpointStream reader = stream_of(bytes, CheckpointStream::Direction::read);
+  CheckpointStream reader = memory_stream(bytes, CheckpointStream::Direction::read);
   content(reader);
 }
 
 /// Replaces per-rank timers by their mean if the number of ranks has changed.
-void fit_ranks(EvaluationRow& row, int ranks) {
+void resize_rank_timers(EvaluationRow& row, int ranks) {
   for (const auto& column : result_formats::kColumns) {
     if (column.width != result_formats::Width::ranks) continue;
     std::vector<double>& seconds = row.*std::get<std::vector<double> EvaluationRow::*>(column.field);
@@ -118,17 +118,17 @@ std::vector<Checkpoints::Found> Checkpoints::find() const {
   return found;
 }
 
-const std::string& Checkpoints::hash_of_data() {
+const std::string& Checkpoints::data_hash() {
   if (data_.empty()) data_ = identity_.data();
   return data_;
 }
 
-Past Checkpoints::read(const StateTable& state) {
+RunHistory Checkpoints::read(const StateTable& state) {
   std::vector<std::string> paths;
   exchange::agree(communicator_, [&] {
     if (communicator_.rank() != 0) return;
     for (const Found& found : find()) paths.push_back(found.path);
-    if (!paths.empty()) hash_of_data();
+    if (!paths.empty()) data_hash();
     std::error_code ignored;  // what a killed attempt was writing may have filled the disk
     fs::remove(fs::path(out_).replace_extension(kPartial), ignored);
   });
@@ -139,12 +139,12 @@ Past Checkpoints::read(const StateTable& state) {
       },
       communicator_);
   for (const std::string& path : paths)
-    if (std::optional<Past> past = read_unless_damaged(path, state)) return *std::move(past);
+    if (std::optional<RunHistory> past = read_unless_damaged(path, state)) return *std::move(past);
   if (paths.empty() || rules_.if_changed == IfChanged::restart) return {};
   // A fresh start would delete them, though the file system may only have failed for a moment.
   std::string reasons = fmt::format("{}", fmt::join(warnings_, "; "));
   exchange::broadcast(communicator_, reasons, /*root=*/0);
-  fail("no checkpoint can be read: {}; try again, or pass --if-changed restart to start anew", reasons);
+  fail("no checkpoint can be read: {}; try again, or pass --if-changed restart to start from scratch", reasons);
 }
 
 /// Collective. Returns whether rank 0 has found `damage`, and if so, adds a warning.
@@ -165,7 +165,7 @@ std::string Checkpoints::what_changed(const std::string& program, const std::str
   return data != data_ ? "the data have" : "";
 }
 
-std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, const StateTable& state) {
+std::optional<RunHistory> Checkpoints::read_unless_damaged(const std::string& path, const StateTable& state) {
   std::string summary, damage;
   try {
     if (communicator_.rank() == 0) summary = read_checkpoint_summary(path);
@@ -174,11 +174,11 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
   }
   if (is_damaged(path, damage)) return std::nullopt;
   exchange::broadcast(communicator_, summary, /*root=*/0);
-  CheckpointStream stream = stream_of(summary, CheckpointStream::Direction::read);
+  CheckpointStream stream = memory_stream(summary, CheckpointStream::Direction::read);
 
   Provenance provenance;
   transfer_provenance(stream, provenance);
-  Past past;
+  RunHistory past;
   if (provenance.format == kFormat) transfer_past(stream, past);
   const bool is_same_case = provenance.case_string == identity_.case_string;
   REQUIRE(is_same_case || (identity_.continues && identity_.continues(provenance.case_string, past.costs.step)),
@@ -188,7 +188,7 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to "
           "discard it",
           changed, path);
-  if (!changed.empty() && rules_.if_changed == IfChanged::restart) return Past();
+  if (!changed.empty() && rules_.if_changed == IfChanged::restart) return RunHistory();
   REQUIRE(provenance.format == kFormat,
           "{} has another format than this program writes; pass --if-changed restart to discard it", path);
 
@@ -207,8 +207,8 @@ std::optional<Past> Checkpoints::read_unless_damaged(const std::string& path, co
     add_later_rows(past.rows);
   else
     past.history += fmt::format(", then {} changed", changed);
-  fit_ranks(past.costs, communicator_.size());
-  for (EvaluationRow& row : past.rows) fit_ranks(row, communicator_.size());
+  resize_rank_timers(past.costs, communicator_.size());
+  for (EvaluationRow& row : past.rows) resize_rank_timers(row, communicator_.size());
   return past;
 }
 
@@ -225,12 +225,12 @@ void Checkpoints::add_later_rows(std::vector<EvaluationRow>& rows) const {
   broadcast_values([&](CheckpointStream& stream) { transfer_rows(stream, rows); }, communicator_);
 }
 
-std::string Checkpoints::write(const StateTable& state, Past past) {
+std::string Checkpoints::write(const StateTable& state, RunHistory past) {
   const ResultPaths paths(out_);
   const bool is_root = communicator_.rank() == 0;
   const std::string partial = paths.folder / (paths.name + kPartial);
   const std::string sources = identity_.sources("");
-  Provenance provenance{kFormat, identity_.case_string, identity_.program, is_root ? hash_of_data() + sources : ""};
+  Provenance provenance{kFormat, identity_.case_string, identity_.program, is_root ? data_hash() + sources : ""};
   const auto summary = [&](CheckpointStream& stream, std::vector<WorkerRecord>& records) {
     transfer_provenance(stream, provenance);
     transfer_past(stream, past);

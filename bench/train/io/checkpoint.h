@@ -25,7 +25,7 @@ struct CheckpointRules {
 };
 
 /// The progress of a run, saved in addition to its declared state.
-struct Past {
+struct RunHistory {
   std::vector<EvaluationRow> rows;  ///< sorted by step
   EvaluationRow costs;              ///< the current step and timers; other fields are unused
   std::string history;              ///< rank count, host and last step of each earlier attempt
@@ -53,12 +53,12 @@ class Checkpoints {
   /// Returns its progress, including rows written after it, or step 0 if there is none.
   /// Throws on all ranks if this case cannot continue it, or if the rules reject a changed program or changed data.
   /// It also throws if there are checkpoints, but none can be read, unless the rule is to restart.
-  Past read(const StateTable& state);
+  RunHistory read(const StateTable& state);
 
   /// Collective. Writes a checkpoint and keeps the last two. On failure, returns the reason and keeps the earlier ones.
   /// On a full disk or quota, it calls remove_older() and tries again.
   /// Throws on all ranks if growing state cannot be serialised.
-  std::string write(const StateTable& state, Past past);
+  std::string write(const StateTable& state, RunHistory past);
 
   /// Call on rank 0. Frees the space of all checkpoints but the latest, unless read() has found a damaged one.
   /// Returns whether it has removed any.
@@ -77,12 +77,12 @@ class Checkpoints {
     std::string path;
   };
   std::vector<Found> find() const;
-  std::optional<Past> read_unless_damaged(const std::string& path, const StateTable& state);
+  std::optional<RunHistory> read_unless_damaged(const std::string& path, const StateTable& state);
   bool is_damaged(const std::string& path, std::string damage);
   std::string what_changed(const std::string& program, const std::string& data_and_sources) const;
   void add_later_rows(std::vector<EvaluationRow>& rows) const;
   bool make_room_after(const std::string& error);
-  const std::string& hash_of_data();
+  const std::string& data_hash();
 
   const std::string out_;
   const Identity identity_;

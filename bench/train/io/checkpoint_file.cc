@@ -20,16 +20,16 @@ struct FilePrefix {
 };
 
 /// A file that keeps its first error and then does nothing, so that no rank is left waiting for this one.
-class PatientFile {
+class DeferredErrorFile {
  public:
-  PatientFile(const std::string& path, int flags) : descriptor_(open(path.c_str(), flags | O_CLOEXEC, 0666)) {
+  DeferredErrorFile(const std::string& path, int flags) : descriptor_(open(path.c_str(), flags | O_CLOEXEC, 0666)) {
     if (descriptor_ < 0) error_ = std::strerror(errno);
   }
-  ~PatientFile() {
+  ~DeferredErrorFile() {
     if (descriptor_ >= 0) close(descriptor_);
   }
-  PatientFile(const PatientFile&) = delete;
-  PatientFile& operator=(const PatientFile&) = delete;
+  DeferredErrorFile(const DeferredErrorFile&) = delete;
+  DeferredErrorFile& operator=(const DeferredErrorFile&) = delete;
 
   const std::string& error() const { return error_; }
   int64_t size() const { return lseek(descriptor_, 0, SEEK_END); }
@@ -87,19 +87,19 @@ class SharedFile {
     const exchange::InMpi call("MPI_File_open");
     is_open_ = MPI_File_open(MPI_COMM_SELF, file_.plain_name().c_str(), MPI_MODE_WRONLY, MPI_INFO_NULL, &handle_) ==
                MPI_SUCCESS;
-    is_whole_ = is_open_;
+    is_complete_ = is_open_;
   }
   ~SharedFile() { finish(); }
 
   void write(int64_t offset, std::span<std::byte> piece) {
-    if (!is_whole_) return;
+    if (!is_complete_) return;
     const int count = static_cast<int>(piece.size());
     const exchange::InMpi call("MPI_File_write_at");
     MPI_Status status{};
     int written = 0;  // on a full disk, Open MPI reports success
     if (MPI_File_write_at(handle_, offset, piece.data(), count, MPI_BYTE, &status) == MPI_SUCCESS)
       MPI_Get_count(&status, MPI_BYTE, &written);
-    is_whole_ = written == count;
+    is_complete_ = written == count;
   }
 
   /// Closes the file. Returns whether all pieces are on disk.
@@ -108,13 +108,13 @@ class SharedFile {
     const exchange::InMpi call("MPI_File_close");
     if (MPI_File_close(&handle_) != MPI_SUCCESS) return false;
     file_.sync();
-    return is_whole_ && file_.error().empty();
+    return is_complete_ && file_.error().empty();
   }
 
  private:
-  PatientFile file_;
+  DeferredErrorFile file_;
   MPI_File handle_{};
-  bool is_open_ = false, is_whole_ = false;
+  bool is_open_ = false, is_complete_ = false;
 };
 
 void send_piece(std::span<std::byte> piece, int to, const exchange::Communicator& communicator) {
@@ -172,7 +172,7 @@ class RecordWriter {
   RecordWriter(const std::string& path, const StateTable& state, const exchange::Communicator& communicator)
       : path_(path), state_(state), communicator_(communicator) {}
 
-  /// Growing state comes first, because the places of the records depend on its length.
+  /// Growing state comes first, because the offsets of the records depend on its length.
   void serialise_growing_state() {
     for (int worker = state_.first(); worker < state_.last(); ++worker) {
       GrowingNumbers& numbers = growing_.emplace_back();
@@ -182,21 +182,21 @@ class RecordWriter {
 
   /// Collective. Rank 0 creates the file, and every rank learns its range.
   void plan() {
-    Share own{.workers = std::ssize(growing_)};
+    RankPart own{.workers = std::ssize(growing_)};
     own.range.end = CheckpointStream::measure([this](CheckpointStream& stream) { write_own(stream); });
     if (communicator_.rank() == 0) own.stamp = create_file();
-    shares_.resize(static_cast<std::size_t>(communicator_.size()));
-    MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, shares_.data(), sizeof own, MPI_BYTE, communicator_.handle()));
+    parts_.resize(static_cast<std::size_t>(communicator_.size()));
+    MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, parts_.data(), sizeof own, MPI_BYTE, communicator_.handle()));
     int64_t offset = sizeof(FilePrefix);
-    for (Share& share : shares_) {
-      share.range = {offset, offset + share.range.end};
-      offset = share.range.end;
+    for (RankPart& part : parts_) {
+      part.range = {offset, offset + part.range.end};
+      offset = part.range.end;
     }
   }
 
   /// Tries MPI-IO. The checksums are computed either way.
   void write_directly() {
-    SharedFile file(path_, shares_.front().stamp);
+    SharedFile file(path_, parts_.front().stamp);
     CheckpointStream stream(StreamDirection::write, own_range(),
                             [&](int64_t offset, std::span<std::byte> piece) { file.write(offset, piece); });
     write_own(stream);
@@ -213,13 +213,13 @@ class RecordWriter {
       if (!is_written_) write_own(stream);
       return;
     }
-    PatientFile file(path_, O_WRONLY);
+    DeferredErrorFile file(path_, O_WRONLY);
     CheckpointStream stream = file.writer(own_range());
     if (!is_written_) write_own(stream);
-    for (std::size_t rank = 1; rank < shares_.size(); ++rank) {
+    for (std::size_t rank = 1; rank < parts_.size(); ++rank) {
       if (are_written[rank]) continue;
       ++outcome_.ranks_through_rank_0;
-      for_each_piece(shares_[rank].range, [&](int64_t offset, std::span<std::byte> piece) {
+      for_each_piece(parts_[rank].range, [&](int64_t offset, std::span<std::byte> piece) {
         receive_piece(piece, static_cast<int>(rank), communicator_);
         file.write(offset, piece);
       });
@@ -231,9 +231,9 @@ class RecordWriter {
   std::vector<WorkerRecord> gather_records() const {
     std::vector<int> counts, offsets;  // in bytes
     int bytes = 0;
-    for (const Share& share : shares_) {
+    for (const RankPart& part : parts_) {
       offsets.push_back(bytes);
-      counts.push_back(static_cast<int>(share.workers * int64_t{sizeof(WorkerRecord)}));
+      counts.push_back(static_cast<int>(part.workers * int64_t{sizeof(WorkerRecord)}));
       bytes += counts.back();
     }
     std::vector<WorkerRecord> all(static_cast<std::size_t>(bytes) / sizeof(WorkerRecord));
@@ -244,9 +244,9 @@ class RecordWriter {
 
   /// On rank 0. Appends the summary, and replaces the stamp by the prefix.
   void write_summary(const CheckpointStream::Content& summary) {
-    const int64_t begin = shares_.back().range.end;
+    const int64_t begin = parts_.back().range.end;
     FilePrefix prefix{.summary = {begin, begin + CheckpointStream::measure(summary)}};
-    PatientFile file(path_, O_WRONLY);
+    DeferredErrorFile file(path_, O_WRONLY);
     CheckpointStream stream = file.writer(prefix.summary);
     summary(stream);
     prefix.checksum = stream.take_checksum();
@@ -257,7 +257,7 @@ class RecordWriter {
   const WriteOutcome& outcome() const { return outcome_; }
 
  private:
-  struct Share {
+  struct RankPart {
     int64_t workers = 0;
     ByteRange range{};
     int64_t stamp = 0;  // rank 0's
@@ -268,7 +268,7 @@ class RecordWriter {
     std::random_device entropy;
     int64_t stamp = std::uniform_int_distribution<int64_t>()(entropy);
     unlink(path_.c_str());  // a rank of a killed attempt may still be writing to it
-    PatientFile file(path_, O_WRONLY | O_CREAT | O_EXCL);
+    DeferredErrorFile file(path_, O_WRONLY | O_CREAT | O_EXCL);
     file.writer({0, sizeof stamp}).transfer(stamp);
     outcome_.error = file.error();
     return stamp;
@@ -276,11 +276,11 @@ class RecordWriter {
 
   /// Collective. Returns for each rank whether its records are in rank 0's file.
   std::vector<char> find_written_ranks() const {
-    std::vector<char> are_written(shares_.size());
+    std::vector<char> are_written(parts_.size());
     const char is_written = is_written_;
     MPI_CALL(MPI_Gather(&is_written, 1, MPI_CHAR, are_written.data(), 1, MPI_CHAR, 0, communicator_.handle()));
-    for (std::size_t rank = 0; rank < shares_.size(); ++rank)
-      if (are_written[rank]) are_written[rank] = has_arrived(shares_[rank].range);
+    for (std::size_t rank = 0; rank < parts_.size(); ++rank)
+      if (are_written[rank]) are_written[rank] = has_arrived(parts_[rank].range);
     MPI_CALL(MPI_Bcast(are_written.data(), communicator_.size(), MPI_CHAR, 0, communicator_.handle()));
     return are_written;
   }
@@ -289,7 +289,7 @@ class RecordWriter {
   /// That leaves zeros here, and no record begins with zeros.
   bool has_arrived(ByteRange range) const {
     int64_t start = 0;
-    PatientFile file(path_, O_RDONLY);
+    DeferredErrorFile file(path_, O_RDONLY);
     file.read(range.begin, std::as_writable_bytes(std::span(&start, 1)));
     return start != 0;
   }
@@ -305,18 +305,18 @@ class RecordWriter {
     }
   }
 
-  void sync(PatientFile& file) {
+  void sync(DeferredErrorFile& file) {
     file.sync();
     if (outcome_.error.empty()) outcome_.error = file.error();
   }
-  ByteRange own_range() const { return shares_[static_cast<std::size_t>(communicator_.rank())].range; }
+  ByteRange own_range() const { return parts_[static_cast<std::size_t>(communicator_.rank())].range; }
 
   const std::string& path_;
   const StateTable& state_;
   const exchange::Communicator& communicator_;
   std::vector<GrowingNumbers> growing_;  // for each worker of this rank
   std::vector<WorkerRecord> records_;    // the same
-  std::vector<Share> shares_;            // for each rank
+  std::vector<RankPart> parts_;          // for each rank
   bool is_written_ = false;
   WriteOutcome outcome_;
 };
@@ -349,14 +349,14 @@ WriteOutcome write_checkpoint_file(const std::string& path, const StateTable& st
 }
 
 std::string read_checkpoint_summary(const std::string& path) {
-  PatientFile file(path, O_RDONLY);
+  DeferredErrorFile file(path, O_RDONLY);
   FilePrefix prefix;
   file.reader({0, sizeof prefix}).transfer(prefix);
   REQUIRE(file.error().empty(), "{}", file.error());
   const int64_t size = file.size();
   ByteRange range = prefix.summary;
   if (has_earlier_format(prefix)) {
-    range = {0, std::min(size, CheckpointStream::kPieceBytes)};  // enough to tell whose it is
+    range = {0, std::min(size, CheckpointStream::kPieceBytes)};  // enough to identify its case
   } else {
     REQUIRE(range.end == size, "it has {} bytes, not {}", size, range.end);
     REQUIRE(0 < range.begin && range.begin < size, "its summary begins at byte {} of {}", range.begin, size);
@@ -380,23 +380,23 @@ RecordReader::RecordReader(std::string path, std::vector<WorkerRecord> records, 
   own_.needs_rank_0 = communicator.rank() != 0 && !own_damage.empty();
   if (communicator.rank() == 0) {
     damage_ = own_damage;
-    shares_.resize(static_cast<std::size_t>(communicator.size()));
+    parts_.resize(static_cast<std::size_t>(communicator.size()));
   }
-  MPI_CALL(MPI_Gather(&own_, sizeof own_, MPI_BYTE, shares_.data(), sizeof own_, MPI_BYTE, 0, communicator.handle()));
-  for (const Share& share : shares_)
-    if (share.needs_rank_0 && damage_.empty()) damage_ = why_damaged(share);
+  MPI_CALL(MPI_Gather(&own_, sizeof own_, MPI_BYTE, parts_.data(), sizeof own_, MPI_BYTE, 0, communicator.handle()));
+  for (const RankPart& part : parts_)
+    if (part.needs_rank_0 && damage_.empty()) damage_ = why_damaged(part);
 }
 
-ByteRange RecordReader::range_of(const Share& share) const {
-  if (share.first == share.last) return {};
-  return {records_.at(static_cast<std::size_t>(share.first)).range.begin,
-          records_.at(static_cast<std::size_t>(share.last - 1)).range.end};
+ByteRange RecordReader::byte_range(const RankPart& part) const {
+  if (part.first == part.last) return {};
+  return {records_.at(static_cast<std::size_t>(part.first)).range.begin,
+          records_.at(static_cast<std::size_t>(part.last - 1)).range.end};
 }
 
-std::string RecordReader::why_damaged(const Share& share) const {
-  PatientFile file(path_, O_RDONLY);
-  CheckpointStream stream = file.reader(range_of(share));
-  for (int worker = share.first; worker < share.last; ++worker) {
+std::string RecordReader::why_damaged(const RankPart& part) const {
+  DeferredErrorFile file(path_, O_RDONLY);
+  CheckpointStream stream = file.reader(byte_range(part));
+  for (int worker = part.first; worker < part.last; ++worker) {
     const WorkerRecord& record = records_[static_cast<std::size_t>(worker)];
     if (file.error().empty()) stream.skip_to(record.range.end);
     if (!file.error().empty()) return file.error();
@@ -409,8 +409,8 @@ std::string RecordReader::why_damaged(const Share& share) const {
 
 void RecordReader::load() const {
   send_to_other_ranks();
-  PatientFile file(path_, O_RDONLY);
-  const ByteRange range = range_of(own_);
+  DeferredErrorFile file(path_, O_RDONLY);
+  const ByteRange range = byte_range(own_);
   CheckpointStream stream(StreamDirection::read, range, [&](int64_t offset, std::span<std::byte> piece) {
     if (own_.needs_rank_0)
       receive_piece(piece, 0, communicator_);
@@ -429,10 +429,10 @@ void RecordReader::load() const {
 
 /// If a read fails now, the receiver finds a wrong checksum.
 void RecordReader::send_to_other_ranks() const {
-  PatientFile file(path_, O_RDONLY);
-  for (std::size_t rank = 0; rank < shares_.size(); ++rank) {
-    if (!shares_[rank].needs_rank_0) continue;
-    for_each_piece(range_of(shares_[rank]), [&](int64_t offset, std::span<std::byte> piece) {
+  DeferredErrorFile file(path_, O_RDONLY);
+  for (std::size_t rank = 0; rank < parts_.size(); ++rank) {
+    if (!parts_[rank].needs_rank_0) continue;
+    for_each_piece(byte_range(parts_[rank]), [&](int64_t offset, std::span<std::byte> piece) {
       file.read(offset, piece);
       send_piece(piece, static_cast<int>(rank), communicator_);
     });

@@ -1,8 +1,8 @@
 // The file of one checkpoint, and how the ranks write and read it together.
 //
-//   prefix    the place and the checksum of the summary
+//   prefix    the offset and the checksum of the summary
 //   records   one for each worker: its arrays, those of its outgoing edges, and its growing state
-//   summary   what all ranks need, with the place and the checksum of each record
+//   summary   what all ranks need, with the offset and the checksum of each record
 //
 // The bytes do not depend on the number of ranks. Each rank writes the records of its workers by MPI-IO, and reads only
 // those. If that fails, as on a host that does not share rank 0's folder, its records pass through rank 0.
@@ -53,12 +53,12 @@ class RecordReader {
   void load() const;
 
  private:
-  struct Share {
+  struct RankPart {
     int first, last;  // workers
     bool needs_rank_0;
   };
-  ByteRange range_of(const Share& share) const;
-  std::string why_damaged(const Share& share) const;
+  ByteRange byte_range(const RankPart& part) const;
+  std::string why_damaged(const RankPart& part) const;
   void send_to_other_ranks() const;
   void load_own(CheckpointStream& stream) const;
 
@@ -66,8 +66,8 @@ class RecordReader {
   const std::vector<WorkerRecord> records_;
   const StateTable& state_;
   const exchange::Communicator& communicator_;
-  Share own_;
-  std::vector<Share> shares_;  // on rank 0
+  RankPart own_;
+  std::vector<RankPart> parts_;  // on rank 0
   std::string damage_;
 };
 

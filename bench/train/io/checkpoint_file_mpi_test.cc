@@ -178,7 +178,7 @@ class CheckpointFileTest : public testing::Test {
   }
   /// Returns the calls of this rank.
   Counts write(State& state, int step, const exchange::Communicator& communicator) {
-    Past past;
+    RunHistory past;
     past.costs.step = step;
     state.set(step);
     counts = {};

@@ -25,8 +25,8 @@ namespace fs = std::filesystem;
 constexpr int kWorkers = 7;  // divides unevenly among 2 or 3 ranks
 const Checkpoints::Identity kIdentity{"a case", "a program", [] { return std::string("some-data"); }};
 
-Past past_at(int64_t step) {
-  Past past;
+RunHistory past_at(int64_t step) {
+  RunHistory past;
   past.costs.step = step;
   return past;
 }
@@ -65,7 +65,7 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
     for (const auto& [algorithm, options] : cases) {
       const Settings settings = check_options(from_case_string(fmt::format(
           "train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
-          entry.own_topology, kWorkers, algorithm, options,
+          entry.default_topology, kWorkers, algorithm, options,
           entry.tolerates_message_loss && !options.starts_with("/codec") ? "/drop=0.2" : "")));
       SCOPED_TRACE(settings.case_string);
       const CaseData data = load_case(settings);
@@ -204,7 +204,7 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   EXPECT_NE(why(other_data).find("the data have changed since"), std::string::npos) << why(other_data);
   EXPECT_NE(why(other_program).find("the program has changed since"), std::string::npos) << why(other_program);
   state.set(-1);
-  const Past past = checkpoints(world_, other_data, IfChanged::resume).read(state.state);
+  const RunHistory past = checkpoints(world_, other_data, IfChanged::resume).read(state.state);
   EXPECT_EQ(past.costs.step, 3);
   EXPECT_NE(past.history.find("the data have changed"), std::string::npos) << past.history;
   state.expect(3);

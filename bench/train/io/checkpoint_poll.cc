@@ -32,48 +32,48 @@ CheckpointPoll::CheckpointPoll(double seconds, const exchange::Communicator& com
     : seconds_(seconds), usual_seconds_between_votes_(usual_seconds_between_votes(communicator)), votes_(communicator),
       written_at_(MPI_Wtime()), voted_at_(written_at_) {}
 
-Demand CheckpointPoll::after_step() {
-  if (has_demanded_) {
-    has_demanded_ = false;
+CheckpointAction CheckpointPoll::after_step() {
+  if (action_was_due_) {
+    action_was_due_ = false;
     written_at_ = MPI_Wtime();
     vote();
-    return Demand::none;
+    return CheckpointAction::none;
   }
-  const bool is_under_way = !votes_.progress();
-  if (is_under_way) seconds_of_vote_ = MPI_Wtime() - voted_at_;
+  const bool is_pending = !votes_.progress();
+  if (is_pending) vote_seconds_ = MPI_Wtime() - voted_at_;
   ++steps_since_vote_;
-  if (steps_since_vote_ < steps_between_votes_) return Demand::none;
+  if (steps_since_vote_ < steps_between_votes_) return CheckpointAction::none;
 
   const std::vector<int64_t> highest = votes_.take();
   // Otherwise the wait would pass for a long step, and the next vote would get too few steps again.
-  if (is_under_way) seconds_of_vote_ = MPI_Wtime() - voted_at_;
+  if (is_pending) vote_seconds_ = MPI_Wtime() - voted_at_;
   if (!highest.empty()) {
     steps_between_votes_ = highest[1];
-    const auto demand = static_cast<Demand>(highest[0]);
-    has_demanded_ = demand != Demand::none;
-    if (has_demanded_) return demand;
+    const auto action = static_cast<CheckpointAction>(highest[0]);
+    action_was_due_ = action != CheckpointAction::none;
+    if (action_was_due_) return action;
   }
   vote();
-  return Demand::none;
+  return CheckpointAction::none;
 }
 
 /// A vote also proposes how many steps the next one gets, because all ranks must read that after the same step.
 void CheckpointPoll::vote() {
-  votes_.start({static_cast<int64_t>(own_demand()), steps_for_next_vote()});
+  votes_.start({static_cast<int64_t>(local_action()), steps_for_next_vote()});
   voted_at_ = MPI_Wtime();
-  seconds_of_vote_ = 0;
+  vote_seconds_ = 0;
   steps_since_vote_ = 0;
 }
 
-Demand CheckpointPoll::own_demand() const {
-  if (is_requested()) return Demand::write_and_stop;
-  if (seconds_ > 0 && MPI_Wtime() - written_at_ >= seconds_) return Demand::write;
-  return Demand::none;
+CheckpointAction CheckpointPoll::local_action() const {
+  if (is_requested()) return CheckpointAction::write_and_stop;
+  if (seconds_ > 0 && MPI_Wtime() - written_at_ >= seconds_) return CheckpointAction::write;
+  return CheckpointAction::none;
 }
 
 /// A vote gets twice the time that the last one has needed, if that is more than usual.
 int64_t CheckpointPoll::steps_for_next_vote() const {
-  double wanted = std::clamp(2 * seconds_of_vote_, usual_seconds_between_votes_, kMaxSecondsBetweenVotes);
+  double wanted = std::clamp(2 * vote_seconds_, usual_seconds_between_votes_, kMaxSecondsBetweenVotes);
   if (seconds_ > 0) wanted = std::min(wanted, seconds_);
   const double seconds_per_step = std::max(MPI_Wtime() - voted_at_, 1e-9) / static_cast<double>(steps_since_vote_);
   // The interval at most doubles, because the first steps may have been unusually short.

@@ -17,28 +17,28 @@ constexpr int kStoppedOnRequest = 42;  ///< exit code after a signal: the run is
 /// Makes SIGUSR1 request a checkpoint and a clean exit. Call it before MPI starts.
 void listen_for_requests();
 
-enum class Demand { none, write, write_and_stop };
+enum class CheckpointAction { none, write, write_and_stop };
 
 class CheckpointPoll {
  public:
-  /// `seconds` lie between two checkpoints; 0 means only on request. The communicator must outlive this object.
+  /// `seconds` is the checkpoint interval; 0 means only on request. The communicator must outlive this object.
   CheckpointPoll(double seconds, const exchange::Communicator& communicator);
 
   /// Collective; call it after each step. Returns the same action on all ranks.
-  Demand after_step();
+  CheckpointAction after_step();
 
  private:
   void vote();
-  Demand own_demand() const;
+  CheckpointAction local_action() const;
   int64_t steps_for_next_vote() const;
 
   const double seconds_, usual_seconds_between_votes_;
   exchange::BackgroundMaximum votes_;
   double written_at_, voted_at_;  // MPI_Wtime
-  double seconds_of_vote_ = 0;    // how long the last one was seen to be under way
+  double vote_seconds_ = 0;       // how long the last one was seen to be under way
   int64_t steps_since_vote_ = 0;
   int64_t steps_between_votes_ = 1;  // the same on all ranks
-  bool has_demanded_ = false;        // after the last step
+  bool action_was_due_ = false;      // after the last step
 };
 
 }  // namespace skewbench::train

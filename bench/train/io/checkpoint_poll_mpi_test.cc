@@ -10,10 +10,10 @@
 namespace skewbench::train::checkpoint_poll_mpi_test {
 
 /// Returns the first demand within 100 steps, and expects it after the same step on all ranks.
-Demand next_demand(CheckpointPoll& poll) {
-  Demand demand = Demand::none;
+CheckpointAction next_demand(CheckpointPoll& poll) {
+  CheckpointAction demand = CheckpointAction::none;
   uint64_t step = 0;
-  for (; demand == Demand::none && step < 100; ++step) demand = poll.after_step();
+  for (; demand == CheckpointAction::none && step < 100; ++step) demand = poll.after_step();
   EXPECT_TRUE(exchange::is_same_on_all_ranks(*exchange::test_communicator(), step));
   return demand;
 }
@@ -22,10 +22,10 @@ TEST(CheckpointPoll, ARequestToOneRankSoonStopsAll) {
   const exchange::Communicator& world = *exchange::test_communicator();
   listen_for_requests();
   CheckpointPoll poll(/*seconds=*/0, world);
-  for (int step = 0; step < 5; ++step) EXPECT_EQ(poll.after_step(), Demand::none);
+  for (int step = 0; step < 5; ++step) EXPECT_EQ(poll.after_step(), CheckpointAction::none);
   const bool is_told = world.rank() == world.size() - 1;
   if (is_told) raise(SIGUSR1);
-  EXPECT_EQ(next_demand(poll), Demand::write_and_stop);
+  EXPECT_EQ(next_demand(poll), CheckpointAction::write_and_stop);
 
   sigset_t request;
   sigemptyset(&request);
@@ -37,9 +37,9 @@ TEST(CheckpointPoll, ARequestToOneRankSoonStopsAll) {
 TEST(CheckpointPoll, CheckpointsFollowEachOtherOnlyIfTheyAreDue) {
   const exchange::Communicator& world = *exchange::test_communicator();
   CheckpointPoll always(/*seconds=*/1e-9, world);
-  for (int repeat = 0; repeat < 3; ++repeat) EXPECT_EQ(next_demand(always), Demand::write);
+  for (int repeat = 0; repeat < 3; ++repeat) EXPECT_EQ(next_demand(always), CheckpointAction::write);
   CheckpointPoll daily(/*seconds=*/86400, world);
-  EXPECT_EQ(next_demand(daily), Demand::none);
+  EXPECT_EQ(next_demand(daily), CheckpointAction::none);
 }
 
 }  // namespace skewbench::train::checkpoint_poll_mpi_test

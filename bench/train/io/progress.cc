@@ -23,12 +23,12 @@ constexpr const char* kEraseLine = "\r\033[K";
 constexpr const char* kContinuation = "    ";
 
 /// Returns what a process's file descriptor is open on, or "".
-std::string open_file_of(pid_t process, int descriptor) {
+std::string descriptor_target(pid_t process, int descriptor) {
   std::error_code ignored;
   return std::filesystem::read_symlink(fmt::format("/proc/{}/fd/{}", process, descriptor), ignored).string();
 }
 
-pid_t parent_of(pid_t process) {
+pid_t parent_pid(pid_t process) {
   std::ifstream status(fmt::format("/proc/{}/status", process));
   pid_t parent = 0;
   for (std::string word; status >> word;)
@@ -40,11 +40,11 @@ pid_t parent_of(pid_t process) {
 bool shows_on_terminal(std::FILE* out) {
   if (isatty(fileno(out)) != 1) return false;
   if (!std::getenv("OMPI_COMM_WORLD_RANK")) return true;
-  const std::string own = open_file_of(getpid(), fileno(out));
+  const std::string own = descriptor_target(getpid(), fileno(out));
   if (own.empty()) return false;
   pid_t launcher = getppid();
-  while (open_file_of(launcher, fileno(out)) == own) launcher = parent_of(launcher);  // a script around the rank
-  const std::string target = open_file_of(launcher, fileno(out));
+  while (descriptor_target(launcher, fileno(out)) == own) launcher = parent_pid(launcher);  // a script around the rank
+  const std::string target = descriptor_target(launcher, fileno(out));
   return target.starts_with("/dev/") && target != "/dev/null";  // a pipe or a file otherwise
 }
 
@@ -55,7 +55,7 @@ std::vector<double> recorded_in(const RunDescription& run, const EvaluationRow& 
   return {};
 }
 
-/// Empty if no class has an accuracy.
+/// Describes the classes with the lowest and highest accuracy. Empty if there are none.
 std::string worst_and_best_class(const std::vector<double>& accuracy) {
   std::vector<std::size_t> known;
   for (std::size_t c = 0; c < accuracy.size(); ++c)
@@ -67,7 +67,7 @@ std::string worst_and_best_class(const std::vector<double>& accuracy) {
 }
 
 template <class Number>
-double mean_of_workers(const std::vector<Number>& values) {
+double worker_mean(const std::vector<Number>& values) {
   return std::accumulate(values.begin(), values.end(), 0.0) / static_cast<double>(values.size());
 }
 
@@ -122,18 +122,18 @@ struct TableLine {
 std::string table_header(const EvaluationRow& row, bool counts_steps) {
   const TableLine titles{"done", counts_steps ? "step" : "epoch", "mean", "worst", "averaged", "consensus", "sent",
                          "time"};
-  return fmt::format("\n{} of the mean worker, the worst worker and the averaged model:\n{}",
+  return fmt::format("\n{} (mean over workers, worst worker, averaged model):\n{}",
                      has_accuracy(row) ? "Accuracy in %" : "Loss", titles.text());
 }
 
 void fill_scores(const EvaluationRow& row, TableLine& line) {
   if (has_accuracy(row)) {
-    line.mean = fmt::format("{:.1f}", 100 * mean_of_workers(row.accuracy));
+    line.mean = fmt::format("{:.1f}", 100 * worker_mean(row.accuracy));
     line.worst = fmt::format("{:.1f}", 100 * std::ranges::min(row.accuracy));
     line.averaged = fmt::format("{:.1f}", 100 * row.accuracy_of_average);
     return;
   }
-  const double mean = mean_of_workers(row.loss);
+  const double mean = worker_mean(row.loss);
   line.mean = fmt::format("{:.4g}", mean);
   line.worst = fmt::format("{:.4g}", std::isnan(mean) ? mean : std::ranges::max(row.loss));
   line.averaged = fmt::format("{:.4g}", row.loss_of_average);
@@ -160,9 +160,9 @@ void Progress::print(const std::string& lines) {
   last_line_ = seconds();
 }
 
-void Progress::say(const std::string& text) { print(wrapped_lines(text)); }
+void Progress::log(const std::string& text) { print(wrapped_lines(text)); }
 
-void Progress::say_for_pasting(const std::string& text) {
+void Progress::log_shell_text(const std::string& text) {
   std::string lines, rest = text;
   while (rest.size() > kLogWidth) {
     const std::size_t blank = rest.rfind(' ', kLogWidth - 2);
@@ -205,7 +205,7 @@ void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) 
   line.position = counts_steps_ ? fmt::format("{}", row.step) : fmt::format("{:.2f}", row.epoch);
   fill_scores(row, line);
   line.consensus = fmt::format("{:.2g}", std::fabs(row.consensus_distance));  // NaN may have a sign
-  line.sent = quantity_text(mean_of_workers(row.payload_bytes), kSizes);
+  line.sent = quantity_text(worker_mean(row.payload_bytes), kSizes);
   line.time = clock_text(row.seconds_total);
   const std::string header = has_header_ ? "" : table_header(row, counts_steps_);
   has_header_ = true;
@@ -248,26 +248,24 @@ void Progress::participation(const RunDescription& run, const EvaluationRow& row
   std::erase_if(staleness, [](double value) { return std::isnan(value); });
   if (!staleness.empty())
     line += fmt::format("; staleness {:.1f} to {:.1f}", std::ranges::min(staleness), std::ranges::max(staleness));
-  say(line + worst_and_best_class(row.accuracy_by_class));
+  log(line + worst_and_best_class(row.accuracy_by_class));
 }
 
 void Progress::result(const EvaluationRow& last) {
-  std::string outcome = fmt::format("a loss of {:.4g}", mean_of_workers(last.loss));
-  if (has_accuracy(last))
-    outcome = fmt::format("{:.1f} % accuracy and {}", 100 * mean_of_workers(last.accuracy), outcome);
+  std::string outcome = fmt::format("loss {:.4g}", worker_mean(last.loss));
+  if (has_accuracy(last)) outcome = fmt::format("accuracy {:.1f} %, {}", 100 * worker_mean(last.accuracy), outcome);
   print("\n");
-  say(fmt::format("Result: the mean worker has {}.", outcome));
-  std::string cost =
-      fmt::format("Cost:   {} sent per worker", quantity_text(mean_of_workers(last.payload_bytes), kSizes));
+  log(fmt::format("Result: mean worker {}.", outcome));
+  std::string cost = fmt::format("Cost:   {} sent per worker", quantity_text(worker_mean(last.payload_bytes), kSizes));
   const double training =
       last.seconds_total - (last.seconds_evaluation.empty() ? 0 : std::ranges::max(last.seconds_evaluation));
-  if (training > 0) cost += fmt::format(", at {:.0f} samples/s in all", static_cast<double>(last.samples) / training);
+  if (training > 0) cost += fmt::format(", at {:.0f} samples/s in total", static_cast<double>(last.samples) / training);
   print(cost + ".\n");
 }
 
 void Progress::file(const std::string& path) {
-  say_for_pasting("File:   " + path);
-  say_for_pasting("Next:   skewbench report " + quoted_for_shell(path));
+  log_shell_text("File:   " + path);
+  log_shell_text("Next:   skewbench report " + quoted_for_shell(path));
 }
 
 ProgressTicker::ProgressTicker(Progress& progress) {

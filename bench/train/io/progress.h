@@ -23,10 +23,10 @@ class Progress {
   bool is_active() const { return is_active_; }
   double seconds() const;
 
-  /// Prints a sentence. A long one goes on in lines that are indented by four blanks.
-  void say(const std::string& text);
-  /// Prints a text to be pasted into a shell. A long one goes on after a backslash, which the shell removes.
-  void say_for_pasting(const std::string& text);
+  /// Prints a message, wrapped with a hanging indent of four spaces.
+  void log(const std::string& text);
+  /// Prints a text to be pasted into a shell. Long lines are continued with a backslash.
+  void log_shell_text(const std::string& text);
 
   /// Training begins after `step` of `steps`. The table counts in steps or in epochs.
   void begin(int64_t step, int64_t steps, bool counts_steps, double now);
@@ -41,7 +41,7 @@ class Progress {
   /// Prints the range of the workers' shares of the updates and of their staleness, and the worst and the best class.
   /// It prints nothing for a run that records no shares.
   void participation(const RunDescription& run, const EvaluationRow& row);
-  void result(const EvaluationRow& last);  ///< prints the outcome, bytes and speed of a run that has passed
+  void result(const EvaluationRow& last);  ///< prints the outcome, bytes and speed of a finished run
   void file(const std::string& path);      ///< prints the result's file, and the command that reports it
 
  private:

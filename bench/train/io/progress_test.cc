@@ -95,7 +95,7 @@ TEST(Progress, EvaluationsAreRowsBelowOneHeader) {
     progress.evaluation(example_row(), "own 90.0 %");
   });
   EXPECT_EQ(text,
-            "\nAccuracy in % of the mean worker, the worst worker and the averaged model:\n"
+            "\nAccuracy in % (mean over workers, worst worker, averaged model):\n"
             "done      epoch       mean      worst   averaged  consensus     sent      time\n"
             " 50%       1.50       85.0       80.1       91.2       0.12  3.00 MB      0:12\n"
             " 50%       1.50       85.0       80.1       91.2       0.12  3.00 MB      0:12\n"
@@ -107,7 +107,7 @@ TEST(Progress, WithoutClassesTheTableHasLosses) {
   row.accuracy = {kNan, kNan, kNan};
   row.accuracy_of_average = kNan;
   const auto table = [&] { return logged(true, [&](Progress& progress) { progress.evaluation(row); }); };
-  EXPECT_TRUE(table().starts_with("\nLoss of the mean worker")) << table();
+  EXPECT_TRUE(table().starts_with("\nLoss (mean over workers")) << table();
   EXPECT_TRUE(table().ends_with(" 50%       1.50        0.5       0.75        0.4       0.12  3.00 MB      0:12\n"))
       << table();
   row.loss = {0.5, kNan, 0.25};
@@ -126,7 +126,7 @@ TEST(Progress, ExtremeValuesAndLongTextsStayWithin80Columns) {
   for (int i = 0; i < 50; ++i) words += "metric 0.5, ";
   const std::string text = logged(true, [&](Progress& progress) {
     progress.begin(0, row.step, /*counts_steps=*/true, 0);
-    progress.say(words);
+    progress.log(words);
     progress.evaluation(row, words);
     progress.result(row);
     progress.file(std::string(200, 'x'));
@@ -140,7 +140,7 @@ TEST(Progress, ALongCommandGoesOnAfterABackslash) {
   EXPECT_TRUE(logged(true, [&](Progress& progress) {
                 progress.file(folder + "x.h5");
               }).ends_with("report \\\n" + folder + "x.h5\n"));
-  EXPECT_EQ(logged(true, [&](Progress& progress) { progress.say_for_pasting(folder + folder + "x"); }),
+  EXPECT_EQ(logged(true, [&](Progress& progress) { progress.log_shell_text(folder + folder + "x"); }),
             folder + "\\\n" + folder + "x\n");
   EXPECT_EQ(logged(true, [](Progress& progress) { progress.file("my $1.h5"); }),
             "File:   my $1.h5\nNext:   skewbench report \"my \\$1.h5\"\n");
@@ -151,8 +151,8 @@ TEST(Progress, TheResultCountsNoEvaluationAsTraining) {
   row.samples = 5000;
   row.seconds_evaluation = {2, 2.34};
   EXPECT_EQ(logged(true, [&](Progress& progress) { progress.result(row); }),
-            "\nResult: the mean worker has 85.0 % accuracy and a loss of 0.5.\nCost:   3.00 MB sent per worker, at 500 "
-            "samples/s in all.\n");
+            "\nResult: mean worker accuracy 85.0 %, loss 0.5.\nCost:   3.00 MB sent per worker, at 500 "
+            "samples/s in total.\n");
 }
 
 TEST(Progress, ALogBreaksItsSilenceWithPlainLines) {
@@ -168,7 +168,7 @@ TEST(Progress, ALogBreaksItsSilenceWithPlainLines) {
 
 TEST(Progress, OtherRanksAreSilent) {
   const std::string text = logged(false, [](Progress& progress) {
-    progress.say("train:case");
+    progress.log("train:case");
     progress.refresh(10);
     progress.evaluation(example_row());
   });
@@ -181,7 +181,7 @@ TEST(Progress, ATerminalHasABarThatLeavesNoTrace) {
     progress.begin(40, 100, /*counts_steps=*/false, 2);  // a resumed run, whose earlier steps took none of this time
     progress.step(50);
     progress.refresh(12);
-    progress.say("a line");
+    progress.log("a line");
     progress.refresh(22);
   });
   if (text == "no pseudo-terminal") GTEST_SKIP() << text;

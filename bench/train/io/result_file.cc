@@ -48,10 +48,10 @@ void require_shape(const EvaluationRow& row, const RunDescription& run) {
   };
   for (const Column& column : kColumns)
     std::visit(
-        [&](auto field) { require_count(column.name, as_vector(row.*field).size(), width_of(column.width, run)); },
+        [&](auto field) { require_count(column.name, as_vector(row.*field).size(), column_width(column.width, run)); },
         column.field);
   require_count("recorded", row.recorded.size(), run.recorded.size());
-  for (const auto& values : row.recorded) require_count("recorded", values.size(), width_of(Width::workers, run));
+  for (const auto& values : row.recorded) require_count("recorded", values.size(), column_width(Width::workers, run));
 }
 
 /// Appends and flushes. `name` is used in the error message.

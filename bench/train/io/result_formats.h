@@ -46,7 +46,7 @@ inline constexpr Column kColumns[] = {
 };
 
 /// Returns the number of values per row in a column.
-inline std::size_t width_of(Width width, const RunDescription& run) {
+inline std::size_t column_width(Width width, const RunDescription& run) {
   if (width == Width::evaluated) return run.evaluated_workers.size();
   if (width == Width::classes) return run.class_histogram.empty() ? 0 : run.class_histogram.front().size();
   return static_cast<std::size_t>(width == Width::workers ? run.workers : width == Width::ranks ? run.ranks : 1);

@@ -11,16 +11,16 @@ namespace {
 using hdf5::Handle;
 using Dims = std::vector<hsize_t>;
 
-hid_t type_of(const double*) { return H5T_NATIVE_DOUBLE; }
-hid_t type_of(const int64_t*) { return H5T_NATIVE_INT64; }
-hid_t type_of(const int32_t*) { return H5T_NATIVE_INT32; }
-hid_t type_of(const uint8_t*) { return H5T_NATIVE_UINT8; }
+hid_t native_type(const double*) { return H5T_NATIVE_DOUBLE; }
+hid_t native_type(const int64_t*) { return H5T_NATIVE_INT64; }
+hid_t native_type(const int32_t*) { return H5T_NATIVE_INT32; }
+hid_t native_type(const uint8_t*) { return H5T_NATIVE_UINT8; }
 
 template <class Values>
 void write_dataset(hid_t file, const std::string& name, const Dims& dims, const Values& values) {
   const hsize_t count = std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies());
   REQUIRE(values.size() == count, "dataset '{}' has {} values instead of {}", name, values.size(), count);
-  const hid_t type = type_of(values.data());
+  const hid_t type = native_type(values.data());
   const Handle space(H5Screate_simple(static_cast<int>(dims.size()), dims.data(), nullptr), H5Sclose);
   Handle set = hdf5::take(H5Dcreate2(file, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
                           "dataset '{}'", name);
@@ -28,19 +28,19 @@ void write_dataset(hid_t file, const std::string& name, const Dims& dims, const 
   hdf5::check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
 }
 
-/// Concatenates values_of(row) over all rows.
+/// Concatenates project(row) over all rows.
 template <class Row, class Projection = std::identity>
-auto flatten(const std::vector<Row>& rows, Projection values_of = {}) {
-  std::vector<std::ranges::range_value_t<decltype(values_of(rows.front()))>> values;
+auto flatten(const std::vector<Row>& rows, Projection project = {}) {
+  std::vector<std::ranges::range_value_t<decltype(project(rows.front()))>> values;
   for (const Row& row : rows)
-    for (const auto value : values_of(row)) values.push_back(value);
+    for (const auto value : project(row)) values.push_back(value);
   return values;
 }
 
 void write_rows(hid_t file, const RunDescription& run, const std::vector<EvaluationRow>& rows) {
   for (const Column& column : kColumns) {
     Dims dims = {rows.size()};
-    if (column.width != Width::one) dims.push_back(width_of(column.width, run));
+    if (column.width != Width::one) dims.push_back(column_width(column.width, run));
     const auto write = [&](auto field) {
       write_dataset(file, column.name, dims,
                     flatten(rows, [field](const EvaluationRow& row) { return as_vector(row.*field); }));
@@ -48,7 +48,7 @@ void write_rows(hid_t file, const RunDescription& run, const std::vector<Evaluat
     std::visit(write, column.field);
   }
   for (std::size_t i = 0; i < run.recorded.size(); ++i)
-    write_dataset(file, "recorded/" + run.recorded[i].first, {rows.size(), width_of(Width::workers, run)},
+    write_dataset(file, "recorded/" + run.recorded[i].first, {rows.size(), column_width(Width::workers, run)},
                   flatten(rows, [i](const EvaluationRow& row) { return row.recorded[i]; }));
 }
 

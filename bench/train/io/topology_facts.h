@@ -1,4 +1,4 @@
-// What a result says about its topology.
+// The topology metadata in a result file.
 #pragma once
 
 #include "bench/train/io/result_file.h"
@@ -9,7 +9,7 @@ namespace skewbench::train {
 /// Returns the name, size, diameter, largest degree and spectrum. This may take a second or two.
 TextPairs describe_topology(const topology::Topology& topology);
 
-/// Returns rows of phase, lane, from and to. The name `complete` says everything about that graph, so it gets none.
+/// Returns rows of phase, lane, from and to. The edges of `complete` are implicit, and not stored.
 std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology);
 
 }  // namespace skewbench::train

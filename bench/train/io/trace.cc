@@ -95,7 +95,7 @@ SpansOfRanks Trace::gather_spans() const {
   return all;
 }
 
-/// Collective. Says how far the timelines of all ranks reach.
+/// Collective. Describes whether and where the timelines were truncated.
 std::string Trace::coverage() const {
   constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
   int64_t full_in_step = timeline_.has_dropped_spans() ? timeline_.spans().back().step + 1 : kNever;

@@ -11,7 +11,7 @@ namespace skewbench::train {
 
 Architecture::Architecture(Shape input, const Norm& norm, int64_t groups, bool frozen_statistics)
     : norm_(&norm), groups_(groups), frozen_statistics_(frozen_statistics) {
-  REQUIRE(input.h > 0 && input.w > 0 && input.c > 0, "a network for images of {} x {} x {}: sizes must be positive",
+  REQUIRE(input.h > 0 && input.w > 0 && input.c > 0, "a model for images of {} x {} x {}: sizes must be positive",
           input.h, input.w, input.c);
   REQUIRE(!frozen_statistics || norm.can_freeze, "running statistics cannot be frozen with --norm {}", norm.name);
   shapes_.push_back(input);
@@ -89,10 +89,14 @@ Architecture::Cut Architecture::cut(int64_t max_layers) const {
   const auto count = static_cast<std::size_t>(layers);
   Cut cut{layers, 0, layout_.statistics_begin(),
           flops_per_sample(&conv2d::Problem::flops_forward, count) / flops_per_sample()};
-  for (const Tensor& tensor : layout_.tensors())
-    if (std::any_of(nodes_.begin(), nodes_.begin() + layers,
-                    [&](auto& node) { return tensor.name.starts_with(node.name + "."); }))
-      (tensor.kind == TensorKind::running_statistic ? cut.statistics : cut.parameters) = tensor.offset + tensor.length;
+  for (const Tensor& tensor : layout_.tensors()) {
+    const auto owns_tensor = [&](const LayerNode& node) { return tensor.name.starts_with(node.name + "."); };
+    if (std::none_of(nodes_.begin(), nodes_.begin() + layers, owns_tensor)) continue;
+    if (tensor.kind == TensorKind::running_statistic)
+      cut.statistics = tensor.offset + tensor.length;
+    else
+      cut.parameters = tensor.offset + tensor.length;
+  }
   return cut;
 }
 

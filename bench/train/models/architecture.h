@@ -1,4 +1,4 @@
-// A network as data: layers, shapes, parameter layout, initial values and FLOPs. network.h executes it.
+// A model as data: layers, shapes, parameter layout, initial values and FLOPs. network.h executes it.
 //
 // A model (lenet.cc, resnet.cc, ...) calls the methods below in forward order. Each appends a layer and returns the
 // index of its output: activations are numbered, 0 is the input, and a layer reads earlier ones.
@@ -138,7 +138,7 @@ class Architecture {
   };
   int conv(const std::string& name, int input, const ConvOptions& options);
   int linear(const std::string& name, int input, const LinearOptions& options);  ///< flattens its input
-  /// Appends the chosen norm. Requires has_norm().
+  /// Appends the chosen normalisation layer. Requires has_norm().
   int norm(const std::string& name, int input, const NormOptions& options) {
     return norm_->append(*this, name, input, options);
   }
@@ -181,12 +181,12 @@ class Architecture {
   int activations() const { return static_cast<int>(shapes_.size()); }
   int64_t activation_size() const;  ///< elements per sample, over the input and all layers
 
-  /// A point where the network can be split. Only one activation crosses it, and the layers before it need no labels.
+  /// A point where the model can be split. Only one activation crosses it, and the layers before it need no labels.
   struct Cut {
     int layers;  ///< layers before the cut
     /// Their tensors are in [0, parameters) and [layout().statistics_begin(), statistics).
     int64_t parameters, statistics;
-    double work;  ///< their share of flops_per_sample()
+    double work;  ///< their fraction of flops_per_sample()
   };
   /// Returns the last cut within the first max_layers layers. A cut after the first layer is always possible.
   Cut cut(int64_t max_layers) const;

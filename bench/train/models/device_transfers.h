@@ -1,4 +1,4 @@
-// Moves a network's inputs to a device and its losses back, with one copy each. A CUDA graph may contain both copies.
+// Moves a model's inputs to a device and its losses back, with one copy each. A CUDA graph may contain both copies.
 //
 // A graph always copies from and to the same page-locked memory, which the host must leave
 // alone until the graph has run. Each worker therefore alternates between two staging buffers,
@@ -26,7 +26,7 @@ class DeviceTransfers {
   /// `update` may be null. `results` is the device memory that download() copies.
   void stage(LabelledImages<T>& samples, const Shape& image, sgd::BasicStep<T>* update,
              std::span<const Result> results) {
-    auto& [older, newer] = of_worker_[samples.worker];
+    auto& [older, newer] = worker_buffers_[samples.worker];
     older->settle();
     std::swap(older, newer);
     current_ = newer.get();
@@ -88,7 +88,7 @@ class DeviceTransfers {
   }
 
   void settle() {
-    for (auto& [worker, buffers] : of_worker_) {
+    for (auto& [worker, buffers] : worker_buffers_) {
       buffers.older->settle();
       buffers.newer->settle();
     }
@@ -130,7 +130,7 @@ class DeviceTransfers {
   Memory memory_;
   const device::Stream stream_ = memory_.queue().stream();
   Buffer<uint8_t> inputs_{memory_}, augmented_{memory_};  // the stream's order lets its workers share them
-  std::map<int, TwoBuffers> of_worker_;
+  std::map<int, TwoBuffers> worker_buffers_;
 
   // The latest batch.
   Staging* current_ = nullptr;

@@ -103,7 +103,7 @@ int Architecture::pool(const std::string& name, int input, const PoolOptions& op
                                  .ceil = options.ceil};
   const int64_t least = options.window - 2 * options.pad;
   REQUIRE(options.kind == pooling::Kind::global_average || std::min(from.h, from.w) >= least,
-          "images of {}x{} are too small for this network: {} gets {}x{} pixels but needs {}x{}; try --model mlp",
+          "images of {}x{} are too small for this model: {} gets {}x{} pixels but needs {}x{}; try --model mlp",
           shapes_[0].h, shapes_[0].w, name, from.h, from.w, least, least);
   problem.validate();
   return add_node(name, PoolLayer{problem}, kFactory<Pool>, input, -1, {problem.p(), problem.q(), from.c});

@@ -1,4 +1,4 @@
-// The interface between a network and its layers. layers.cc and norms.cc implement it.
+// The interface between a model and its layers. layers.cc and norms.cc implement it.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ enum class Kernels { host, ref };  ///< the optimised CPU kernels, or the refere
 /// Selects the implementation of every operation: reference, host or device.
 struct Backend {
   Backend(Kernels kernels) : is_reference(kernels == Kernels::ref) {}
-  Backend(device::Queue& queue) : memory(queue) {}  ///< the queue must outlive the network
+  Backend(device::Queue& queue) : memory(queue) {}  ///< the queue must outlive the model
 
   template <class Arguments>
   void run(const Arguments& arguments) const {
@@ -80,7 +80,7 @@ class Layer {
   virtual bool can_accumulate() const { return false; }  ///< can add to dx, which saves a pass if x has several readers
 };
 
-/// The second base class of every layer: its backend and its place in the network.
+/// The second base class of every layer: its backend and its place in the model.
 struct LayerContext : Backend {
   LayerContext(const Backend& backend, const Architecture& network, const LayerNode& own_node)
       : Backend(backend), architecture(network), node(own_node), shape(network.shape(own_node.output)) {}

@@ -15,7 +15,7 @@ namespace {
 void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
   const int64_t least = 16 - 2 * padding;
   REQUIRE(std::min(net.shape(0).h, net.shape(0).w) >= least,
-          "images of {}x{} are too small for this network: it needs {}x{} pixels; try --model mlp", net.shape(0).h,
+          "images of {}x{} are too small for this model: it needs {}x{} pixels; try --model mlp", net.shape(0).h,
           net.shape(0).w, least, least);
   auto stage = [&](const std::string& name, int at, int64_t channels, int64_t pad) {
     const bool has_norm = net.has_norm();

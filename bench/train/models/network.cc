@@ -1,4 +1,4 @@
-// A network's construction and entry points. A training step enters at enqueue_gradient(),
+// A model's construction and entry points. A training step enters at enqueue_gradient(),
 // or on a device at enqueue_step().
 #include "bench/train/models/network.h"
 
@@ -112,8 +112,8 @@ void BasicNetwork<T>::begin_gradient(const T* parameters, int64_t samples, doubl
 }
 
 template <class T>
-void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient,
-                                  T* losses, double& loss, sgd::BasicStep<T>* update) {
+void BasicNetwork<T>::micro_batch_gradient(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient,
+                                           T* losses, double& loss, sgd::BasicStep<T>* update) {
   allocate(count);
   const Job job{Work::gradient, all(), gradient, &loss, nullptr, update, first, samples.count};
   run(job, samples.part(first, count, architecture_.shape(0)), [&](const LabelledImages<T>& staged) {
@@ -128,7 +128,7 @@ bool BasicNetwork<T>::enqueue_step(const LabelledImages<T>& samples, T* gradient
   if (!transfers_ || (samples.count > architecture_.micro_batch && !architecture_.couples_samples())) return false;
   BasicNetwork& network = on_stream();
   network.begin_gradient(update.x, samples.count, loss);
-  network.gradient_of(samples, 0, samples.count, gradient, network.losses_.data(), loss, &update);
+  network.micro_batch_gradient(samples, 0, samples.count, gradient, network.losses_.data(), loss, &update);
   return true;
 }
 
@@ -138,18 +138,19 @@ void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages
   if (&on_stream() != this) return on_stream().enqueue_gradient(parameters, samples, gradient, loss);
   const int64_t n = samples.count;
   begin_gradient(parameters, n, loss);
-  std::vector<double> loss_of(replicas_.size() + 1);
+  std::vector<double> thread_losses(replicas_.size() + 1);
   in_parts(
       n, architecture_.couples_samples() ? n : architecture_.micro_batch,
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
         // A device adds to the loss later.
-        network.gradient_of(samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()),
-                            losses_.data(), replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);
+        network.micro_batch_gradient(samples, first, count,
+                                     first == 0 ? gradient : network.part_.at_least(layout().size()), losses_.data(),
+                                     replicas_.empty() ? loss : thread_losses[static_cast<std::size_t>(thread)]);
       },
       [&](int64_t first, int64_t count) {
         add_parts(first, count, 0, layout().statistics_begin(), gradient);
-        for (double& part : loss_of) loss += std::exchange(part, 0);
+        for (double& part : thread_losses) loss += std::exchange(part, 0);
       });
 }
 
@@ -237,14 +238,14 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         for (Sums& part : sums) total += std::exchange(part, {});
       });
   settle();
-  return Evaluation::of_samples(n, total.loss_sum, static_cast<double>(total.correct),
-                                static_cast<double>(total.correct_top5));
+  return Evaluation::from_sums(n, total.loss_sum, static_cast<double>(total.correct),
+                               static_cast<double>(total.correct_top5));
 }
 
 template <class T>
-LabelledImages<T> BasicNetwork<T>::images_of(const Batch& batch) {
-  REQUIRE(batch.samples && batch.labels, "a network needs images and labels; this batch of {} has none", batch.count);
-  REQUIRE(!batch.changes || changes_images(), "a network on the host cannot augment its {} images", batch.count);
+LabelledImages<T> BasicNetwork<T>::as_images(const Batch& batch) {
+  REQUIRE(batch.samples && batch.labels, "a model needs images and labels; this batch of {} has none", batch.count);
+  REQUIRE(!batch.changes || changes_images(), "a model on the host cannot augment its {} images", batch.count);
   weights_.assign(batch.weights, batch.weights + (batch.weights ? batch.count : 0));
   return {batch.count,   reinterpret_cast<const uint8_t*>(batch.samples),
           batch.labels,  batch.weights ? weights_.data() : nullptr,
@@ -254,12 +255,12 @@ LabelledImages<T> BasicNetwork<T>::images_of(const Batch& batch) {
 
 template <class T>
 void BasicNetwork<T>::enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
-  enqueue_gradient(parameters, images_of(batch), gradient, loss);
+  enqueue_gradient(parameters, as_images(batch), gradient, loss);
 }
 
 template <class T>
 bool BasicNetwork<T>::enqueue_step(const Batch& batch, T* gradient, const sgd::BasicStep<T>& update, double& loss) {
-  return enqueue_step(images_of(batch), gradient, update, loss);
+  return enqueue_step(as_images(batch), gradient, update, loss);
 }
 
 template <class T>

@@ -1,10 +1,10 @@
-// Runs a network on a batch: computes loss and gradient for a flat parameter vector, or evaluates it.
+// Runs a model on a batch: computes loss and gradient for a flat parameter vector, or evaluates it.
 //
 // If samples are independent (no batch norm, or a frozen one), a batch is split into micro-batches.
 // Each runs forward and backward before the next, so its activations stay in the cache, and each thread takes one.
 // If batch norm needs the whole batch, threads split only the convolutions and linear layers,
 // which are most of the work. Gradients are always added in the same order, whatever the thread count. A device splits
-// a batch only to limit memory use. There, each stream has a copy of the network, and a micro-batch is one CUDA graph.
+// a batch only to limit memory use. There, each stream has a copy of the model, and a micro-batch is one CUDA graph.
 #pragma once
 
 #include <algorithm>
@@ -23,7 +23,7 @@
 
 namespace skewbench::train {
 
-/// The network's input is (byte - mean[c]) * scale[c].
+/// The model's input is (byte - mean[c]) * scale[c].
 struct InputTransform {
   std::vector<float> mean, scale;  ///< per channel, or per byte of an image
 };
@@ -64,7 +64,7 @@ struct LayerSeconds {
   double forward = 0, backward = 0;
 };
 
-/// One network serves all workers of a rank in turn. Results depend only on parameters, samples and position in the
+/// One model serves all workers of a rank in turn. Results depend only on parameters, samples and position in the
 /// run, not on earlier calls. T is float; T = double always runs the references and exists for the gradient tests.
 template <class T>
 class BasicNetwork : public Task<T> {
@@ -152,7 +152,7 @@ class BasicNetwork : public Task<T> {
   void set_parameters(const T* parameters, Layers layers);
   const T* forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation);
   void read_hits(int64_t count, const int32_t* labels, uint8_t* hits);
-  LabelledImages<T> images_of(const Batch& batch);
+  LabelledImages<T> as_images(const Batch& batch);
   LayerCall<T> layer_call(std::size_t layer, int64_t first, int64_t count);
   void add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss);
   enum class Work { gradient, evaluation, forward_to, learn_from, backward_from };
@@ -177,8 +177,8 @@ class BasicNetwork : public Task<T> {
   void forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses,
                             double& loss);
   void backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss);
-  void gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss,
-                   sgd::BasicStep<T>* update = nullptr);
+  void micro_batch_gradient(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses,
+                            double& loss, sgd::BasicStep<T>* update = nullptr);
   void begin_gradient(const T* parameters, int64_t samples, double& loss);
   void add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient);
   BasicNetwork& on_thread(int64_t thread) {

@@ -1,4 +1,4 @@
-// Compares whole networks on a device with the references, and checks that results do not depend on earlier calls.
+// Compares whole models on a device with the references, and checks that results do not depend on earlier calls.
 // environment: SKEWBENCH_CUDA_CHECKS=0
 // full environment: SKEWBENCH_CUDA_CHECKS=1
 #include <gtest/gtest.h>
@@ -20,7 +20,7 @@ struct Result {
   Evaluation evaluation;
 };
 
-/// Gradient and evaluation with parameters, gradient and activations in the network's memory.
+/// Gradient and evaluation with parameters, gradient and activations in the model's memory.
 Result run(Network& network, const AlignedVector<float>& parameters, const ExampleSamples& samples) {
   const int64_t bytes = std::ssize(parameters) * static_cast<int64_t>(sizeof(float));
   const Memory memory = network.memory();
@@ -40,8 +40,8 @@ Result run(Network& network, const AlignedVector<float>& parameters, const Examp
 /// Compares with the references on the host.
 testing::AssertionResult is_close(const Case& c, const Result& got, const AlignedVector<float>& parameters,
                                   const ExampleSamples& samples) {
-  Network plain(architecture_of(c), transform_of(c), Kernels::ref);
-  BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
+  Network plain(case_architecture(c), transform_of(c), Kernels::ref);
+  BasicNetwork<double> exact(case_architecture(c), transform_of(c), Kernels::ref);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const auto rounding =
       within_rounding(got, network_cases::run(plain, parameters, samples), network_cases::run(exact, x, samples));
@@ -64,7 +64,7 @@ TEST_P(NetworkCuda, MatchesReference) {
   NEEDS_DEVICE();
   const Case& c = GetParam();
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), queue);
+  Network network(case_architecture(c), transform_of(c), queue);
   const auto parameters = random_parameters<float>(network.layout(), 2),
              others = random_parameters<float>(network.layout(), 4);
   EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
@@ -87,7 +87,7 @@ TEST_P(PublishedNetworksCuda, OneStepMatchesReference) {
   NEEDS_DEVICE();
   const Case& c = GetParam();
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), queue);
+  Network network(case_architecture(c), transform_of(c), queue);
   const auto parameters = random_parameters<float>(network.layout(), 2);
   EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
     const ExampleSamples samples(c, network.architecture().couples_samples() ? 3 : 1, stream);
@@ -100,7 +100,7 @@ TEST(NetworkCudaParts, MicroBatchesMatchTheWholeBatch) {
   NEEDS_DEVICE();
   for (const Case& c : {Case{"mlp", "none", {4, 4, 1}}, Case{"lenet", "group", {12, 12, 1}}}) {
     device::Queue queue;
-    Network network(architecture_of(c), transform_of(c), queue);
+    Network network(case_architecture(c), transform_of(c), queue);
     const ExampleSamples samples(c, 3, 6);
     const auto parameters = random_parameters<float>(network.layout(), 6);
     const Result whole = run(network, parameters, samples);
@@ -118,7 +118,7 @@ TEST(NetworkCudaParts, SeveralGradientsInFlight) {
   NEEDS_DEVICE();
   const Case c{"logistic", "none", {4, 4, 3}};
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), queue);
+  Network network(case_architecture(c), transform_of(c), queue);
   const auto parameters = random_parameters<float>(network.layout(), 7);
   Buffer<float> x(network.memory(), std::ssize(parameters)), gradient(network.memory(), std::ssize(parameters));
   network.memory().upload(x.data(), parameters.data(), std::ssize(parameters) * static_cast<int64_t>(sizeof(float)));
@@ -143,7 +143,7 @@ TEST(NetworkCudaParts, RejectsInvalidLabelsBeforeUpload) {
   NEEDS_DEVICE();
   const Case c{"logistic", "none", {4, 4, 1}};
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), queue);
+  Network network(case_architecture(c), transform_of(c), queue);
   ExampleSamples samples(c, 2, 8);
   samples.labels[1] = 10;
   EXPECT_THROW(run(network, random_parameters<float>(network.layout(), 8), samples), Error);

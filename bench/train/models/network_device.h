@@ -1,4 +1,4 @@
-// Runs a network's passes on a device's streams, as routines and CUDA graphs.
+// Runs a model's passes on a device's streams, as routines and CUDA graphs.
 // Part of network.cc, which instantiates these templates.
 #pragma once
 
@@ -20,9 +20,9 @@ template <class Action>
 void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
   if (!transfers_) return work(samples);
   if (samples.labels) softmax_cross_entropy::check(samples.count, classes(), samples.labels);
-  const std::size_t layers = job.layers.end - job.layers.begin, results = !job.loss                      ? 0
-                                                                          : job.kind == Work::evaluation ? 1
-                                                                                                         : layers;
+  const std::size_t layers = job.layers.end - job.layers.begin;
+  std::size_t results = 0;
+  if (job.loss) results = job.kind == Work::evaluation ? 1 : layers;
   const PassScalars scalars{static_cast<uint32_t>(samples.before), renorm_limits(architecture_, samples.before)};
   if (job.kind == Work::gradient) samples.uploaded = &scalars;  // stage() moves them to the device
   transfers_->stage(samples, architecture_.shape(0), job.update, {results_.data() + job.layers.end - results, results});
@@ -52,7 +52,7 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
   if (was_graph) this->between_layers();
 }
 
-/// Returns the copy of the network that belongs to the queue's current stream.
+/// Returns the copy of the model that belongs to the queue's current stream.
 template <class T>
 BasicNetwork<T>& BasicNetwork<T>::on_stream() {
   const std::size_t turn = transfers_ ? memory().queue().turn() : 0;

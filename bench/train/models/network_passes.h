@@ -1,4 +1,4 @@
-// A network's forward pass, loss and backward pass, layer by layer.
+// A model's forward pass, loss and backward pass, layer by layer.
 // Part of network.cc, which instantiates these templates.
 #pragma once
 

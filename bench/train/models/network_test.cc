@@ -1,4 +1,4 @@
-// Tests of whole networks: parameter counts, finite differences, host against reference, determinism and micro-batches.
+// Tests of whole models: parameter counts, finite differences, host against reference, determinism and micro-batches.
 #include "bench/train/models/network.h"
 
 #include <gtest/gtest.h>
@@ -22,7 +22,7 @@ using namespace network_cases;
 
 TEST(Network, ParameterCounts) {
   auto count = [](const char* model, const char* norm, Shape input) {
-    return architecture_of({model, norm, input}).layout().parameters();
+    return case_architecture({model, norm, input}).layout().parameters();
   };
   // Published, 32x32x3: non-IID quagmire, Caffe definitions.
   EXPECT_EQ(count("lenet", "none", {32, 32, 3}), 89578);
@@ -55,19 +55,19 @@ TEST(Network, ParameterCounts) {
 }
 
 TEST(Network, FlopsFollowTheConvention) {
-  EXPECT_NEAR(architecture_of({"lenet", "group", {28, 28, 1}}).flops_per_sample(), 47.7e6, 0.05e6);
+  EXPECT_NEAR(case_architecture({"lenet", "group", {28, 28, 1}}).flops_per_sample(), 47.7e6, 0.05e6);
 }
 
 TEST(Network, RunningStatisticsAreTheLastRange) {
-  const Architecture batch = architecture_of({"resnet20", "batch", {32, 32, 3}}),
-                     group = architecture_of({"resnet20", "group", {32, 32, 3}});
+  const Architecture batch = case_architecture({"resnet20", "batch", {32, 32, 3}}),
+                     group = case_architecture({"resnet20", "group", {32, 32, 3}});
   EXPECT_EQ(group.layout().statistics_begin(), group.layout().size());
   EXPECT_EQ(batch.layout().statistics_begin(), group.layout().size());
   EXPECT_EQ(batch.layout().size() - batch.layout().statistics_begin(), 2 * (7 * 16 + 7 * 32 + 7 * 64));
 }
 
 TEST(Network, InitialParametersAreAsPublished) {
-  const Architecture net = architecture_of({"lenet", "none", {32, 32, 3}});
+  const Architecture net = case_architecture({"lenet", "none", {32, 32, 3}});
   std::vector<float> parameters(static_cast<std::size_t>(net.layout().size()), -1), again = parameters;
   net.initial_parameters(1, parameters.data());
   net.initial_parameters(1, again.data());
@@ -100,7 +100,7 @@ TEST(Network, GradientMatchesFiniteDifferences) {
   constexpr int kCoordinates = 2;  // per tensor
   int64_t checked = 0, kinks = 0;
   for (const Case& c : kTiny) {
-    BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
+    BasicNetwork<double> network(case_architecture(c), transform_of(c), Kernels::ref);
     network.set_micro_batch(2);  // splits the three samples if the norm allows it
     const ExampleSamples samples(c, 3, 1);
     AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
@@ -148,8 +148,8 @@ TEST(Network, HostMatchesReference) {
 TEST(Network, ResultsDoNotDependOnEarlierCalls) {
   for (const Case& c : kReal) {
     const ExampleSamples mine(c, 11, 3), other(c, 19, 4);
-    Network network(architecture_of(c), transform_of(c), Kernels::host),
-        untouched(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(case_architecture(c), transform_of(c), Kernels::host),
+        untouched(case_architecture(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 3),
                                others = random_parameters<float>(network.layout(), 4);
     const HostResult<float> first = run(network, parameters, mine);
@@ -166,7 +166,7 @@ TEST(Network, ResultsDoNotDependOnEarlierCalls) {
 
 TEST(Network, GapsOfTheGradientAreZero) {
   for (const Case& c : kReal) {
-    Network network(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(case_architecture(c), transform_of(c), Kernels::host);
     const HostResult<float> result =
         run(network, random_parameters<float>(network.layout(), 5), ExampleSamples(c, 5, 5));
     std::vector<bool> used(result.gradient.size());
@@ -183,9 +183,9 @@ TEST(Network, GapsOfTheGradientAreZero) {
 // and of sums inside a plan for another batch size.
 TEST(Network, MicroBatchesChangeOnlyTheRounding) {
   for (const Case& c : kReal) {
-    if (architecture_of(c).couples_samples()) continue;
+    if (case_architecture(c).couples_samples()) continue;
     const ExampleSamples samples(c, 7, 6);
-    Network network(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(case_architecture(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 6);
     network.set_micro_batch(7);
     const HostResult<float> whole = run(network, parameters, samples);
@@ -202,13 +202,13 @@ TEST(Network, MicroBatchesChangeOnlyTheRounding) {
 TEST(Network, ThreadsChangeNoBit) {
   for (const Case& c : kReal) {
     const ExampleSamples samples(c, 7, 6);
-    Network alone(architecture_of(c), transform_of(c), Kernels::host);
+    Network alone(case_architecture(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(alone.layout(), 6);
     alone.set_micro_batch(2);  // four micro-batches
     const HostResult<float> want = run(alone, parameters, samples);
     const auto want_sums = alone.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
     for (const int threads : {2, 3, 8}) {
-      Network network(architecture_of(c), transform_of(c), Kernels::host, threads);
+      Network network(case_architecture(c), transform_of(c), Kernels::host, threads);
       network.set_micro_batch(2);
       const HostResult<float> got = run(network, parameters, samples);
       EXPECT_EQ(got.loss, want.loss) << describe(c) << " on " << threads;
@@ -220,7 +220,7 @@ TEST(Network, ThreadsChangeNoBit) {
     }
   }
   const Case c{"lenet", "group", {28, 28, 1}};  // an exception on any thread reaches the caller
-  Network network(architecture_of(c), transform_of(c), Kernels::host, 2);
+  Network network(case_architecture(c), transform_of(c), Kernels::host, 2);
   network.set_micro_batch(1);
   ExampleSamples samples(c, 2, 1);
   samples.labels[1] = 10;
@@ -229,7 +229,7 @@ TEST(Network, ThreadsChangeNoBit) {
 
 TEST(Network, WeightsScaleTheSamples) {
   const Case c{"lenet", "group", {28, 28, 1}};
-  Network network(architecture_of(c), transform_of(c), Kernels::host);
+  Network network(case_architecture(c), transform_of(c), Kernels::host);
   const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 7);
   ExampleSamples two(c, 2, 7);
   two.weights = {3, 0};
@@ -245,7 +245,7 @@ TEST(Network, WeightsScaleTheSamples) {
 TEST(Network, EvaluationAgreesWithTraining) {
   for (const Case& c : kReal) {
     const ExampleSamples samples(c, 9, 8);
-    Network network(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(case_architecture(c), transform_of(c), Kernels::host);
     AlignedVector<float> parameters = random_parameters<float>(network.layout(), 8);
     const HostResult<float> result = run(network, parameters, samples, false);
     double tolerance = 1e-5;
@@ -266,9 +266,9 @@ TEST(Network, EvaluationAgreesWithTraining) {
 
 TEST(Network, EvaluationTakesEachSampleByItself) {
   for (const Case& c : kReal) {
-    if (architecture_of(c).couples_evaluated_samples()) continue;
+    if (case_architecture(c).couples_evaluated_samples()) continue;
     const ExampleSamples samples(c, 3, 12);
-    Network network(architecture_of(c), transform_of(c), Kernels::host);
+    Network network(case_architecture(c), transform_of(c), Kernels::host);
     const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 12);
     double sum = 0;
     for (int64_t i = 0; i < 3; ++i)
@@ -286,7 +286,7 @@ TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
   // With an identity filter, the input of LeNet's first norm is the maximum of each pooling window,
   // which is easy to compute here.
   const Case c{"lenet", "batch", {12, 12, 1}};
-  Network network(architecture_of(c), transform_of(c), Kernels::host);
+  Network network(case_architecture(c), transform_of(c), Kernels::host);
   AlignedVector<float> parameters = random_parameters<float>(network.layout(), 9);
   const Tensor& filter = network.layout().tensor(0);
   std::fill_n(parameters.begin() + filter.offset, filter.length, 0.0f);
@@ -316,7 +316,7 @@ TEST(Network, MemorisesAFewImages) {
                         Case{"resnet20", "batch", {16, 16, 3}}, Case{"mlp", "none", {28, 28, 1}},
                         Case{"logistic", "none", {28, 28, 1}}}) {
     const ExampleSamples samples(c, 16, 10);
-    Network task(architecture_of(c), transform_of(c), Kernels::host);
+    Network task(case_architecture(c), transform_of(c), Kernels::host);
     const auto size = static_cast<std::size_t>(task.layout().size());
     AlignedVector<float> x(size), gradient(size), momentum(size);
     task.initial_parameters(1, x.data());
@@ -336,26 +336,26 @@ TEST(Network, MemorisesAFewImages) {
 }
 
 TEST(Network, RejectsInvalidOptions) {
-  EXPECT_THROW(architecture_of({"lenett", "group", {28, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"mlp", "group", {28, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"logistic", "batch", {28, 28, 1}}), Error);
+  EXPECT_THROW(case_architecture({"lenett", "group", {28, 28, 1}}), Error);
+  EXPECT_THROW(case_architecture({"mlp", "group", {28, 28, 1}}), Error);
+  EXPECT_THROW(case_architecture({"logistic", "batch", {28, 28, 1}}), Error);
   EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .norm = "group", .groups = 5}), Error);
   EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .classes = 1}), Error);
-  EXPECT_THROW(architecture_of({"lenet", "group", {0, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"lenet", "group", {6, 6, 1}}), Error);  // nothing is left for the last pooling
-  EXPECT_EQ(refusal([] { architecture_of({"vgg11", "none", {16, 40, 3}}); }),
-            "images of 16x40 are too small for this network: pool5 gets 1x3 pixels but needs 2x2");
-  EXPECT_THROW(architecture_of({"alexnet", "none", {11, 11, 3}}), Error);
+  EXPECT_THROW(case_architecture({"lenet", "group", {0, 28, 1}}), Error);
+  EXPECT_THROW(case_architecture({"lenet", "group", {6, 6, 1}}), Error);  // nothing is left for the last pooling
+  EXPECT_EQ(refusal([] { case_architecture({"vgg11", "none", {16, 40, 3}}); }),
+            "images of 16x40 are too small for this model: pool5 gets 1x3 pixels but needs 2x2");
+  EXPECT_THROW(case_architecture({"alexnet", "none", {11, 11, 3}}), Error);
   for (const char* norm : {"evo_norm_first", "batch_renorm"})
-    EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
+    EXPECT_THROW(case_architecture({"resnet18", norm, {8, 8, 3}, true}), Error);
   for (const char* norm : {"none", "evo_norm"})
-    EXPECT_THROW(architecture_of({"resnet20_quagmire", norm, {8, 8, 3}}), Error);
-  EXPECT_THROW(architecture_of({"resnet20_quagmire", "batch", {8, 6, 3}}), Error);
+    EXPECT_THROW(case_architecture({"resnet20_quagmire", norm, {8, 8, 3}}), Error);
+  EXPECT_THROW(case_architecture({"resnet20_quagmire", "batch", {8, 6, 3}}), Error);
   EXPECT_THROW(make_architecture("resnet152_scadles", {.input = {32, 32, 3}, .classes = 1001}), Error);
   EXPECT_THROW(find_norm("groups"), Error);
   const Case c{"logistic", "none", {4, 4, 1}};
-  EXPECT_THROW(Network(architecture_of(c), {{1, 2}, {1, 2}}, Kernels::host), Error);
-  Network network(architecture_of(c), transform_of(c), Kernels::host);
+  EXPECT_THROW(Network(case_architecture(c), {{1, 2}, {1, 2}}, Kernels::host), Error);
+  Network network(case_architecture(c), transform_of(c), Kernels::host);
   const AlignedVector<float> parameters(static_cast<std::size_t>(network.layout().size()));
   ExampleSamples samples(c, 2, 11);
   samples.labels[1] = 10;

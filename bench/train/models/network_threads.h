@@ -1,4 +1,4 @@
-// Splits a network's batch over threads, and adds the gradients in a fixed order.
+// Splits a model's batch over threads, and adds the gradients in a fixed order.
 // Part of network.cc, which instantiates these templates.
 #pragma once
 

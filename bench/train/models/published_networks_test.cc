@@ -1,4 +1,4 @@
-// Tests of the papers' networks, which are too large to check tensor by tensor,
+// Tests of the papers' models, which are too large to check tensor by tensor,
 // and of layers that depend on the position in the run.
 #include <cstdlib>
 
@@ -20,13 +20,13 @@ class PublishedNetworks : public testing::TestWithParam<Case> {
 INSTANTIATE_TEST_SUITE_P(Smallest, PublishedNetworks, testing::ValuesIn(kPublished),
                          [](const auto& at) { return std::string(at.param.model); });
 
-int64_t few(const Case& c) { return architecture_of(c).couples_samples() ? 3 : 1; }
+int64_t few(const Case& c) { return case_architecture(c).couples_samples() ? 3 : 1; }
 
 // Checks one directional derivative. The random direction is scaled so that all tensors contribute equally,
 // so an error in any shows.
 TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
   const Case& c = GetParam();
-  BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
+  BasicNetwork<double> network(case_architecture(c), transform_of(c), Kernels::ref);
   const ExampleSamples samples(c, few(c), 1);
   const AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
   const HostResult<double> result = run(network, parameters, samples);
@@ -62,10 +62,10 @@ TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
 
 TEST_P(PublishedNetworks, HostMatchesReference) { expect_host_matches_reference(GetParam(), few(GetParam())); }
 
-/// Calls check(tensor, its initial values) for each tensor of a network on CIFAR-10's images.
+/// Calls check(tensor, its initial values) for each tensor of a model on CIFAR-10's images.
 template <class Check>
 void for_initial_tensors(const char* model, const char* norm, Check check) {
-  const Architecture net = architecture_of({model, norm, {32, 32, 3}});
+  const Architecture net = case_architecture({model, norm, {32, 32, 3}});
   std::vector<float> parameters(static_cast<std::size_t>(net.layout().size()));
   net.initial_parameters(1, parameters.data());
   for (const Tensor& tensor : net.layout().tensors()) {
@@ -115,7 +115,7 @@ TEST(AuthorsRules, Resnet20OfTheQuagmire) {
       EXPECT_EQ(tensor.decay_multiplier, 1);
     }
   });
-  const Architecture net = architecture_of({"resnet20_quagmire", "batch", {32, 32, 3}});
+  const Architecture net = case_architecture({"resnet20_quagmire", "batch", {32, 32, 3}});
   int additions = 0, relus = 0;
   for (const LayerNode& node : net.nodes()) {
     const auto* norm = std::get_if<NormLayer>(&node.kind);
@@ -144,7 +144,7 @@ TEST(AuthorsRules, AlexnetAndGooglenetOfTheQuagmire) {
 }
 
 TEST(AuthorsRules, Resnet152OfScadles) {
-  const Architecture net = architecture_of({"resnet152_scadles", "batch", {32, 32, 3}});
+  const Architecture net = case_architecture({"resnet152_scadles", "batch", {32, 32, 3}});
   const LayerNode& stem_pool = *std::ranges::find(net.nodes(), "stem.pool", &LayerNode::name);
   EXPECT_EQ(net.shape(stem_pool.output).h, 8);
   EXPECT_EQ(net.shape(net.activations() - 1).size(), 1000);
@@ -207,14 +207,14 @@ HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameter
 // With zero parameters, all three classifiers predict the uniform distribution.
 TEST(Auxiliary, ClassifiersAddTheirShareOfTheLoss) {
   const Case c{"googlenet", "none", {2, 2, 1}};
-  Network network(architecture_of(c), transform_of(c), Kernels::host);
+  Network network(case_architecture(c), transform_of(c), Kernels::host);
   const AlignedVector<float> zeros(static_cast<std::size_t>(network.layout().size()));
   EXPECT_NEAR(run_at(network, zeros, ExampleSamples(c, 1, 1), 0, 0).loss, (1 + 2 * 0.3) * std::log(10.0), 1e-5);
 }
 
 TEST(PositionInRun, KeysTheDropoutMask) {
   const Case c{"alexnet", "none", {12, 12, 1}};
-  Architecture architecture = architecture_of(c), other = architecture;
+  Architecture architecture = case_architecture(c), other = architecture;
   other.layer_seed = 1;
   Network network(architecture, transform_of(c), Kernels::host), reseeded(other, transform_of(c), Kernels::host);
   const ExampleSamples samples(c, 4, 1);
@@ -234,9 +234,9 @@ TEST(PositionInRun, KeysTheDropoutMask) {
 
 TEST(PositionInRun, WidensTheLimitsOfBatchRenormalisation) {
   const Case batch{"lenet", "batch", {12, 12, 1}}, renorm{"lenet", "batch_renorm", {12, 12, 1}};
-  Architecture architecture = architecture_of(renorm);
+  Architecture architecture = case_architecture(renorm);
   architecture.run_samples = 640;
-  Network plain(architecture_of(batch), transform_of(batch), Kernels::host),
+  Network plain(case_architecture(batch), transform_of(batch), Kernels::host),
       network(architecture, transform_of(renorm), Kernels::host);
   BasicNetwork<double> exact(architecture, transform_of(renorm), Kernels::ref);
   const ExampleSamples samples(renorm, 5, 1);

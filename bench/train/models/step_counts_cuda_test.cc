@@ -25,7 +25,7 @@ struct StepCounts {
 StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses_graphs = false) {
   device::Queue queue;
   queue.use_graphs(uses_graphs);
-  Network network(architecture_of(c), transform_of(c), queue);
+  Network network(case_architecture(c), transform_of(c), queue);
   const Memory memory = network.memory();
   const int64_t size = network.layout().size();
   Buffer<float> x(memory, size), gradient(memory, size), momentum(memory, size);
@@ -58,7 +58,7 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses
   return counts;
 }
 
-/// The traffic of a residual network if every operation reads each input once and writes each output once.
+/// The traffic of a residual model if every operation reads each input once and writes each output once.
 /// Leaves out the statistics of norms, the images as bytes and the loss.
 double min_bytes(const Architecture& network, int64_t n) {
   int64_t floats = network.shape(0).size();  // per sample
@@ -109,7 +109,7 @@ TEST_F(StepCountsCuda, ResNet20BytesAgainstTheLeast) {
   const Case c{"resnet20", "group", kSmall};
   const int64_t n = 2;
   const StepCounts counts = count_step(c, n, /*executes=*/true);
-  const double least = min_bytes(architecture_of(c), n);
+  const double least = min_bytes(case_architecture(c), n);
   const double distinct = static_cast<double>(counts.distinct_bytes) / least,
                requested = static_cast<double>(counts.requested_bytes) / least;
   fmt::print("least {:.1f} MB; distinct {:.3f} times that, requested {:.3f} times\n", least / 1e6, distinct, requested);

@@ -44,9 +44,9 @@ bool is_number_after(const std::string& text, const std::string& mark) {
 
 /// Converts an option value for use in a file name: label:100 becomes label100.
 std::string file_name_word(const std::string& value) {
-  constexpr std::size_t kLongestWord = 24;
+  constexpr std::size_t kMaxWordLength = 24;
   std::string word;
-  for (std::size_t i = 0; i < value.size() && word.size() < kLongestWord; ++i) {
+  for (std::size_t i = 0; i < value.size() && word.size() < kMaxWordLength; ++i) {
     const auto at = [&](std::size_t k) { return static_cast<unsigned char>(value[k]); };
     if (std::isalnum(at(i)) || at(i) == '.')
       word += value[i];
@@ -100,7 +100,8 @@ Options from_case_string(const std::string& text) {
 
 std::string result_path_in(const std::string& folder, const std::string& case_string, const std::string& variant) {
   const std::string run = variant.empty() ? case_string : case_string + " " + variant;
-  const std::string digits = fmt::format("-{:08x}", crc32_z(0, reinterpret_cast<const Bytef*>(run.data()), run.size()));
+  const std::string id_suffix =
+      fmt::format("-{:08x}", crc32_z(0, reinterpret_cast<const Bytef*>(run.data()), run.size()));
 
   std::set<std::string> existing;  // sorted, so that all ranks choose the same
   std::error_code ignored;         // a missing folder is reported when the result is created
@@ -108,12 +109,12 @@ std::string result_path_in(const std::string& folder, const std::string& case_st
     std::filesystem::path stem = entry.path().stem();
     if (stem.extension() == ".running" || entry.path().extension() == ".checkpoint") stem = stem.stem();
     const std::string name = stem.string();
-    if (!name.starts_with('.') && name.ends_with(digits)) existing.insert(name);
+    if (!name.starts_with('.') && name.ends_with(id_suffix)) existing.insert(name);
   }
   const Options options = from_case_string(case_string);
   const auto word = [&](const char* option) { return file_name_word(options.text(option)); };
-  const std::string own = fmt::format("{}-{}-{}{}", word("topology"), word("algorithm"), word("skew"), digits);
-  return (std::filesystem::path(folder) / ((existing.empty() ? own : *existing.begin()) + ".h5")).string();
+  const std::string new_name = fmt::format("{}-{}-{}{}", word("topology"), word("algorithm"), word("skew"), id_suffix);
+  return (std::filesystem::path(folder) / ((existing.empty() ? new_name : *existing.begin()) + ".h5")).string();
 }
 
 }  // namespace skewbench::train

@@ -18,9 +18,9 @@
 namespace skewbench::train {
 namespace {
 
-// --- Options as they were typed ---
+// --- Options before normalisation ---
 
-void one_of(const Options& options, const std::string& name, const std::vector<std::string>& known) {
+void check_choice(const Options& options, const std::string& name, const std::vector<std::string>& known) {
   if (std::find(known.begin(), known.end(), options.text(name)) == known.end())
     fail_unknown("--" + name, options.text(name), known);
 }
@@ -38,22 +38,22 @@ void check_names(const Options& options) {
   check_named("dataset", partitions::without_dataset_checksum(options.text("dataset")), list_all_datasets());
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   partitions::check_partition_spec(options.text("skew"));
-  one_of(options, "shard-order", {"sequential", "random"});
-  one_of(options, "optimizer", {"sgd", "adam", "adamw"});
-  one_of(options, "momentum-kind", {"nesterov", "heavy_ball"});
-  one_of(options, "device", {"host", "cuda", "cpu", "gpu"});  // the last two are only for the message
-  one_of(options, "precision", {"fp32", "3xtf32", "tf32"});
+  check_choice(options, "shard-order", {"sequential", "random"});
+  check_choice(options, "optimizer", {"sgd", "adam", "adamw"});
+  check_choice(options, "momentum-kind", {"nesterov", "heavy_ball"});
+  check_choice(options, "device", {"host", "cuda", "cpu", "gpu"});  // the last two are only for the message
+  check_choice(options, "precision", {"fp32", "3xtf32", "tf32"});
   if (!options.text("init").starts_with("file:"))
-    one_of(options, "init", {"published", "fan-in", "pytorch", "file:PATH"});
-  one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
-  one_of(options, "running-stats", {"local", "mixed", "frozen"});
-  one_of(options, "eval-point", {"after_mixing", "before_mixing"});
-  one_of(options, "all-reduce", {"fixed_order", "library"});
+    check_choice(options, "init", {"published", "fan-in", "pytorch", "file:PATH"});
+  check_choice(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
+  check_choice(options, "running-stats", {"local", "mixed", "frozen"});
+  check_choice(options, "eval-point", {"after_mixing", "before_mixing"});
+  check_choice(options, "all-reduce", {"fixed_order", "library"});
 }
 
-void check_count(const Options& options, const std::string& name, int64_t most) {
+void check_count(const Options& options, const std::string& name, int64_t maximum) {
   const int64_t value = options.integer(name);
-  REQUIRE(value >= 1 && value <= most, "--{} must be from 1 to {}, not {}", name, most, value);
+  REQUIRE(value >= 1 && value <= maximum, "--{} must be from 1 to {}, not {}", name, maximum, value);
 }
 
 void check_ranges(const Options& options) {
@@ -73,7 +73,7 @@ void check_ranges(const Options& options) {
           "--clip-norm must be positive or none, not {}", options.text("clip-norm"));
 }
 
-/// Rejects the options that a PyTorch task decides by itself.
+/// Rejects the options that a PyTorch task defines itself.
 void check_task(const PythonFile& task, const Options& options) {
   const std::string dataset = split_argument(options.text("dataset")).name;
   const auto require = [&](bool is_valid, const char* name, const char* reason) {
@@ -122,7 +122,7 @@ void check_model_and_dataset(const Settings& settings) {
 
 /// Throws if an option has a value that the algorithm's registration rejects.
 void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) {
-  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.below}) {
+  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.wrapped}) {
     if (!entry) continue;
     for (const Rejection& rejection : entry->rejects) {
       const std::string name = rejection.option.substr(0, rejection.option.find('=')), value = options.text(name);
@@ -135,7 +135,7 @@ void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) 
 
 /// Returns a warning if training may diverge with the codec.
 std::string check_codec(const Settings& settings, const AlgorithmEntry& algorithm) {
-  const std::string warning = check_codec_of(algorithm, settings.hyper.codec);
+  const std::string warning = check_codec_support(algorithm, settings.hyper.codec);
   REQUIRE(warning.empty() || settings.options.flag("as-published"), "{}. Pass --as-published to run it anyway",
           warning);
   return warning;
@@ -147,7 +147,7 @@ std::string check_graph(const Settings& settings, const ChosenAlgorithm& algorit
   REQUIRE(options.is_default("weights") || !algorithm.entry.has_own_weights,
           "--weights {}: {} does not use the topology's mixing weights", options.text("weights"), algorithm.entry.name);
   if (settings.located.at("topology").empty()) return "";  // its file is only named
-  return check_topology_of(algorithm, settings.topology);
+  return check_topology_support(algorithm, settings.topology);
 }
 
 void check_device(const Settings& settings) {
@@ -199,10 +199,10 @@ void check_quadratics(const Settings& settings) {
           settings.holdout);
 }
 
-/// Throws where neither groups nor labels tell which test samples are like a worker's.
+/// Throws where neither groups nor labels can assign test samples to workers.
 void check_own_test_samples(const Options& options, const Settings& settings) {
   const std::string &skew = options.text("skew"), &dataset = options.text("dataset");
-  REQUIRE(settings.has_images, "--eval-own deals test samples by group or label; {} has neither",
+  REQUIRE(settings.has_images, "--eval-own assigns test samples by group or label; {} has neither",
           options.text("model"));
   REQUIRE(!skew.starts_with("similar"),
           "--eval-own adds nothing to --skew {}, which scores each worker on its own samples", skew);
@@ -263,13 +263,13 @@ bool is_undirected(const topology::Topology& topology) {
   return true;
 }
 
-/// Checks who takes part: --absence, and the `fraction` of a federated algorithm.
+/// Checks partial participation: --absence, and the `fraction` of a federated algorithm.
 void check_participation(const Settings& settings, const ChosenAlgorithm& algorithm) {
   const std::string& absence = settings.options.text("absence");
   const bool samples = algorithm.parameters.has("fraction") && algorithm.parameters.number("fraction") < 1;
-  REQUIRE(!samples || !algorithm.below, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
+  REQUIRE(!samples || !algorithm.wrapped, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
           algorithm.parameters.canonical_name());
-  REQUIRE(!settings.hyper.has_partial_rounds || settings.options.text("all-reduce") != "library",
+  REQUIRE(!settings.hyper.partial_participation || settings.options.text("all-reduce") != "library",
           "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
   if (absence == "none") return;
   REQUIRE(algorithm.entry.tolerates_absence,
@@ -286,14 +286,14 @@ void check_mean_route(const Settings& settings, const ChosenAlgorithm& algorithm
           "--mean-route {} has no effect on {}{}; it is for --algorithm {}", options.text("mean-route"),
           algorithm.entry.name, settings.hyper.codec.is_none() ? "" : " with a codec",
           algorithms_with(&AlgorithmEntry::uses_all_reduce));
-  REQUIRE(!settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::hub,
-          "--mean-route {} needs all workers in every round; rounds of some go through a hub",
+  REQUIRE(!settings.hyper.partial_participation || settings.speeds.route.kind == topology::Route::Kind::hub,
+          "--mean-route {} needs all workers in every round; partial participation uses a hub",
           options.text("mean-route"));
   const bool is_encoded = settings.hyper.codec.is_low_precision() && uses_all_reduce(settings);
-  REQUIRE(
-      !is_encoded || settings.hyper.has_partial_rounds || settings.speeds.route.kind == topology::Route::Kind::direct,
-      "--mean-route {}: an all-reduce with --codec {} always takes the direct route", options.text("mean-route"),
-      options.text("codec"));
+  REQUIRE(!is_encoded || settings.hyper.partial_participation ||
+              settings.speeds.route.kind == topology::Route::Kind::direct,
+          "--mean-route {}: an all-reduce with --codec {} always takes the direct route", options.text("mean-route"),
+          options.text("codec"));
 }
 
 void check_network(const Options& options) {
@@ -304,24 +304,24 @@ void check_network(const Options& options) {
             options.text(option), name);
 }
 
-/// Returns a warning if the bits depend on the ranks.
+/// Returns a warning if the result depends on the rank count.
 std::string check_all_reduce(const Options& options, const ChosenAlgorithm& algorithm) {
   if (options.text("all-reduce") != "library") return "";
-  const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
+  const AlgorithmEntry& averaging = algorithm.wrapped ? *algorithm.wrapped : algorithm.entry;
   REQUIRE(averaging.uses_all_reduce, "--all-reduce library: {} does not average by all-reduce; {} do", averaging.name,
           algorithms_with(&AlgorithmEntry::uses_all_reduce));
   REQUIRE(options.text("codec") == "none", "--all-reduce library cannot sum the messages of --codec {}",
           options.text("codec"));
-  return "--all-reduce library does not give the same bits on other rank counts";
+  return "--all-reduce library is not bit-identical across rank counts";
 }
 
 }  // namespace
 
-std::string warning_of_large_messages(const Settings& settings, const Layout& layout, int64_t exchanged) {
+std::string message_size_warning(const Settings& settings, const Layout& layout, int64_t exchanged) {
   const codec::Choice& choice = settings.hyper.codec;
   if (choice.is_none() || choice.is_low_precision() || settings.workers == 1) return "";
-  const auto words = [&](const codec::Choice& of) {
-    return static_cast<double>(codec::Codec<float>(of, layout, exchanged, Memory(), /*seed=*/0).words());
+  const auto words = [&](const codec::Choice& format) {
+    return static_cast<double>(codec::Codec<float>(format, layout, exchanged, Memory(), /*seed=*/0).words());
   };
   double ratio = words(choice) / words(codec::Choice("none"));
   // n - 1 messages take the place of 2 (n - 1) / n vectors.
@@ -333,7 +333,7 @@ std::string warning_of_large_messages(const Settings& settings, const Layout& la
                      is_gathered ? ", because each worker sends its message to all others" : "");
 }
 
-void check_typed_options(const Options& options, const std::string& data) {
+void check_raw_options(const Options& options, const std::string& data) {
   const std::optional<PythonFile> task = parse_python_file(options.text("model"));
   REQUIRE(task || options.text("dataset") != kOwn, "--dataset {} requires --task", kOwn);
   if (task) check_task(*task, options);
@@ -350,8 +350,8 @@ std::string check_combinations(const Settings& settings) {
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   check_model_and_dataset(settings);
   check_rejections(options, algorithm);
-  const std::string of_codec = check_codec(settings, algorithm.entry);
-  const std::string of_graph = check_graph(settings, algorithm);
+  const std::string codec_warning = check_codec(settings, algorithm.entry);
+  const std::string graph_warning = check_graph(settings, algorithm);
   check_device(settings);
   check_precision(settings);
   exchange::require_transport(options.text("exchange"), settings.on_device);
@@ -362,10 +362,10 @@ std::string check_combinations(const Settings& settings) {
   check_participation(settings, algorithm);
   check_mean_route(settings, algorithm);
   check_network(options);
-  const std::string of_all_reduce = check_all_reduce(options, algorithm);
-  const std::string of_sites = topology::unused_sites_warning(settings.located.at("network"), settings.workers);
+  const std::string all_reduce_warning = check_all_reduce(options, algorithm);
+  const std::string sites_warning = topology::unused_sites_warning(settings.located.at("network"), settings.workers);
 
-  std::vector<std::string> warnings = {of_graph, of_codec, of_all_reduce, of_sites};
+  std::vector<std::string> warnings = {graph_warning, codec_warning, all_reduce_warning, sites_warning};
   std::erase(warnings, "");
   return fmt::format("{}", fmt::join(warnings, "; "));
 }

@@ -1,4 +1,4 @@
-// The reasons to refuse a case before its data is read. These functions throw, and change nothing.
+// Validates a case before its data is read. These functions throw on invalid input and have no side effects.
 #pragma once
 
 #include <string>
@@ -7,13 +7,13 @@
 
 namespace skewbench::train {
 
-/// Checks each option's name or range, and the faults that the normal form would hide. `data` is the folder of --data.
-void check_typed_options(const Options& options, const std::string& data);
+/// Checks each option's name or range, and the errors that the normal form would hide. `data` is the folder of --data.
+void check_raw_options(const Options& options, const std::string& data);
 
-/// Checks that the options suit each other. Returns what the run should warn of, which is usually nothing.
+/// Checks that the options are compatible. Returns warnings, or "".
 std::string check_combinations(const Settings& settings);
 
 /// Returns a warning if --codec sends more than float32 would for the first `exchanged` elements, otherwise "".
-std::string warning_of_large_messages(const Settings& settings, const Layout& layout, int64_t exchanged);
+std::string message_size_warning(const Settings& settings, const Layout& layout, int64_t exchanged);
 
 }  // namespace skewbench::train

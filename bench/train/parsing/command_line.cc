@@ -22,7 +22,7 @@ namespace {
 /// A case stores this option as its model.
 const Option kTask = {"task", "",
                       "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset "
-                      "defaults to own. With --case, it says where the file is. See docs/own_model.md.",
+                      "defaults to own. With --case, gives the file's location. See docs/own_model.md.",
                       kCommon};
 
 const OptionGroup kExecution = {
@@ -39,15 +39,16 @@ const OptionGroup kExecution = {
       "depend on it."},
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
-      "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
+      "CUDA streams for a rank's workers; fewer if memory is low. Results do not depend on it."},
      {"timeout", fmt::format("{}", exchange::kTimeout),
       "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
       "SKEWBENCH_HEARTBEATS=off."},
      {"preflight", "false",
-      "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the "
+      "Check that all ranks have the same program, data and instruction set and that there is enough disk space, then "
+      "time the "
       "exchange."},
      {"comm-trace", "false",
-      "Store what each step computes and sends, so that the run can be timed on other networks. Needs one rank."},
+      "Record a communication trace, which can be replayed on other networks. Requires one rank."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
       "Minutes between checkpoints. 0: only on SIGTERM, SIGINT or SIGUSR1."},
      {"if-changed", "error", "Action if the program or data changed since the checkpoint: error | resume | restart."}}};
@@ -60,7 +61,7 @@ const OptionGroup kOutput = {
      {"variant", "",
       "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
      {"time-on", "",
-      "Do not train, but print the virtual time of every evaluation on each of these networks, such as "
+      "Do not train, but print the simulated time of every evaluation on each of these networks, such as "
       "gaia,regions,mine.csv."},
      {"trace", "",
       "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the "
@@ -168,7 +169,7 @@ std::string list_text() {
   };
   add("algorithm", algorithm_table());
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const Alias& alias : entry.known_as) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
+    for (const Alias& alias : entry.aliases) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
@@ -194,7 +195,7 @@ std::string config_text(const Settings& settings) {
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
-  for (const auto& [name, value] : config_of(settings)) text += fmt::format("{}\t{}\n", name, value);
+  for (const auto& [name, value] : result_config(settings)) text += fmt::format("{}\t{}\n", name, value);
   return text;
 }
 
@@ -209,7 +210,7 @@ std::string configs_text(std::istream& command_lines) {
       CommandLine line = parse_command_line(words);
       const std::pair dataset{line.data, line.options.text("dataset")};
       if (hashed.contains(dataset)) set_option(line.options, "dataset", hashed[dataset]);
-      const Settings settings = check_options(line.options, line.data, /*is_only_named=*/true);
+      const Settings settings = check_options(line.options, line.data, /*allow_missing_files=*/true);
       if (dataset.second.starts_with("file:")) hashed[dataset] = settings.options.text("dataset");
       answers += config_text(settings) + "\n";
     } catch (const Error& error) {
@@ -303,7 +304,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
 }
 
 std::string answer_queries(const CommandLine& line) {
-  const auto settings = [&] { return check_options(line.options, line.data, /*is_only_named=*/true); };
+  const auto settings = [&] { return check_options(line.options, line.data, /*allow_missing_files=*/true); };
   std::string text;
   for (const std::string& query : line.queries) {
     if (query == "help" || query == "help-all") text += help_text(query == "help-all");

@@ -8,7 +8,7 @@ namespace skewbench::train {
 
 struct CommandLine {
   Options options;                   ///< the case, which check_options() validates
-  std::vector<std::string> choices;  ///< sentences for the log, about defaults that did not fit
+  std::vector<std::string> choices;  ///< log messages from apply_defaults()
   std::string data, out, variant, trace, save_model, replica_check;
   std::vector<std::string> time_on;  ///< networks; empty for a training run
   double timeout = 0;

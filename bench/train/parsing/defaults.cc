@@ -53,7 +53,7 @@ std::optional<Default> default_topology(const UserOptions& user) {
     algorithm.runs_on(topology::make_topology(user.options.text("topology"), workers));
     return {};
   } catch (const Error&) {
-    return Default{algorithm.own_topology, "the graph of " + algorithm.name};
+    return Default{algorithm.default_topology, "the graph of " + algorithm.name};
   }
 }
 
@@ -71,7 +71,7 @@ constexpr DefaultRule kDefaultRules[] = {
 
 const Alias* find_alias(const std::string& name) {
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const Alias& alias : entry.known_as)
+    for (const Alias& alias : entry.aliases)
       if (bare_name(alias.name) == bare_name(name)) return &alias;
   return nullptr;
 }

@@ -36,8 +36,8 @@ std::vector<Named> names_for(const std::string& option) {
   return {};
 }
 
-/// Returns the one spelling that a value has in case strings.
-std::string spelling_of(const std::string& option, const std::string& value) {
+/// Returns the canonical form that a value has in case strings.
+std::string canonical_value(const std::string& option, const std::string& value) {
   if (option == "model" || option == "algorithm")
     if (const auto file = parse_python_file(value)) return file->text();
   if (option == "device") return device_name(value);
@@ -64,44 +64,47 @@ void replace_synonyms(Options& options) {
   if (options.text("norm") == "group:2") set_option(options, "norm", "group");
 }
 
-/// If `option` names a Python file, makes it do so by content, and returns the name with the file's path.
+/// If `option` names a Python file, adds the file's hash to the value, and returns the file with its path.
 std::optional<PythonFile> locate_python_file(const char* option, Options& options, const std::string& data,
-                                             bool is_only_named) {
+                                             bool allow_missing_files) {
   std::optional<PythonFile> name = parse_python_file(options.text(option));
   if (!name) return {};
   const partitions::NamedValue file =
-      partitions::name_by_content("file:" + name->file + name->digits, data, is_only_named);
+      partitions::name_by_content("file:" + name->file + name->digits, data, allow_missing_files);
   set_option(options, option,
              std::filesystem::path(split_argument(file.name).argument).filename().string() + name->arguments);
   if (!file.located.empty()) name->file = split_argument(file.located).argument;
   return name;
 }
 
-void name_files_by_content(NormalForm& form, const std::string& data, bool is_only_named) {
-  form.task = locate_python_file("model", form.options, data, is_only_named);
-  const partitions::NamedValue dataset = partitions::name_dataset(form.options.text("dataset"), data, is_only_named);
+void name_files_by_content(NormalForm& form, const std::string& data, bool allow_missing_files) {
+  form.task = locate_python_file("model", form.options, data, allow_missing_files);
+  const partitions::NamedValue dataset =
+      partitions::name_dataset(form.options.text("dataset"), data, allow_missing_files);
   set_option(form.options, "dataset", dataset.name);
   form.located["dataset"] = dataset.located;
   for (const char* name : {"skew", "init", "network", "absence"}) {
-    const partitions::NamedValue value = partitions::name_by_content(form.options.text(name), data, is_only_named);
+    const partitions::NamedValue value =
+        partitions::name_by_content(form.options.text(name), data, allow_missing_files);
     set_option(form.options, name, value.name);
     form.located[name] = value.located;
   }
-  form.algorithm_file = locate_python_file("algorithm", form.options, data, is_only_named);
+  form.algorithm_file = locate_python_file("algorithm", form.options, data, allow_missing_files);
 }
 
 /// Gives the graph its canonical name, also within spanning_tree:GRAPH. A file is named by its content.
-void name_topology(NormalForm& form, const std::string& data, bool is_only_named) {
+void name_topology(NormalForm& form, const std::string& data, bool allow_missing_files) {
   auto [prefix, graph] = topology::split_spanning_tree(form.options.text("topology"));
   if (graph == "base:2") graph = "base";
   REQUIRE(prefix.empty() || !graph.empty(), "spanning_tree needs a graph, as in spanning_tree:torus");
-  const auto [name, located] = partitions::name_by_content(topology::with_explicit_seed(graph), data, is_only_named);
+  const auto [name, located] =
+      partitions::name_by_content(topology::with_explicit_seed(graph), data, allow_missing_files);
   set_option(form.options, "topology", prefix + name);
   form.located["topology"] = located.empty() ? "" : prefix + located;
 }
 
 /// Sorts the parameters of the dataset, and omits those that have their default.
-void spell_dataset(Options& options) {
+void canonicalize_dataset(Options& options) {
   const auto [dataset, parameters, has_parameters] = split_argument(options.text("dataset"));
   if (dataset == "quadratics")
     set_option(options, "dataset", Parameters(dataset, quadratics_parameters(), parameters).canonical_name());
@@ -109,8 +112,8 @@ void spell_dataset(Options& options) {
     set_option(options, "dataset", Parameters(dataset, pca_parameters(), parameters).canonical_name());
 }
 
-/// Does the same for the algorithm and the codec.
-void spell_algorithm_and_codec(Options& options) {
+/// Sorts the parameters of the algorithm and the codec, and omits defaults.
+void canonicalize_algorithm_and_codec(Options& options) {
   set_option(options, "algorithm", find_algorithm(options.text("algorithm")).parameters.canonical_name());
   set_option(options, "codec", codec::Choice(options.text("codec")).canonical_name());
 }
@@ -124,7 +127,7 @@ void drop_options_without_effect(Options& options) {
   if (options.is_default("norm") && !model_has_norms(options.text("model"))) set_option(options, "norm", "none");
   if (options.number("momentum") == 0) reset_option(options, "momentum-kind");
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
-  const std::string warning = check_codec_of(algorithm.entry, codec::Choice(options.text("codec")));
+  const std::string warning = check_codec_support(algorithm.entry, codec::Choice(options.text("codec")));
   if (warning.empty()) set_option(options, "as-published", "false");
 }
 
@@ -144,17 +147,17 @@ void substitute_for_ring(NormalForm& form) {
 }  // namespace
 
 void set_option(Options& options, const std::string& name, const std::string& value) {
-  options.set(name, spelling_of(name, value));
+  options.set(name, canonical_value(name, value));
 }
 
-NormalForm normal_form_of(Options options, const std::string& data, bool is_only_named) {
+NormalForm to_normal_form(Options options, const std::string& data, bool allow_missing_files) {
   NormalForm form{std::move(options)};
   pair_dataset_and_model(form.options);
-  spell_dataset(form.options);
+  canonicalize_dataset(form.options);
   replace_synonyms(form.options);
-  name_files_by_content(form, data, is_only_named);
-  name_topology(form, data, is_only_named);
-  spell_algorithm_and_codec(form.options);
+  name_files_by_content(form, data, allow_missing_files);
+  name_topology(form, data, allow_missing_files);
+  canonicalize_algorithm_and_codec(form.options);
   drop_options_without_effect(form.options);
   substitute_for_ring(form);
   return form;

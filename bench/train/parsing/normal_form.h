@@ -20,10 +20,10 @@ struct NormalForm {
   Options options;
   std::map<std::string, std::string> located{};        ///< the options that may name a file, with its path
   std::optional<PythonFile> task{}, algorithm_file{};  ///< with their paths
-  std::vector<std::string> choices{};                  ///< sentences for the log
+  std::vector<std::string> choices{};                  ///< log messages
 };
 
 /// Takes the arguments of check_options(). Throws for a value that cannot be parsed, and for a missing file.
-NormalForm normal_form_of(Options options, const std::string& data, bool is_only_named);
+NormalForm to_normal_form(Options options, const std::string& data, bool allow_missing_files);
 
 }  // namespace skewbench::train

@@ -18,8 +18,8 @@ namespace {
 
 Duration positive_duration(const Options& options, const std::string& name) {
   const Duration value = parse_duration(options.text(name), "--" + name);
-  const double most = value.is_steps ? 1e9 : 1e6;
-  REQUIRE(value.count > 0 && value.count <= most, "--{} must be positive and at most {}, not {}", name, most,
+  const double maximum = value.is_steps ? 1e9 : 1e6;
+  REQUIRE(value.count > 0 && value.count <= maximum, "--{} must be positive and at most {}, not {}", name, maximum,
           options.text(name));
   return value;
 }
@@ -31,13 +31,13 @@ double positive_seconds(const Options& options, const std::string& name) {
 }
 
 /// "10%" -> 0.1.
-double positive_share(const Options& options, const std::string& name) {
+double positive_fraction(const Options& options, const std::string& name) {
   const double percent = parse_quantity(options.text(name), "--" + name, std::array{Unit{"%", 1}});
   REQUIRE(percent > 0 && percent <= 100, "--{} must be above 0% and at most 100%, not {}", name, options.text(name));
   return percent / 100;
 }
 
-/// "group:8" has the groups behind the name; the other names are the network's.
+/// Returns the name of the normalisation layer. For "group:8", also sets `groups`.
 std::string parse_norm_option(const std::string& text, int64_t& groups) {
   const auto [name, argument, has_argument] = split_argument(text);
   if (!has_argument) return find_norm(name).name;
@@ -71,10 +71,10 @@ void pin(const std::string& wanted, device::Choice& choice) {
 /// and lists the known ones.
 device::Choice parse_kernels(const std::string& text, bool on_device) {
   const auto [name, versions, has_versions] = split_argument(text);
-  const std::vector<std::string> of_host = {"auto", "ref"}, of_device = {"auto", "ref", "hand", "vendor"};
-  if (std::find(of_device.begin(), of_device.end(), name) == of_device.end())
-    fail_unknown("--kernels", name, on_device ? of_device : of_host);
-  REQUIRE(on_device || std::find(of_host.begin(), of_host.end(), name) != of_host.end(),
+  const std::vector<std::string> host_choices = {"auto", "ref"}, device_choices = {"auto", "ref", "hand", "vendor"};
+  if (std::find(device_choices.begin(), device_choices.end(), name) == device_choices.end())
+    fail_unknown("--kernels", name, on_device ? device_choices : host_choices);
+  REQUIRE(on_device || std::find(host_choices.begin(), host_choices.end(), name) != host_choices.end(),
           "--kernels {} requires --device cuda; the host supports auto and ref", name);
   REQUIRE(!has_versions || name == "hand", "--kernels {}: only hand takes versions", text);
   device::Choice choice{.vendor = name == "vendor", .ideas = {}};
@@ -103,7 +103,7 @@ void copy_device(Settings& settings) {
   settings.on_device = options.text("device") == "cuda";
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);
   settings.kernels.precision = options.text("precision");
-  settings.hyper.plain_loops = options.text("kernels") == "ref";
+  settings.hyper.reference_kernels = options.text("kernels") == "ref";
 }
 
 void copy_training(Settings& settings) {
@@ -120,7 +120,7 @@ void copy_training(Settings& settings) {
   settings.hyper.weight_decay = options.number("weight-decay");
   if (options.text("clip-norm") != "none") settings.hyper.clip_norm = options.number("clip-norm");
   if (options.text("stop-at").ends_with('%'))
-    settings.stop_at_accuracy = positive_share(options, "stop-at");
+    settings.stop_at_accuracy = positive_fraction(options, "stop-at");
   else if (options.text("stop-at") != "none")
     settings.stop_at_loss = options.number("stop-at");
 }
@@ -141,8 +141,8 @@ void copy_communication(const ChosenAlgorithm& algorithm, Settings& settings) {
 void copy_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
   const std::string& absence = settings.located.at("absence");
   const bool has_absence = absence != "none";
-  const bool has_rounds = !algorithm.below && algorithm.parameters.has("fraction");
-  settings.hyper.has_partial_rounds = has_rounds && (has_absence || algorithm.parameters.number("fraction") < 1);
+  const bool has_rounds = !algorithm.wrapped && algorithm.parameters.has("fraction");
+  settings.hyper.partial_participation = has_rounds && (has_absence || algorithm.parameters.number("fraction") < 1);
   if (has_absence && !absence.empty()) settings.hyper.absence = Absence(absence, settings.workers, settings.hyper.seed);
 }
 
@@ -150,7 +150,7 @@ void copy_evaluation(const AlgorithmEntry& algorithm, Settings& settings) {
   const Options& options = settings.options;
   const std::string& every = options.text("eval-every");
   if (every.ends_with('%'))
-    settings.eval_growth = positive_share(options, "eval-every");
+    settings.eval_growth = positive_fraction(options, "eval-every");
   else if (every.ends_with('s') && !every.ends_with("steps"))
     settings.eval_seconds = positive_seconds(options, "eval-every");
   else
@@ -178,7 +178,7 @@ void copy_simulated_clock(Settings& settings) {
   speeds.sample_time = spread("sample-time", {0, 1e6}, Purpose::sample_time);
   speeds.network = {spread("latency", {0, 1e6}, Purpose::latency), spread("bandwidth", {1, 1e15}, Purpose::bandwidth)};
   speeds.route = topology::parse_route(options.text("mean-route"), settings.workers);
-  if (settings.hyper.has_partial_rounds && speeds.route.kind == topology::Route::Kind::fastest)
+  if (settings.hyper.partial_participation && speeds.route.kind == topology::Route::Kind::fastest)
     speeds.route.kind = topology::Route::Kind::hub;
   if (settings.hyper.codec.is_low_precision() && speeds.route.kind == topology::Route::Kind::fastest &&
       uses_all_reduce(settings))
@@ -219,9 +219,9 @@ Settings settings_from(const NormalForm& form, const std::string& data) {
 
 }  // namespace
 
-Settings check_options(Options options, const std::string& data, bool is_only_named) {
-  check_typed_options(options, data);
-  const NormalForm form = normal_form_of(std::move(options), data, is_only_named);
+Settings check_options(Options options, const std::string& data, bool allow_missing_files) {
+  check_raw_options(options, data);
+  const NormalForm form = to_normal_form(std::move(options), data, allow_missing_files);
   Settings settings = settings_from(form, data);
   settings.warning = check_combinations(settings);
   return settings;
@@ -229,7 +229,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
 
 bool uses_all_reduce(const Settings& settings) {
   const ChosenAlgorithm algorithm = find_algorithm(settings.options.text("algorithm"));
-  const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
+  const AlgorithmEntry& averaging = algorithm.wrapped ? *algorithm.wrapped : algorithm.entry;
   const codec::Choice& codec = settings.hyper.codec;
   return settings.algorithm_file || (averaging.uses_all_reduce && (codec.is_none() || codec.is_low_precision()));
 }

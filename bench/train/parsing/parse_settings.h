@@ -9,8 +9,8 @@ namespace skewbench::train {
 
 /// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it
 /// is loaded. Files in options are looked up in the folder `data` and hashed; only an edge list is also parsed. With
-/// `is_only_named`, a file whose hash is already given may be missing. Such settings identify a case but cannot be run.
-Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
+/// `allow_missing_files`, a file whose hash is already given may be missing. Such settings only identify a case.
+Settings check_options(Options options, const std::string& data = "", bool allow_missing_files = false);
 
 /// Returns whether the algorithm may average by all-reduce throughout the run.
 bool uses_all_reduce(const Settings& settings);

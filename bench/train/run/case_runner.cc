@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <cmath>
 
-#include "bench/train/run/saved_model.h"
+#include "bench/train/parsing/case_string.h"
 #include "bench/train/run/loaded_case.h"
 #include "bench/train/run/measurements.h"
 #include "bench/train/run/restarts.h"
 #include "bench/train/run/result_writer.h"
 #include "bench/train/run/run_log.h"
-#include "bench/train/parsing/case_string.h"
+#include "bench/train/run/saved_model.h"
 
 namespace skewbench::train {
 namespace {
@@ -31,15 +31,15 @@ bool continues_case(const LoadedCase<T>& run, const std::string& other_case, int
 }
 
 template <class T>
-Checkpoints::Identity identity_of(const LoadedCase<T>& run) {
+Checkpoints::Identity checkpoint_identity(const LoadedCase<T>& run) {
   return {.case_string = run.settings.case_string,
           .program = run.build,
-          .data = [&run] { return data_digits(run.data); },
+          .data = [&run] { return data_checksum(run.data); },
           .sources = [&run](const std::string& earlier) { return run.user_sources(earlier); },
           .continues = [&run](const std::string& other, int64_t done) { return continues_case(run, other, done); }};
 }
 
-/// Implements CaseRunner for the task's scalar type. It decides what is due, and its members do the work.
+/// Implements CaseRunner for the task's scalar type. It schedules evaluations and checkpoints.
 template <class T>
 class TypedCaseRunner : public CaseRunner {
  public:
@@ -47,8 +47,8 @@ class TypedCaseRunner : public CaseRunner {
                   const exchange::Communicator& communicator, const CheckpointRules& rules, Progress& progress)
       : settings_(settings), progress_(progress), run_(settings, out, communicator),
         timers_(run_.ctx.meter().seconds, communicator), measurements_(run_, timers_),
-        restarts_(out, run_.has_checkpoints, identity_of(run_), rules, run_.ctx.state(), communicator), result_(run_),
-        step_(restarts_.past().costs.step), steps_(run_.trainer.planned_steps()) {
+        restarts_(out, run_.has_checkpoints, checkpoint_identity(run_), rules, run_.ctx.state(), communicator),
+        result_(run_), step_(restarts_.past().costs.step), steps_(run_.trainer.planned_steps()) {
     const std::string sources = run_.user_sources();
     exchange::agree(communicator, [&] {
       measurements_.prepare(run_.data);
@@ -58,7 +58,7 @@ class TypedCaseRunner : public CaseRunner {
   }
 
   void start() {
-    log_opening(progress_, run_, measurements_.describe_own_samples());
+    log_header(progress_, run_, measurements_.describe_own_samples());
     restarts_.announce(progress_);
     evaluations_ = run_.trainer.evaluation_steps();
     timers_.start();
@@ -74,7 +74,7 @@ class TypedCaseRunner : public CaseRunner {
   const std::string& verdict() const override { return verdict_; }
 
   bool begin_step() override {
-    if (verdict_.empty() && step_ >= steps_) passed();
+    if (verdict_.empty() && step_ >= steps_) finish_normally();
     if (verdict_.empty()) run_.trainer.begin_step(run_.ctx.samples().epoch_after(step_));
     intervals_before_ = elapsed_intervals();
     return verdict_.empty();
@@ -100,8 +100,8 @@ class TypedCaseRunner : public CaseRunner {
   }
 
  private:
-  /// Collective. Returns how often the virtual time has passed the seconds of --eval-every,
-  /// or 0 if it has another unit.
+  /// Collective. Returns the number of --eval-every intervals that have elapsed in simulated time,
+  /// or 0 if that option is not in seconds.
   double elapsed_intervals() {
     if (!settings_.eval_seconds) return 0;
     return std::floor(run_.ctx.clock().latest_of_all() / *settings_.eval_seconds);
@@ -112,7 +112,7 @@ class TypedCaseRunner : public CaseRunner {
   /// Returns the row of this step. It is measured, written and logged, unless an earlier attempt has done so.
   const EvaluationRow& evaluate(bool full) {
     const bool is_last = step_ == steps_;
-    if (const EvaluationRow* known = restarts_.row_of(step_)) {
+    if (const EvaluationRow* known = restarts_.find_row(step_)) {
       measurements_.skip_row(full, is_last);
       timers_.restore(*known);
       return *known;
@@ -120,7 +120,7 @@ class TypedCaseRunner : public CaseRunner {
     progress_.evaluating();
     restarts_.add_row(measurements_.take_row(step_, full, is_last));
     result_.append(last_row());
-    progress_.evaluation(last_row(), measurements_.further_scores());
+    progress_.evaluation(last_row(), measurements_.extra_metrics());
     return last_row();
   }
 
@@ -135,9 +135,9 @@ class TypedCaseRunner : public CaseRunner {
   }
 
   void save_if_due() {
-    const Demand demand = restarts_.demand_after_step();
-    if (demand == Demand::none) return;
-    const bool is_end = demand == Demand::write_and_stop;
+    const CheckpointAction action = restarts_.action_after_step();
+    if (action == CheckpointAction::none) return;
+    const bool is_end = action == CheckpointAction::write_and_stop;
     if (const std::string divergence = measurements_.first_divergence(); !divergence.empty()) {
       if (is_end) evaluate_as_diverged(divergence);  // or else it ends at its next check, and needs no checkpoint
       return;
@@ -148,20 +148,20 @@ class TypedCaseRunner : public CaseRunner {
     verdict_ = "STOPPED";
   }
 
-  /// Collective. May be empty.
+  /// Collective. Returns the warnings of a finished run as one line, or "".
   std::string closing_warning() {
     std::vector<std::string> warnings = run_.trainer.closing_warnings(steps_);
     warnings.push_back(measurements_.evaluator().describe_collapse());
-    warnings.push_back(restarts_.warning_of_instruction_set());
+    warnings.push_back(restarts_.instruction_set_warning());
     std::erase(warnings, "");
     return fmt::format("{}", fmt::join(warnings, "; "));
   }
 
-  void passed() {
+  void finish_normally() {
     const exchange::ScopeCounter saving(exchange::activity.saves);
     if (run_.trainer.queue()) log_fallbacks(progress_, *run_.trainer.queue());
     const std::string warning = closing_warning();
-    if (!warning.empty()) progress_.say("WARNING: " + warning);
+    if (!warning.empty()) progress_.log("WARNING: " + warning);
     if (result_.file()) progress_.participation(result_.file()->description(), last_row());
     restarts_.make_room_for_result();
     if (settings_.save_model != "none")
@@ -177,7 +177,7 @@ class TypedCaseRunner : public CaseRunner {
   }
 
   void diverged(const std::string& reason) {
-    progress_.say("DIVERGED: " + reason);
+    progress_.log("diverged: " + reason);
     finish("DIVERGED", reason, "");
     log_advice_after_divergence(progress_, settings_, run_.out);
   }

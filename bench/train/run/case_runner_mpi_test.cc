@@ -41,7 +41,7 @@ TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
                                  "exponential", "exponential_one_peer", "none"}) {
       for (const AlgorithmEntry& algorithm : algorithm_table()) {
         try {
-          check_topology_of(find_algorithm(algorithm.name), topology::make_topology(topology, std::stoi(workers)));
+          check_topology_support(find_algorithm(algorithm.name), topology::make_topology(topology, std::stoi(workers)));
         } catch (const Error&) {
           continue;  // the algorithm does not support this topology
         }

@@ -21,9 +21,9 @@ namespace {
 // A fixed block size keeps the sums independent of the rank count.
 constexpr int64_t kBlock = 500;
 
-std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
+std::vector<int32_t> workers_to_evaluate(int workers, int max_workers, uint64_t seed) {
   std::vector<int64_t> order = permutation(workers, Random(seed, 0, 0, Purpose::worker_sample));
-  if (workers > most) order.resize(static_cast<std::size_t>(most));
+  if (workers > max_workers) order.resize(static_cast<std::size_t>(max_workers));
   std::vector<int32_t> chosen(order.begin(), order.end());
   std::sort(chosen.begin(), chosen.end());
   return chosen;
@@ -112,7 +112,7 @@ std::string Evaluator<T>::describe_metrics() const {
   std::vector<std::string> texts;
   for (std::size_t m = 0; m < names.size(); ++m) {
     double sum = 0;
-    for (const auto& of_worker : latest_.metrics) sum += of_worker[m];
+    for (const auto& worker_metrics : latest_.metrics) sum += worker_metrics[m];
     const double mean = sum / static_cast<double>(latest_.metrics.size());
     texts.push_back(fmt::format("{} {:.4g} (average {:.4g})", names[m], mean, latest_.metrics_of_average[m]));
   }
@@ -127,12 +127,12 @@ EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
 
 template <class T>
 const T* Evaluator<T>::average_model() {
-  return mean_of(models_);
+  return all_reduce_mean(models_);
 }
 
 /// Collective. Completes the workers' models first.
 template <class T>
-const T* Evaluator<T>::mean_of(const Vectors<T>& x) {
+const T* Evaluator<T>::all_reduce_mean(const Vectors<T>& x) {
   ctx_.complete_models();
   const int n = ctx_.workers();
   return mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
@@ -169,15 +169,16 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
       full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
            : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
   const int n = ctx_.workers();
-  const T* const mean = at_start ? ctx_.initial() : mean_of(x);
+  const T* const mean = at_start ? ctx_.initial() : all_reduce_mean(x);
 
   std::vector<double> squares =
       ctx_.local_entries([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); });
-  std::vector<Evaluation> of_workers = evaluate_workers(x, samples, full);
-  BlockScores of_mean = evaluate_in_blocks(mean, samples);
+  std::vector<Evaluation> worker_scores = evaluate_workers(x, samples, full);
+  BlockScores average_scores = evaluate_in_blocks(mean, samples);
   using exchange::writable_bytes;
-  exchange::merge_ranks(ctx_.exchange().communicator(), {writable_bytes(squares), writable_bytes(of_workers),
-                                                         writable_bytes(of_mean.blocks), writable_bytes(of_mean.hits)});
+  exchange::merge_ranks(ctx_.exchange().communicator(),
+                        {writable_bytes(squares), writable_bytes(worker_scores), writable_bytes(average_scores.blocks),
+                         writable_bytes(average_scores.hits)});
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
@@ -186,7 +187,7 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const auto if_classes = [&](double accuracy) {
     return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN();
   };
-  for (const Evaluation& evaluation : of_workers) {
+  for (const Evaluation& evaluation : worker_scores) {
     if (evaluation.is_at_chance) numbers.workers_at_chance.push_back(evaluated_[numbers.loss.size()]);
     numbers.loss.push_back(evaluation.loss());
     numbers.accuracy.push_back(if_classes(evaluation.accuracy()));
@@ -195,10 +196,10 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   }
   std::vector<double> correct_by_class(static_cast<std::size_t>(classes()));
   // These are whole numbers, so their sums do not depend on the rank count.
-  for (std::size_t k = 0; k < of_mean.hits.size(); ++k)
-    correct_by_class[k % correct_by_class.size()] += of_mean.hits[k];
-  Evaluation average = of_mean.blocks.front();
-  for (std::size_t block = 1; block < of_mean.blocks.size(); ++block) average.add(of_mean.blocks[block]);
+  for (std::size_t k = 0; k < average_scores.hits.size(); ++k)
+    correct_by_class[k % correct_by_class.size()] += average_scores.hits[k];
+  Evaluation average = average_scores.blocks.front();
+  for (std::size_t block = 1; block < average_scores.blocks.size(); ++block) average.add(average_scores.blocks[block]);
   if (average.loss_weight == 0)
     throw CollectiveError(
         fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));

@@ -4,8 +4,8 @@
 #include <memory>
 #include <vector>
 
-#include "bench/train/step/context.h"
 #include "bench/train/step/chance_level.h"
+#include "bench/train/step/context.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/aligned.h"
 #include "partitions/dataset.h"
@@ -17,7 +17,7 @@ struct EvaluationNumbers {
   /// Per evaluated worker; accuracies are NaN for a task without classes.
   std::vector<double> loss, accuracy, accuracy_top5;
   double loss_of_average = 0, accuracy_of_average = 0;
-  /// Of the averaged model; NaN for a class without samples, and if the task cannot tell.
+  /// Accuracy of the averaged model; NaN for a class without samples, and if the task cannot tell.
   std::vector<double> accuracy_by_class;
   std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
   std::array<double, kMaxMetrics> metrics_of_average{};
@@ -28,9 +28,9 @@ struct EvaluationNumbers {
 /// Returns the steps after which the models are evaluated, in ascending order:
 /// every `interval` > 0 steps (may be a fraction), at most once per step, and after the last step.
 std::vector<int64_t> evaluation_steps(double interval, int64_t steps);
-/// The same every so many `epochs`, if the steps draw unequal numbers of samples.
+/// Returns evaluation steps at intervals of `epochs`, if the steps draw unequal numbers of samples.
 std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs, int64_t steps);
-/// The same if each evaluation comes later than the one before by the share `growth` > 0, up to rounding.
+/// Returns evaluation steps that grow geometrically by the fraction `growth` > 0, up to rounding.
 /// They count back from the last step, so runs of equal samples are evaluated at equal samples, whatever their batch.
 std::vector<int64_t> growing_evaluation_steps(double growth, int64_t steps);
 
@@ -82,7 +82,7 @@ class Evaluator {
 
   void record_metrics();
   EvaluationNumbers evaluate_models(const Vectors<T>& x, bool full, bool at_start);
-  const T* mean_of(const Vectors<T>& x);
+  const T* all_reduce_mean(const Vectors<T>& x);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
   std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
   BlockScores evaluate_in_blocks(const T* parameters, const Batch& samples);

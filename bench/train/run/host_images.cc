@@ -10,8 +10,8 @@
 namespace skewbench::train {
 namespace {
 
-/// Returns a hash of all that decides which files a rank would read.
-uint64_t hash_of_search(const Settings& settings) {
+/// Returns a hash of the settings that determine which files a rank would read.
+uint64_t search_path_hash(const Settings& settings) {
   std::error_code ignored;
   std::string search = fmt::format("{}\n{}\n{}", settings.located.at("dataset"), settings.data,
                                    std::filesystem::current_path(ignored).string());
@@ -21,8 +21,8 @@ uint64_t hash_of_search(const Settings& settings) {
 
 }  // namespace
 
-std::optional<partitions::Dataset> images_of_host(const Settings& settings, const exchange::Communicator& host) {
-  if (host.size() == 1 || !exchange::is_same_on_all_ranks(host, hash_of_search(settings))) return {};
+std::optional<partitions::Dataset> load_shared_images(const Settings& settings, const exchange::Communicator& host) {
+  if (host.size() == 1 || !exchange::is_same_on_all_ranks(host, search_path_hash(settings))) return {};
   const bool is_first = host.rank() == 0;
   std::optional<partitions::Dataset> images;
   exchange::agree(host, [&] {

@@ -19,19 +19,19 @@ namespace skewbench::train {
 namespace {
 
 std::string joined_warnings(const Settings& settings, const CaseData& data, const Platform& platform,
-                            const std::string& of_codec) {
+                            const std::string& codec_warning) {
   std::vector<std::string> warnings = partitions::data_warnings(data.dataset);
   if (!settings.is_quadratics)
     warnings.push_back(partitions::coverage_warning(data.partition, data.dataset.train.count));
   warnings.push_back(settings.warning);
-  warnings.push_back(of_codec);
+  warnings.push_back(codec_warning);
   warnings.push_back(platform.warning);
   std::erase(warnings, "");
   return fmt::format("{}", fmt::join(warnings, "; "));
 }
 
 template <class T>
-std::shared_ptr<Task<T>> task_of(const CaseData& data) {
+std::shared_ptr<Task<T>> python_task(const CaseData& data) {
   if constexpr (std::is_same_v<T, float>)
     return data.python;
   else
@@ -56,8 +56,8 @@ CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
       wait_for_lock_of_job(ResultPaths(out));
       require_startable(ResultPaths(out));
     });
-    data = load_case(settings, host.rank(), images_of_host(settings, host));
-    return exchange::Properties{{"task", data.python ? data_digits(data) : ""}};
+    data = load_case(settings, host.rank(), load_shared_images(settings, host));
+    return exchange::Properties{{"task", data.python ? data_checksum(data) : ""}};
   });
   if (data.python) require_same_task(settings, all.at("task"), "modules or data");
   return data;
@@ -65,7 +65,7 @@ CaseData load_on_all_ranks(const Settings& settings, const std::string& out,
 
 /// Returns this rank's values of Platform::facts.
 template <class T>
-TextPairs own_platform(const LoadedCase<T>& run) {
+TextPairs local_platform(const LoadedCase<T>& run) {
   const std::string device = run.trainer.queue() ? device::properties().name : "host";
   TextPairs own = {{"compiler", harness::compiler()},
                    {"onednn", dnnl_support::onednn_version()},
@@ -83,10 +83,10 @@ TextPairs own_platform(const LoadedCase<T>& run) {
 /// Throws if one step draws more samples than the data or the whole run has.
 /// With --task and the default --batch, it returns a note for the log instead.
 template <class T>
-std::string check_size_of_step(const LoadedCase<T>& run) {
+std::string check_samples_per_step(const LoadedCase<T>& run) {
   const Settings& settings = run.settings;
   const SampleCount& samples = run.ctx.samples();
-  const bool fits_data = settings.hyper.has_partial_rounds || samples.epoch_after(1) <= 1;
+  const bool fits_data = settings.hyper.partial_participation || samples.epoch_after(1) <= 1;
   if (fits_data && !run.trainer.is_shorter_than_a_step()) return "";
   if (settings.task && settings.options.is_default("batch"))
     return fmt::format("one step draws {} samples, which is {:.3g} epochs; a smaller --batch gives more steps",
@@ -102,7 +102,7 @@ std::string check_size_of_step(const LoadedCase<T>& run) {
 
 }  // namespace
 
-std::string data_digits(const CaseData& data) {
+std::string data_checksum(const CaseData& data) {
   return content_digits(data.dataset) + (data.python ? data.python->digits() : "");
 }
 
@@ -110,13 +110,13 @@ template <class T>
 LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_path, const exchange::Communicator& ranks)
     : settings(checked), communicator(ranks), out(result_path), data(load_on_all_ranks(settings, out, communicator)),
       build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
-      trainer(settings, data.dataset, data.partition, communicator, task_of<T>(data)) {
-  const TextPairs own = own_platform(*this);
+      trainer(settings, data.dataset, data.partition, communicator, python_task<T>(data)) {
+  const TextPairs own = local_platform(*this);
   const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
     exchange::Properties properties = harness::core_properties(communicator.host(), settings.threads);
     properties.insert(own.begin(), own.end());
     if (data.python) properties["initial"] = std::to_string(data.python->initial_checksum());
-    note = check_size_of_step(*this);
+    note = check_samples_per_step(*this);
     if (communicator.rank() == 0) {
       topology_texts = describe_topology(settings.topology);
       if (!checkpoint_files(out).empty()) properties["checkpoints"] = "yes";
@@ -126,8 +126,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
   cores = harness::cores_from(all);
   platform = compare_platforms(own, all);
   has_checkpoints = all.contains("checkpoints");
-  warning =
-      joined_warnings(settings, data, platform, warning_of_large_messages(settings, ctx.layout(), ctx.exchanged()));
+  warning = joined_warnings(settings, data, platform, message_size_warning(settings, ctx.layout(), ctx.exchanged()));
   if (data.python) require_same_task(settings, all.at("initial"), "initial parameters");
   if (settings.preflight) {
     const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));
@@ -138,8 +137,8 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
 
 template <class T>
 std::string LoadedCase<T>::user_sources(const std::string& earlier) const {
-  PythonProcess* of_task = data.python ? &data.python->process() : nullptr;
-  return gather_user_sources(communicator, {of_task, trainer.algorithm().python()}, earlier);
+  PythonProcess* task_process = data.python ? &data.python->process() : nullptr;
+  return gather_user_sources(communicator, {task_process, trainer.algorithm().python()}, earlier);
 }
 
 template struct LoadedCase<float>;

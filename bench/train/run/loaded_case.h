@@ -1,4 +1,4 @@
-// A case that is ready for its first step: its data, its trainer, and the facts that the log and the result report.
+// A case that is ready for its first step: its data, its trainer, and the metadata that the log and the result report.
 #pragma once
 
 #include <string>
@@ -36,6 +36,6 @@ struct LoadedCase {
 };
 
 /// Identifies what a run depends on besides its case string and the program.
-std::string data_digits(const CaseData& data);
+std::string data_checksum(const CaseData& data);
 
 }  // namespace skewbench::train

@@ -10,7 +10,7 @@ namespace {
 
 constexpr int64_t kNoDivergence = std::numeric_limits<int64_t>::min();
 
-/// The checks for divergence grow rarer, so that each soon has more time than even a slow network needs for it.
+/// Returns the step of the next divergence check. The interval grows to hide the latency of slow networks.
 int64_t check_after(int64_t last_check) { return last_check + std::clamp<int64_t>(last_check / 4, 25, 500); }
 
 }  // namespace
@@ -58,7 +58,7 @@ EvaluationRow Measurements<T>::take_row(int64_t step, bool full, bool is_last) {
 template <class T>
 void Measurements<T>::skip_row(bool full, bool is_last) {
   ctx_.for_each_worker([&](int i) { ctx_.take_loss(i); });  // starts the next row's sums
-  if (is_last) evaluator_->evaluate(full);                  // a row does not say who is at chance level
+  if (is_last) evaluator_->evaluate(full);                  // rows lack the chance-level flags
 }
 
 template <class T>
@@ -73,10 +73,10 @@ void Measurements<T>::score_models(EvaluationRow& row) {
   row.accuracy_of_average = numbers.accuracy_of_average;
   row.accuracy_by_class = std::move(numbers.accuracy_by_class);
   row.consensus_distance = numbers.consensus_distance;
-  further_scores_ = evaluator_->describe_metrics();
+  extra_metrics_ = evaluator_->describe_metrics();
   if (!own_scores_) return;
-  if (!further_scores_.empty()) further_scores_ += ", ";
-  further_scores_ += own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models());
+  if (!extra_metrics_.empty()) extra_metrics_ += ", ";
+  extra_metrics_ += own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models());
 }
 
 /// One collective. Fills in what the ranks have counted during training: losses, samples, bytes, seconds and columns.
@@ -87,7 +87,8 @@ void Measurements<T>::gather_counters(EvaluationRow& row) {
   std::vector<int64_t> samples = ctx_.local_entries([&](int i) { return ctx_.feed().samples_drawn(i); });
   row.payload_bytes = ctx_.local_entries([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
   row.wire_bytes = ctx_.local_entries([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
-  for (std::size_t k = 0; k < training_columns_; ++k) row.recorded.push_back(ctx_.local_entries(ctx_.recorded()[k].of));
+  for (std::size_t k = 0; k < training_columns_; ++k)
+    row.recorded.push_back(ctx_.local_entries(ctx_.recorded()[k].value));
 
   std::vector arrays = {writable_bytes(losses), writable_bytes(samples), writable_bytes(row.payload_bytes),
                         writable_bytes(row.wire_bytes)};
@@ -108,7 +109,7 @@ template <class T>
 void Measurements<T>::add_score_columns(EvaluationRow& row) const {
   for (std::size_t k = training_columns_; k < ctx_.recorded().size(); ++k) {
     std::vector<double>& column = row.recorded.emplace_back();
-    for (int i = 0; i < ctx_.workers(); ++i) column.push_back(ctx_.recorded()[k].of(i));
+    for (int i = 0; i < ctx_.workers(); ++i) column.push_back(ctx_.recorded()[k].value(i));
   }
 }
 

@@ -30,14 +30,14 @@ class Measurements {
 
   /// Collective. Describes the first non-finite training loss of any worker. Empty if there is none.
   std::string first_divergence() const;
-  /// Collective; call it after each step without an evaluation. The same, but it is found in the background, and
-  /// reported 25 to 1,000 steps later. That step depends on the case alone.
+  /// Collective; call it after each step without an evaluation. A non-blocking first_divergence(),
+  /// which reports 25 to 1,000 steps later. That step depends on the case alone.
   std::string known_divergence(int64_t step);
   /// Describes a model or a loss of the row that is not finite. Empty if there is none.
   std::string why_not_finite(const EvaluationRow& row) const;
 
   /// For the log: the task's metrics and the scores of --eval-own in the latest row. May be empty.
-  const std::string& further_scores() const { return further_scores_; }
+  const std::string& extra_metrics() const { return extra_metrics_; }
   /// For the log: which test samples are a worker's own. Empty without --eval-own.
   std::string describe_own_samples() const { return own_scores_ ? own_scores_->description() : ""; }
 
@@ -59,7 +59,7 @@ class Measurements {
   std::unique_ptr<Evaluator<T>> evaluator_;
   std::optional<OwnScores<T>> own_scores_;
   std::vector<double> after_gossip_;  // [worker]; empty before the last step
-  std::string further_scores_;
+  std::string extra_metrics_;
   exchange::BackgroundMaximum divergence_;
   int64_t next_check_ = 1;  // the step after which divergence_ is read, and started again
 };

@@ -20,23 +20,24 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
   };
   samples_ = partitions::deal_alike(data.partition, kinds(train), kinds(test), settings.hyper.seed);
 
-  int64_t dealt = 0, without = 0;
+  int64_t assigned = 0, workers_without_samples = 0;
   for (const std::vector<int64_t>& own : samples_) {
-    dealt += std::ssize(own);
-    without += own.empty();
+    assigned += std::ssize(own);
+    workers_without_samples += own.empty();
   }
   for (const std::vector<int64_t>& own : samples_) {
     const std::string reason = ctx.task().why_no_evaluation_of(std::ssize(own));
     REQUIRE(reason.empty(), "--eval-own: {}", reason);
   }
-  REQUIRE(dealt > 0,
+  REQUIRE(assigned > 0,
           "--eval-own: none of the {} test samples has the {} of a training sample; --holdout makes some that do",
           test.count, is_by_group ? "group" : "label");
   description_ =
-      fmt::format("own test samples: {} of {} are dealt {}", dealt, test.count,
+      fmt::format("own test samples: {} of {} are assigned {}", assigned, test.count,
                   is_by_group ? "to the workers that hold their groups" : "in the proportions of the workers' labels");
-  if (without > 0)
-    description_ += fmt::format("; {} of {} workers have none, and get no score", without, ctx.workers());
+  if (workers_without_samples > 0)
+    description_ +=
+        fmt::format("; {} of {} workers have none, and get no score", workers_without_samples, ctx.workers());
 
   ctx.record("own_samples", "a worker's own test samples; 0 if its loss counts none of them", [this](int i) {
     return has_score(i) ? static_cast<double>(samples_[static_cast<std::size_t>(i)].size()) : 0.0;

@@ -13,12 +13,12 @@ namespace skewbench::train {
 template <class T>
 class OwnScores {
  public:
-  /// Deals the test samples, and adds the columns recorded/own_*. Throws if no worker gets one.
+  /// Assigns the test samples, and adds the columns recorded/own_*. Throws if no worker gets one.
   /// The references must outlive this object.
   OwnScores(const Settings& settings, const CaseData& data, Context<T>& ctx);
   OwnScores(const OwnScores&) = delete;  // the columns refer to it
 
-  /// Says for the log which samples are a worker's own.
+  /// Returns a log message on which samples are a worker's own.
   const std::string& description() const { return description_; }
 
   /// Collective. Scores each worker's model on all of its own samples. Returns the workers' mean as a text for the log.

@@ -25,13 +25,13 @@ namespace {
 using exchange::Communicator;
 
 /// Fingerprints that must be equal on all ranks, and the host name for the error.
-struct Origin {
+struct RankFingerprint {
   uint64_t program, data;
   std::array<char, 64> host;
 };
 
 /// Hashes all labels and up to about 64 MB of samples.
-uint64_t fingerprint_of(const partitions::Dataset& dataset) {
+uint64_t dataset_fingerprint(const partitions::Dataset& dataset) {
   uint64_t hash = 0;
   for (const partitions::Split* split : {&dataset.train, &dataset.test}) {
     constexpr std::size_t kPiece = 4096;
@@ -43,12 +43,12 @@ uint64_t fingerprint_of(const partitions::Dataset& dataset) {
   return hash;
 }
 
-void require_same_origin(const Settings& settings, const partitions::Dataset& dataset,
-                         const Communicator& communicator) {
+void require_same_program_and_data(const Settings& settings, const partitions::Dataset& dataset,
+                                   const Communicator& communicator) {
   const std::string program = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
-  Origin own{fingerprint(std::as_bytes(std::span(program))), fingerprint_of(dataset), {}};
+  RankFingerprint own{fingerprint(std::as_bytes(std::span(program))), dataset_fingerprint(dataset), {}};
   std::strncpy(own.host.data(), host_name().c_str(), own.host.size() - 1);
-  Origin first = own;
+  RankFingerprint first = own;
   MPI_CALL(MPI_Bcast(&first, sizeof first, MPI_BYTE, 0, communicator.handle()));
   exchange::agree(communicator, [&] {
     const char* const other = own.program != first.program ? "was built from other sources"
@@ -79,7 +79,7 @@ int64_t bytes_of_own_checkpoints(const std::string& out) {
 }
 
 /// Throws unless the result and three checkpoints of all ranks' `state` bytes fit: two stay while the next is written.
-/// A resumed run can do with two, its own included. Returns the free bytes on rank 0.
+/// A resumed run needs only two, its own included. Returns the free bytes on rank 0.
 int64_t require_space(const std::string& out, int64_t state, const Communicator& communicator) {
   constexpr int64_t kResult = 16'000'000;  // upper bound for a result without a trajectory
   int64_t all = 0, free = 0;
@@ -151,12 +151,12 @@ Platform compare_platforms(std::vector<std::pair<std::string, std::string>> own,
   platform.facts = std::move(own);
   std::vector<std::string> differences;
   for (auto& [name, value] : platform.facts) {
-    const std::string of_all = harness::text_of_ranks(all.at(name));
-    if (of_all != value) differences.push_back(fmt::format("{} ({})", name, of_all));
-    value = of_all;
+    const std::string all_values = harness::text_of_ranks(all.at(name));
+    if (all_values != value) differences.push_back(fmt::format("{} ({})", name, all_values));
+    value = all_values;
   }
   if (!differences.empty())
-    platform.warning = fmt::format("the ranks differ in {}, so the bits may depend on where a worker runs",
+    platform.warning = fmt::format("the ranks differ in {}, so results may depend on the placement of workers",
                                    fmt::join(differences, " and "));
   return platform;
 }
@@ -165,14 +165,14 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
                       const std::string& out, exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
   const std::size_t hosts = std::set(communicator.hosts().begin(), communicator.hosts().end()).size();
-  require_same_origin(settings, dataset, communicator);
+  require_same_program_and_data(settings, dataset, communicator);
   REQUIRE(platform.warning.empty(),
           "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, bytes_in_checkpoint(training.state()), communicator);
   // --exchange auto would fall back silently.
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {
-    const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());
-    REQUIRE(obstacle.empty(), "{}", obstacle);
+    const std::string reason = exchange::why_no_nccl(communicator, training.memory());
+    REQUIRE(reason.empty(), "{}", reason);
   }
   return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(),
                      communicator.size() == 1 ? "" : "s", hosts, hosts == 1 ? "" : "s",

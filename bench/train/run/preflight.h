@@ -1,4 +1,4 @@
-// --preflight: checks before a long job that all ranks match and the disk has room,
+// --preflight: checks before a long job that all ranks match and there is enough disk space,
 // and measures the exchange bandwidth.
 #pragma once
 
@@ -12,11 +12,11 @@
 
 namespace skewbench::train {
 
-/// The facts that decide the bits of a result besides its case and data, over all ranks.
+/// The software and hardware properties that affect bit-identical results, over all ranks.
 struct Platform {
   /// Entries of `environment`; a value that differs lists its ranks.
   std::vector<std::pair<std::string, std::string>> facts;
-  std::string warning;  ///< a sentence that names the differences, or empty
+  std::string warning;  ///< lists the differences, or empty
 };
 
 /// Compares the gathered properties that are named in `own`, which has the same names on all ranks.

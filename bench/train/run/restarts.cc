@@ -9,7 +9,7 @@
 namespace skewbench::train {
 namespace {
 
-/// Stands between the instruction set and the last step of each attempt in a history.
+/// Separates the instruction set and the last step of each attempt in a history.
 constexpr std::string_view kToStep = " to step ";
 
 }  // namespace
@@ -17,33 +17,34 @@ constexpr std::string_view kToStep = " to step ";
 Restarts::Restarts(const std::string& out, bool has_checkpoints, Checkpoints::Identity identity,
                    const CheckpointRules& rules, const StateTable& state, const exchange::Communicator& communicator)
     : state_(state), communicator_(communicator), checkpoints_(out, std::move(identity), rules, communicator),
-      past_(has_checkpoints ? checkpoints_.read(state) : Past()), poll_(rules.seconds, communicator) {}
+      past_(has_checkpoints ? checkpoints_.read(state) : RunHistory()), poll_(rules.seconds, communicator) {}
 
-const EvaluationRow* Restarts::row_of(int64_t step) const {
+const EvaluationRow* Restarts::find_row(int64_t step) const {
   const auto row = std::ranges::find(past_.rows, step, &EvaluationRow::step);
   return row == past_.rows.end() ? nullptr : &*row;
 }
 
-std::string Restarts::warning_of_instruction_set() const {
+std::string Restarts::instruction_set_warning() const {
   const std::string own = dnnl_support::instruction_set();
   const std::string_view history = past_.history;
   for (std::size_t end = history.find(kToStep); end != history.npos; end = history.find(kToStep, end + 1)) {
     if (history.substr(0, end).ends_with(" with " + own)) continue;
-    return fmt::format("an earlier attempt had another instruction set than {}, so a rerun may give other bits", own);
+    return fmt::format("an earlier attempt had another instruction set than {}, so a rerun may not be bit-identical",
+                       own);
   }
   return "";
 }
 
 void Restarts::announce(Progress& progress) const {
-  for (const std::string& warning : checkpoints_.warnings()) progress.say("WARNING: " + warning);
+  for (const std::string& warning : checkpoints_.warnings()) progress.log("WARNING: " + warning);
   if (past_.costs.step > 0)
-    progress.say(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
-  if (const std::string warning = warning_of_instruction_set(); !warning.empty()) progress.say("WARNING: " + warning);
+    progress.log(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
+  if (const std::string warning = instruction_set_warning(); !warning.empty()) progress.log("WARNING: " + warning);
 }
 
 void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& progress) {
   const exchange::ScopeCounter saving(exchange::activity.saves);
-  Past past = past_;
+  RunHistory past = past_;
   past.costs.step = step;
   timers.gather_into(past.costs);
   if (!past.history.empty()) past.history += ", ";
@@ -54,14 +55,14 @@ void Restarts::save(int64_t step, bool is_end, const Timers& timers, Progress& p
   const std::string error = checkpoints_.write(state_, std::move(past));
   const int relayed = checkpoints_.ranks_through_rank_0();
   if (error.empty() && relayed > relayed_before)
-    progress.say(fmt::format("{} of {} ranks cannot write to rank 0's folder, so rank 0 saves their workers", relayed,
+    progress.log(fmt::format("{} of {} ranks cannot write to rank 0's folder, so rank 0 saves their workers", relayed,
                              communicator_.size()));
   if (!error.empty() && is_end)
     throw CollectiveError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
   if (!error.empty())
-    progress.say(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
+    progress.log(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
   else if (is_end)
-    progress.say(
+    progress.log(
         fmt::format("stopped on request after step {}, with a checkpoint within {:.2g} s; repeat the command to resume",
                     step, MPI_Wtime() - start));
 }

@@ -1,4 +1,4 @@
-// Resumes a run from its checkpoint, and saves it for the next attempt. results/checkpoint.h has the files.
+// Resumes a run from its checkpoint, and saves it for the next attempt. io/checkpoint.h has the files.
 #pragma once
 
 #include "bench/train/io/checkpoint.h"
@@ -16,17 +16,17 @@ class Restarts {
            const StateTable& state, const exchange::Communicator& communicator);
 
   /// Returns where this attempt began, and the rows of all attempts up to now.
-  const Past& past() const { return past_; }
+  const RunHistory& past() const { return past_; }
   void add_row(EvaluationRow row) { past_.rows.push_back(std::move(row)); }
   /// Returns the row of a step, or null. An attempt that was killed may have left rows from after its checkpoint.
-  const EvaluationRow* row_of(int64_t step) const;
+  const EvaluationRow* find_row(int64_t step) const;
 
-  /// On rank 0. Empty if all earlier attempts had the instruction set of this one.
-  std::string warning_of_instruction_set() const;
-  /// Says which checkpoint was loaded, and which were not.
+  /// On rank 0, returns a warning if an earlier attempt used a different instruction set, otherwise "".
+  std::string instruction_set_warning() const;
+  /// Logs which checkpoint was loaded, and which were not.
   void announce(Progress& progress) const;
 
-  Demand demand_after_step() { return poll_.after_step(); }  ///< collective
+  CheckpointAction action_after_step() { return poll_.after_step(); }  ///< collective
   /// Collective. Writes a checkpoint. A failure is an error if the run ends here, and otherwise a warning.
   void save(int64_t step, bool is_end, const Timers& timers, Progress& progress);
   void remove_checkpoints();  ///< collective
@@ -37,7 +37,7 @@ class Restarts {
   const StateTable& state_;
   const exchange::Communicator& communicator_;
   Checkpoints checkpoints_;
-  Past past_;
+  RunHistory past_;
   CheckpointPoll poll_;
 };
 

@@ -12,8 +12,8 @@ namespace skewbench::train {
 namespace {
 
 template <class T>
-TextPairs environment_of(const LoadedCase<T>& run, const std::string& command_line, const std::string& history,
-                         const std::string& sources) {
+TextPairs run_environment(const LoadedCase<T>& run, const std::string& command_line, const std::string& history,
+                          const std::string& sources) {
   const Settings& settings = run.settings;
   TextPairs environment = harness::describe_environment(run.cores, command_line);
   std::erase_if(environment, [](const auto& entry) { return entry.first == "compiler"; });  // rank 0's alone
@@ -33,7 +33,7 @@ TextPairs environment_of(const LoadedCase<T>& run, const std::string& command_li
 }
 
 template <class T>
-TextPairs facts_of_model(const Task<T>& task) {
+TextPairs model_metadata(const Task<T>& task) {
   TextPairs model = {{"parameters", fmt::to_string(task.layout().parameters())},
                      {"vector_length", fmt::to_string(task.layout().size())},
                      {"flops_per_sample", fmt::to_string(task.flops_per_sample())}};
@@ -43,20 +43,20 @@ TextPairs facts_of_model(const Task<T>& task) {
 
 /// Returns all but the environment.
 template <class T>
-RunDescription description_of(const LoadedCase<T>& run, const Evaluator<T>& evaluator) {
+RunDescription describe_run(const LoadedCase<T>& run, const Evaluator<T>& evaluator) {
   const Settings& settings = run.settings;
   RunDescription description;
   description.case_string = settings.case_string;
-  for (const auto& option : config_of(settings)) description.config.push_back(option);
+  for (const auto& option : result_config(settings)) description.config.push_back(option);
   description.topology = run.topology_texts;
   if (const std::string route = run.trainer.mean_route(run.settings.speeds.network); !route.empty())
     description.topology.emplace_back("mean_route", route);
-  description.model = facts_of_model(run.ctx.task());
+  description.model = model_metadata(run.ctx.task());
   description.edges = edges_to_store(settings.topology);
   if (evaluator.classes() > 0)
     description.class_histogram =
         partitions::class_histogram(run.data.partition, run.data.dataset.train.labels, run.data.dataset.classes);
-  for (const auto& share : run.data.partition) description.samples.push_back(std::ssize(share));
+  for (const auto& shard : run.data.partition) description.samples.push_back(std::ssize(shard));
   if (settings.options.text("skew") == "groups")
     description.groups = partitions::workers_of_groups(run.data.partition, run.data.dataset.train.groups);
   description.evaluated_workers = evaluator.evaluated_workers();
@@ -71,16 +71,16 @@ RunDescription description_of(const LoadedCase<T>& run, const Evaluator<T>& eval
 
 /// Collective. Returns the bytes of all edges on rank 0.
 std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::Communicator& communicator) {
-  std::vector<int64_t> mine, all;
+  std::vector<int64_t> local_edges, all;
   for (const auto& [edge, bytes] : meter.ledger.edges())
-    mine.insert(mine.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
-  int count = static_cast<int>(mine.size());
+    local_edges.insert(local_edges.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
+  int count = static_cast<int>(local_edges.size());
   std::vector<int> counts(static_cast<std::size_t>(communicator.size())), offsets(counts.size());
   MPI_CALL(MPI_Gather(&count, 1, MPI_INT, counts.data(), 1, MPI_INT, 0, communicator.handle()));
   std::exclusive_scan(counts.begin(), counts.end(), offsets.begin(), 0);
   all.resize(static_cast<std::size_t>(offsets.back() + counts.back()));
-  MPI_CALL(MPI_Gatherv(mine.data(), count, MPI_INT64_T, all.data(), counts.data(), offsets.data(), MPI_INT64_T, 0,
-                       communicator.handle()));
+  MPI_CALL(MPI_Gatherv(local_edges.data(), count, MPI_INT64_T, all.data(), counts.data(), offsets.data(), MPI_INT64_T,
+                       0, communicator.handle()));
   std::vector<EdgeRow> edges;
   for (std::size_t at = 0; at + 3 < all.size(); at += 4)
     edges.push_back({all[at], all[at + 1], all[at + 2], all[at + 3]});
@@ -90,11 +90,11 @@ std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::
 }  // namespace
 
 template <class T>
-void ResultWriter<T>::create(const Evaluator<T>& evaluator, const std::string& command_line, const Past& past,
+void ResultWriter<T>::create(const Evaluator<T>& evaluator, const std::string& command_line, const RunHistory& past,
                              const std::string& sources) {
   require_same_sources(sources);
-  RunDescription description = description_of(run_, evaluator);
-  description.environment = environment_of(run_, command_line, past.history, sources);
+  RunDescription description = describe_run(run_, evaluator);
+  description.environment = run_environment(run_, command_line, past.history, sources);
   file_ = std::make_unique<ResultFile>(run_.out, description, past.rows);
 }
 

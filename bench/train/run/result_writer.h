@@ -18,7 +18,7 @@ class ResultWriter {
   explicit ResultWriter(const LoadedCase<T>& run) : run_(run) {}
 
   /// Call on rank 0. Creates the file, with the rows of earlier attempts. `sources` are the run's user_sources().
-  void create(const Evaluator<T>& evaluator, const std::string& command_line, const Past& past,
+  void create(const Evaluator<T>& evaluator, const std::string& command_line, const RunHistory& past,
               const std::string& sources);
 
   /// Collective. On a single host, a full disk or a deleted file makes every rank throw. Between hosts that would cost

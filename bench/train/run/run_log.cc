@@ -12,7 +12,7 @@ namespace skewbench::train {
 namespace {
 
 /// "1 rank" or "2 ranks".
-std::string count_of(int64_t count, const char* noun) {
+std::string pluralize(int64_t count, const char* noun) {
   return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }
 
@@ -28,19 +28,19 @@ std::string describe_graph(const Settings& settings, const TextPairs& topology_t
   std::string text;
   for (auto [name, value] : topology_texts) {
     std::ranges::replace(name, '_', ' ');
-    const bool is_of_weights = name == "spectral gap" || name == "smallest eigenvalue";
+    const bool is_spectral = name == "spectral gap" || name == "smallest eigenvalue";
     if (name == "diameter") text += fmt::format(", {} {}", name, value);
-    if (is_of_weights && uses_weights) text += fmt::format(", {} {}", name, with_three_digits(value));
+    if (is_spectral && uses_weights) text += fmt::format(", {} {}", name, with_three_digits(value));
   }
   return fmt::format("{} of {} workers{}", settings.topology.name, settings.workers, text);
 }
 
 template <class T>
 std::string describe_ranks(const LoadedCase<T>& run) {
-  std::string text = count_of(run.communicator.size(), "rank");
-  if (run.settings.threads > 1) text += " of " + count_of(run.settings.threads, "thread");
+  std::string text = pluralize(run.communicator.size(), "rank");
+  if (run.settings.threads > 1) text += " of " + pluralize(run.settings.threads, "thread");
   if (const device::Queue* queue = run.trainer.queue())
-    text += fmt::format(" on {}, {}, {}", device::properties().name, count_of(queue->streams(), "stream"),
+    text += fmt::format(" on {}, {}, {}", device::properties().name, pluralize(queue->streams(), "stream"),
                         run.ctx.exchange().transport().name());
   if (run.cores.is_oversubscribed) text += " on fewer cores: timings are unreliable";
   return text;
@@ -49,38 +49,38 @@ std::string describe_ranks(const LoadedCase<T>& run) {
 }  // namespace
 
 template <class T>
-void log_opening(Progress& progress, const LoadedCase<T>& run, const std::string& own_samples) {
+void log_header(Progress& progress, const LoadedCase<T>& run, const std::string& own_samples) {
   const Settings& settings = run.settings;
-  progress.say_for_pasting(settings.case_string);
-  for (const std::string& choice : settings.choices) progress.say(choice);
-  progress.say(describe_graph(settings, run.topology_texts));
-  progress.say(fmt::format("{} parameters; {} steps; {}", run.ctx.task().layout().parameters(),
+  progress.log_shell_text(settings.case_string);
+  for (const std::string& choice : settings.choices) progress.log(choice);
+  progress.log(describe_graph(settings, run.topology_texts));
+  progress.log(fmt::format("{} parameters; {} steps; {}", run.ctx.task().layout().parameters(),
                            run.trainer.planned_steps(), describe_ranks(run)));
-  if (settings.preflight) progress.say("preflight: " + run.preflight_report);
-  if (!own_samples.empty()) progress.say(own_samples);
+  if (settings.preflight) progress.log("preflight: " + run.preflight_report);
+  if (!own_samples.empty()) progress.log(own_samples);
   if (!settings.initial_model.empty())
-    progress.say("all workers start from the averaged model of " + settings.initial_model);
-  if (!run.warning.empty()) progress.say("WARNING: " + run.warning);
-  if (!run.note.empty()) progress.say("NOTE: " + run.note);
+    progress.log("all workers start from the averaged model of " + settings.initial_model);
+  if (!run.warning.empty()) progress.log("WARNING: " + run.warning);
+  if (!run.note.empty()) progress.log("NOTE: " + run.note);
   if (run.data.python)
-    for (const std::string& note : run.data.python->notes()) progress.say("NOTE: " + note);
-  if (const std::string note = run.trainer.algorithm().note(); !note.empty()) progress.say("NOTE: " + note);
+    for (const std::string& note : run.data.python->notes()) progress.log("NOTE: " + note);
+  if (const std::string note = run.trainer.algorithm().note(); !note.empty()) progress.log("NOTE: " + note);
 }
 
-template void log_opening(Progress&, const LoadedCase<float>&, const std::string&);
-template void log_opening(Progress&, const LoadedCase<double>&, const std::string&);
+template void log_header(Progress&, const LoadedCase<float>&, const std::string&);
+template void log_header(Progress&, const LoadedCase<double>&, const std::string&);
 
 void log_fallbacks(Progress& progress, const device::Queue& queue) {
   std::vector<std::string> fallbacks;
-  for (const auto& [operation, refusal] : queue.fallbacks())
-    fallbacks.push_back(fmt::format("{} ({})", operation, refusal));
+  for (const auto& [operation, reason] : queue.fallbacks())
+    fallbacks.push_back(fmt::format("{} ({})", operation, reason));
   if (fallbacks.empty()) return;
-  progress.say(fmt::format("hand-written kernels used where cuDNN has none: {}", fmt::join(fallbacks, ", ")));
+  progress.log(fmt::format("hand-written kernels used where cuDNN has none: {}", fmt::join(fallbacks, ", ")));
 }
 
 void log_advice_after_divergence(Progress& progress, const Settings& settings, const std::string& out) {
-  progress.say_for_pasting("File:   " + out);
-  progress.say(fmt::format("Try again with a smaller --lr than {}.", settings.options.text("lr")));
+  progress.log_shell_text("File:   " + out);
+  progress.log(fmt::format("Try again with a smaller --lr than {}.", settings.options.text("lr")));
 }
 
 }  // namespace skewbench::train

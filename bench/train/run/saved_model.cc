@@ -22,7 +22,7 @@ struct SavedTensor {
   int64_t pixels = 1, channels = 1;  // the vector has blocks [pixels, channels] where the file has [channels, pixels]
 
   /// Returns the place in the flat vector of the file's element `index`.
-  std::size_t place(int64_t index) const {
+  std::size_t flat_index(int64_t index) const {
     const int64_t within = index % (pixels * channels), block = index - within;
     return static_cast<std::size_t>(offset + block + within % pixels * channels + within / pixels);
   }
@@ -52,7 +52,7 @@ std::vector<SavedTensor> saved_tensors(const Settings& settings, const partition
     weights.channels = channels;
     weights.pixels = layout.tensor(index).columns / channels;
   };
-  const Architecture architecture = architecture_of(settings, dataset);
+  const Architecture architecture = case_architecture(settings, dataset);
   for (const LayerNode& node : architecture.nodes()) {
     const Shape& input = architecture.shape(node.input);
     if (const auto* conv = std::get_if<ConvLayer>(&node.kind))
@@ -89,7 +89,7 @@ void write_saved_tensors(const std::string& path, const std::string& name, const
       hdf5::take(H5Gcreate2(file, name.c_str(), with_parents, ordered, H5P_DEFAULT), H5Gclose, "cannot write {}", name);
   for (const SavedTensor& tensor : tensors) {
     std::vector<T> values;
-    for (int64_t i = 0; i < tensor.length; ++i) values.push_back(vector[tensor.place(i)]);
+    for (int64_t i = 0; i < tensor.length; ++i) values.push_back(vector[tensor.flat_index(i)]);
     const Handle space(H5Screate_simple(static_cast<int>(tensor.shape.size()), tensor.shape.data(), nullptr), H5Sclose);
     Handle set = hdf5::take(
         H5Dcreate2(group, tensor.name.c_str(), saved_type<T>(), space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
@@ -101,9 +101,9 @@ void write_saved_tensors(const std::string& path, const std::string& name, const
   hdf5::check(file.close(), "cannot write {}", name);
 }
 
-/// Collective. Copies a worker's model into `visitor` on rank 0.
+/// Collective. Copies a worker's model into `destination` on rank 0.
 template <class T>
-void bring_to_first_rank(Context<T>& ctx, const Vectors<T>& models, int worker, T* visitor) {
+void copy_to_rank_0(Context<T>& ctx, const Vectors<T>& models, int worker, T* destination) {
   const exchange::Communicator& communicator = ctx.exchange().communicator();
   const int owner = ctx.exchange().placement().rank_of(worker), rank = communicator.rank();
   if (rank != owner && rank != 0) return;
@@ -114,10 +114,10 @@ void bring_to_first_rank(Context<T>& ctx, const Vectors<T>& models, int worker, 
   if (rank != 0) MPI_CALL(MPI_Send(model.data(), static_cast<int>(size), type, 0, 0, communicator.handle()));
   if (rank != owner)
     MPI_CALL(MPI_Recv(model.data(), static_cast<int>(size), type, owner, 0, communicator.handle(), MPI_STATUS_IGNORE));
-  if (rank == 0) ctx.memory().upload(visitor, model.data(), size * int64_t{sizeof(T)});
+  if (rank == 0) ctx.memory().upload(destination, model.data(), size * int64_t{sizeof(T)});
 }
 
-/// Throws unless a file has a saved model of the case's network.
+/// Throws unless a file has a saved model of the case's architecture.
 void require_saved_model(hid_t file, const Settings& settings) {
   const std::string& path = settings.initial_model;
   REQUIRE(H5Lexists(file, kSavedModels, H5P_DEFAULT) > 0,
@@ -149,10 +149,10 @@ void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx
   };
   save(kSavedAverage, evaluator.average_model());
   if (settings.save_model != "all") return;
-  Buffer<T> visitor(ctx.memory(), file ? ctx.layout().size() : 0);
+  Buffer<T> destination(ctx.memory(), file ? ctx.layout().size() : 0);
   for (int worker = 0; worker < ctx.workers(); ++worker) {
-    bring_to_first_rank(ctx, evaluator.models(), worker, visitor.data());
-    save(fmt::format("{}/worker{}", kSavedModels, worker), visitor.data());
+    copy_to_rank_0(ctx, evaluator.models(), worker, destination.data());
+    save(fmt::format("{}/worker{}", kSavedModels, worker), destination.data());
   }
 }
 
@@ -174,7 +174,7 @@ std::vector<T> read_saved_model(const Settings& settings, const partitions::Data
     std::vector<T> values(static_cast<std::size_t>(tensor.length));
     hdf5::check(H5Dread(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "--init: {} is damaged",
                 path);
-    for (int64_t i = 0; i < tensor.length; ++i) vector[tensor.place(i)] = values[static_cast<std::size_t>(i)];
+    for (int64_t i = 0; i < tensor.length; ++i) vector[tensor.flat_index(i)] = values[static_cast<std::size_t>(i)];
   }
   return vector;
 }

@@ -13,7 +13,7 @@
 namespace skewbench::train {
 
 /// Collective. Adds the models that the last evaluation has scored to `file`, which is null except on rank 0.
-/// They travel there one at a time, and no bytes are counted. If one cannot be written, all ranks throw.
+/// They are sent there one at a time, and no bytes are counted. If one cannot be written, all ranks throw.
 template <class T>
 void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx, Evaluator<T>& evaluator,
                  ResultFile* file);

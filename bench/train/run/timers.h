@@ -1,4 +1,4 @@
-// The real seconds of a run, in total and by phase. They go on counting after a restart.
+// The wall-clock time of a run, in total and by phase. It accumulates across restarts.
 #pragma once
 
 #include "bench/train/io/result_file.h"
@@ -15,7 +15,7 @@ class Timers {
   void start() { start_ = MPI_Wtime(); }
   /// Collective. Fills in the row's seconds. The same call of exchange::merge_ranks() also merges `arrays`.
   void gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays = {}) const;
-  void restore(const EvaluationRow& row);  ///< Goes on from the row's seconds.
+  void restore(const EvaluationRow& row);  ///< Resumes from the row's seconds.
 
  private:
   exchange::PhaseSeconds& seconds_;

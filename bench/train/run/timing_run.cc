@@ -10,7 +10,7 @@
 namespace skewbench::train {
 namespace {
 
-/// Has another task's layout, and gradients of zero.
+/// A stub task with the layout of another task and zero gradients.
 class ZeroGradients : public Task<float> {
  public:
   explicit ZeroGradients(const Task<float>& task)
@@ -33,7 +33,7 @@ class ZeroGradients : public Task<float> {
 
 /// An algorithm in Python may decide by its gradients when it sends, so it gets real ones.
 std::shared_ptr<Task<float>> task_to_time(const Settings& settings, const CaseData& data) {
-  if (settings.algorithm_file) return data.python;  // without one, the trainer makes the network
+  if (settings.algorithm_file) return data.python;  // without one, the trainer creates the model
   if (data.python) return std::make_shared<ZeroGradients>(*data.python);
   return std::make_shared<ZeroGradients>(*make_task<float>(settings, data.dataset));
 }
@@ -85,7 +85,7 @@ void check_can_be_replayed(const Settings& settings, const exchange::Communicato
           settings.options.text("algorithm"));
   REQUIRE(!settings.stream, "{} does not apply to --stream {}, whose waits depend on the network; train with --network",
           option, settings.options.text("stream"));
-  REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
+  REQUIRE(!settings.hyper.absence.any() || settings.hyper.partial_participation,
           "{} does not apply to gossip with --absence {}; train it with --network", option,
           settings.options.text("absence"));
 }
@@ -95,9 +95,9 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   check_can_be_timed(settings, communicator);
   Progress progress(stderr, /*is_active=*/true);
   const ProgressTicker ticker(progress);
-  for (const std::string& choice : settings.choices) progress.say(choice);
+  for (const std::string& choice : settings.choices) progress.log(choice);
   const auto warn = [&](const std::string& warning) {
-    if (!warning.empty()) progress.say("WARNING: " + warning);
+    if (!warning.empty()) progress.log("WARNING: " + warning);
   };
   std::vector<topology::Network> networks;
   for (const std::string& name : names) {

@@ -1,4 +1,4 @@
-// --time-on: the virtual times of a case on several networks, from one run.
+// --time-on: the simulated times of a case on several networks, from one run.
 #pragma once
 
 #include <string>
@@ -8,12 +8,12 @@
 
 namespace skewbench::train {
 
-/// Throws unless the timetable of a run gives its time on any network. `option` is the one that asks for it.
+/// Throws unless a run's communication trace is valid on any network. `option` is named in the error.
 void check_can_be_replayed(const Settings& settings, const exchange::Communicator& communicator, const char* option);
 
-/// Runs the algorithm once, and replays its timetable on each network. Returns CSV with a row for each network and
+/// Runs the algorithm once, and replays its trace on each network. Returns CSV with a row for each network and
 /// evaluation. A built-in algorithm gets gradients of zero, so this throws unless its messages have fixed sizes.
-/// The settings must ask for a timetable.
+/// The settings must enable comm_trace.
 std::string time_on_networks(const Settings& settings, const std::vector<std::string>& names,
                              const exchange::Communicator& communicator);
 

@@ -44,7 +44,7 @@ void expect_same_bits_of(const std::string& model, const std::string& options = 
       if (!rejects(algorithm, options))
         expect_same_bits(
             fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}",
-                        model, entry.own_topology, algorithm, options, own,
+                        model, entry.default_topology, algorithm, options, own,
                         with_variations && entry.tolerates_message_loss && own.empty() ? "/drop=0.2" : ""));
 }
 

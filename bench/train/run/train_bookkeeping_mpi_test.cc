@@ -1,4 +1,4 @@
-// Between two evaluations, no rank waits in a collective for signals, divergence or the virtual clock.
+// Between two evaluations, no rank waits in a collective for signals, divergence or the simulated clock.
 // MPI's profiling interface counts the calls, and makes every two ranks a host of their own.
 // ranks: 3 5
 // own program: it replaces functions of MPI

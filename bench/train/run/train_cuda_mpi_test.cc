@@ -17,7 +17,7 @@ namespace skewbench::train::train_cuda_mpi_test {
 std::vector<std::string> algorithms() {
   std::vector<std::string> all = {"double_binary_trees/n5/iid/d_psgd"};
   for (const AlgorithmEntry& entry : algorithm_table())
-    all.push_back(fmt::format("{}/n5/label:60/{}", entry.own_topology, for_three_steps(entry.name)));
+    all.push_back(fmt::format("{}/n5/label:60/{}", entry.default_topology, for_three_steps(entry.name)));
   all.push_back("complete/n5/label:60/streaming_diloco:every=2,fragments=2,delay=0,alpha=0.5");
   all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
   return all;
@@ -59,8 +59,8 @@ TEST(TrainCuda, EveryVariationMatchesTheHost) {
     for (const std::string& variation : variations(entry)) {
       if (variation == for_three_steps(entry.name) || entry.name == "splitnn") continue;
       SCOPED_TRACE(variation);
-      const std::string host =
-          case_of("synthetic:6x6x1,3,60,20/logistic/none", entry.own_topology + "/n5/iid/" + variation, "/kernels=ref");
+      const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none",
+                                       entry.default_topology + "/n5/iid/" + variation, "/kernels=ref");
       expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
                           run(host, *exchange::test_communicator()));
     }
@@ -91,7 +91,7 @@ TEST(TrainCuda, CodecsMatchTheHost) {
     for (const char* codec : {"qsgd:estimate=contractive", "top_k:share=0.1", "int8"}) {
       if (!supports_codec(entry, codec::Choice(codec))) continue;
       const bool has_rounds = find_algorithm(entry.name).parameters.has("fraction");
-      const std::string algorithm = entry.own_topology + "/n5/iid/" + entry.name + (has_rounds ? ":every=2" : "");
+      const std::string algorithm = entry.default_topology + "/n5/iid/" + entry.name + (has_rounds ? ":every=2" : "");
       SCOPED_TRACE(algorithm + " " + codec);
       const std::string host =
           case_of("synthetic:6x6x1,3,60,20/mlp/none", algorithm, std::string("/kernels=ref/codec=") + codec);

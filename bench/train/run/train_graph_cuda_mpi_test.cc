@@ -66,7 +66,7 @@ TEST(GraphCuda, ResNet20ChoosesItsVersionsOnceAndIsOneLaunch) {
   NEEDS_DEVICE();
   const bool uses_graphs = exchange::test_communicator()->rank() == 0;
   const Case c{"resnet20", "group", {4, 4, 3}};
-  OnDevice on(c, architecture_of(c), {}, uses_graphs);
+  OnDevice on(c, case_architecture(c), {}, uses_graphs);
   on.run({.n = 1, .is_augmented = true});
   const int64_t choices = on.queue.counts().choices;
   EXPECT_GE(choices, 2 * std::ssize(on.network.architecture().nodes()));
@@ -175,7 +175,7 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
   NEEDS_DEVICE();
   const Case c{"logistic", "none", {8, 8, 3}};
   const auto run = [&](bool uses_graphs) {
-    OnDevice on(c, architecture_of(c), {}, uses_graphs);
+    OnDevice on(c, case_architecture(c), {}, uses_graphs);
     const sgd::DeviceLayout layout(on.network.layout());
     Buffer<float> moments(on.network.memory(), 4 * on.size);
     on.run({.n = 5, .worker = 2});
@@ -217,7 +217,7 @@ TEST(StreamsCuda, EveryAlgorithmKeepsItsBits) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
     expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none",
-                                    entry.own_topology + "/n7/iid/" + for_three_steps(entry.name) + "/seed2");
+                                    entry.default_topology + "/n7/iid/" + for_three_steps(entry.name) + "/seed2");
 }
 
 TEST(StreamsCuda, WorkspacesAndAugmentedImagesAreNotShared) {

@@ -94,8 +94,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
     if (!settings.initial_model.empty() && !settings.task)
       ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());
-    if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
-    ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
+    if (settings_.stream) feed_->enable_streaming(*settings_.stream, meter_.clock);
+    ctx_->record("virtual_seconds", "simulated time of a worker, in s", [this](int i) { return meter_.clock.now(i); });
     if (const Streams* streams = feed_->streams()) {
       ctx_->record("stream_rate", "arriving samples per second", [streams](int i) { return streams->rate(i); });
       ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
@@ -117,7 +117,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   });
 }
 
-/// A checkpoint holds the timetable with worker 0: the number of steps, and then a word for each character.
+/// A checkpoint stores the communication trace with worker 0: the step count, then one word per character.
 /// It has no words if the run records none. --comm-trace is not part of the case, so a resumed run may differ in it.
 template <class T>
 void Trainer<T>::declare_comm_trace() {
@@ -132,7 +132,7 @@ void Trainer<T>::declare_comm_trace() {
     if (worker != 0 || !comm_trace_) return;
     REQUIRE(!words.empty(),
             "cannot resume: the checkpoint was written without --comm-trace; omit that option, or delete the run's "
-            "checkpoints to start anew");
+            "checkpoints to start from scratch");
     std::istringstream text(std::string(words.begin() + 1, words.end()));
     *comm_trace_ = topology::CommTrace(text);
     comm_trace_->set_steps(words[0]);
@@ -176,7 +176,7 @@ int64_t Trainer<T>::samples_of_present_workers(int64_t step) const {
   return samples;
 }
 
-/// Adds the columns that show who has trained how much, if that can differ.
+/// Adds the columns with per-worker sample counts, if those can differ.
 template <class T>
 void Trainer<T>::record_samples() {
   if (!ctx_->samples().is_uneven() && !feed_->streams()) return;
@@ -195,18 +195,18 @@ void Trainer<T>::record_samples() {
 template <class T>
 void Trainer<T>::set_clocks_of_returning_workers() {
   const int64_t step = ctx_->step();
-  std::map<int, std::vector<int>> neighbours_of;
+  std::map<int, std::vector<int>> neighbours_by_worker;
   for (int i = 0; i < settings_.workers; ++i) {
     const bool returns = step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1);
     if (!returns) continue;
-    std::vector<int>& neighbours = neighbours_of[i];
+    std::vector<int>& neighbours = neighbours_by_worker[i];
     for (const topology::Graph& graph : settings_.topology.graphs) {
       for (const int j : graph.in(i)) neighbours.push_back(j);
       if (graph.edge_count() > 0) continue;
       for (int j = 0; j < settings_.workers; ++j) neighbours.push_back(j);
     }
   }
-  meter_.clock.catch_up(neighbours_of);
+  meter_.clock.catch_up(neighbours_by_worker);
 }
 
 template <class T>
@@ -251,19 +251,19 @@ void Trainer<T>::begin_step(double epoch) {
   exchange::activity.step = steps;
   ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->samples(), planned_steps()));
   ++steps;
-  if (!settings_.hyper.absence.any() || settings_.hyper.has_partial_rounds) return;
+  if (!settings_.hyper.absence.any() || settings_.hyper.partial_participation) return;
   set_clocks_of_returning_workers();
-  if (samples_of_present_workers(ctx_->step()) == 0) ctx_->let_step_pass();
+  if (samples_of_present_workers(ctx_->step()) == 0) ctx_->idle_step();
 }
 
 template <class T>
 std::vector<std::string> Trainer<T>::closing_warnings(int64_t steps) {
-  return {warning_between_averages(steps), algorithm_->closing_warning(), warning_of_young_statistics()};
+  return {incomplete_round_warning(steps), algorithm_->closing_warning(), running_statistics_warning()};
 }
 
-/// Empty unless the run has ended between two periodic averages.
+/// Returns a warning if the run has ended between two periodic averages.
 template <class T>
-std::string Trainer<T>::warning_between_averages(int64_t steps) const {
+std::string Trainer<T>::incomplete_round_warning(int64_t steps) const {
   const int64_t since = algorithm_->steps_since_average();
   if (since == 0 || settings_.workers == 1) return "";
   return fmt::format("{} ended at step {}, {}: the workers' own models may score worse than their average",
@@ -272,26 +272,28 @@ std::string Trainer<T>::warning_between_averages(int64_t steps) const {
                                     : fmt::format("between two averages (the last at step {})", steps - since));
 }
 
-/// Collective. Empty unless workers that seldom took part are evaluated with running statistics of their own.
+/// Collective. Returns a warning if rarely active workers are evaluated with their own running statistics.
 template <class T>
-std::string Trainer<T>::warning_of_young_statistics() {
-  constexpr double kHarmlessShare = 0.005;  // of the initial value; at a momentum of 0.1, it is left after 50 batches
+std::string Trainer<T>::running_statistics_warning() {
+  constexpr double kNegligibleFraction =
+      0.005;  // of the initial value; at a momentum of 0.1, it is left after 50 batches
   const bool has_local_statistics = ctx_->exchanged() < ctx_->layout().size() && !settings_.hyper.freeze_statistics;
   if (!ctx_->samples().is_uneven() || !has_local_statistics) return "";
   const std::vector<int64_t> batches = ctx_->collect([&](int i) { return ctx_->updates_so_far(i); });
-  const auto enough = static_cast<int64_t>(std::log(kHarmlessShare) / std::log(ctx_->task().decay_of_statistics()));
-  const auto young = std::ranges::count_if(batches, [&](int64_t count) { return count < enough; });
-  if (young == 0) return "";
+  const auto min_batches =
+      static_cast<int64_t>(std::log(kNegligibleFraction) / std::log(ctx_->task().decay_of_statistics()));
+  const auto affected = std::ranges::count_if(batches, [&](int64_t count) { return count < min_batches; });
+  if (affected == 0) return "";
   return fmt::format(
       "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use "
       "--running-stats mixed",
-      young, settings_.workers, enough);
+      affected, settings_.workers, min_batches);
 }
 
 template <class T>
 std::string Trainer<T>::mean_route(const topology::Network& network) const {
   if (!uses_all_reduce(settings_)) return "";
-  const auto elements = static_cast<double>(algorithm_->length_of_mean(ctx_->exchanged()));
+  const auto elements = static_cast<double>(algorithm_->all_reduce_length(ctx_->exchanged()));
   const topology::TimedRoute timed = topology::time_collective(network, settings_.workers, topology::Collective::mean,
                                                                elements * sizeof(T), settings_.speeds.route);
   return timed.route.name();

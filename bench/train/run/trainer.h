@@ -18,7 +18,7 @@ class Trainer {
   /// A task that owns its memory() must outlive the trainer too.
   Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
-  /// Refuses a temporary communicator, which would be freed before the first step.
+  /// Rejects a temporary communicator, which would be freed before the first step.
   Trainer(const Settings&, const partitions::Dataset&, const partitions::Partition&, const exchange::Communicator&&,
           std::shared_ptr<Task<T>> = nullptr) = delete;
 
@@ -34,30 +34,30 @@ class Trainer {
     end_step();
   }
 
-  /// Not rounded.
+  /// Converts a duration to steps, without rounding.
   double steps_in(const Duration& duration) const {
     return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count);
   }
-  /// Those of --epochs, and at least one.
+  /// Returns --epochs in steps, at least 1.
   int64_t planned_steps() const { return whole_steps_in(settings_.epochs); }
   bool is_shorter_than_a_step() const { return std::llround(steps_in(settings_.epochs)) < 1; }
 
   /// Returns the steps after which the models are evaluated, ascending.
-  /// With an interval in virtual seconds, only the last is known.
+  /// With an interval in simulated seconds, only the last is known.
   std::vector<int64_t> evaluation_steps() const { return evaluation_steps(planned_steps()); }
 
   /// Returns why this run cannot continue one of another length after `done` steps, or "" if it can.
   std::string why_not_continuable(const Duration& other_length, int64_t done) const;
 
-  /// Collective. Returns what the result of a run that has ended after `steps` should warn of.
+  /// Collective. Returns the warnings of a run that has ended after `steps`.
   /// Some entries may be empty.
   std::vector<std::string> closing_warnings(int64_t steps);
 
-  /// Returns the route by which the exact mean of the models travels on that network, such as "hub:3".
-  /// Empty if the run takes none.
+  /// Returns the all-reduce algorithm that is simulated on that network, such as "hub:3".
+  /// Empty if the run uses no all-reduce.
   std::string mean_route(const topology::Network& network) const;
 
-  /// The steps so far, if the settings ask for them.
+  /// The communication trace so far, if it is enabled.
   const std::optional<topology::CommTrace>& comm_trace() const { return comm_trace_; }
 
   Context<T>& context() { return *ctx_; }
@@ -71,8 +71,8 @@ class Trainer {
   int64_t samples_of_present_workers(int64_t step) const;
   void record_samples();
   void declare_comm_trace();
-  std::string warning_between_averages(int64_t steps) const;
-  std::string warning_of_young_statistics();
+  std::string incomplete_round_warning(int64_t steps) const;
+  std::string running_statistics_warning();
   void set_clocks_of_returning_workers();
 
   const Settings& settings_;

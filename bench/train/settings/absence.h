@@ -1,4 +1,4 @@
-// --absence: the steps in which workers are offline. Every rank knows them for all workers, and nothing of it is state.
+// --absence: the steps in which workers are offline. Every rank computes them, so they are not checkpointed.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@ namespace skewbench::train {
 
 class Absence {
  public:
-  Absence() = default;  ///< nobody is ever absent
+  Absence() = default;  ///< all workers are always online
   /// Parses one of these, and throws for anything else:
   ///   none
   ///   random:ON:OFF  each worker is online and offline in turn, for geometric numbers of steps with these means.

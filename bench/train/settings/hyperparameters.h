@@ -21,13 +21,13 @@ struct Hyperparameters {
   std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
   bool mix_statistics = false;        ///< running statistics are exchanged like parameters
   bool freeze_statistics = false;
-  bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
+  bool reference_kernels = false;   ///< --kernels ref, which includes the optimiser
   bool reduces_by_library = false;  ///< --all-reduce library
   uint64_t seed = 1;
   Absence absence{};
-  bool has_partial_rounds = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
-  codec::Choice codec{};            ///< for algorithms that support compression
-  Parameters algorithm{};           ///< from --algorithm NAME:...
+  bool partial_participation = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
+  codec::Choice codec{};               ///< for algorithms that support compression
+  Parameters algorithm{};              ///< from --algorithm NAME:...
 };
 
 }  // namespace skewbench::train

@@ -29,10 +29,10 @@ Duration parse_duration(const std::string& text, const std::string& what);
 
 class LearningRate {
  public:
-  /// Throws if the rate is not positive or the schedule is malformed.
+  /// Throws if the learning rate is not positive or the schedule is malformed.
   LearningRate(double base, const std::string& schedule);
 
-  /// Returns the rate of a step, where epoch = step / steps_per_epoch.
+  /// Returns the learning rate of a step, where epoch = step / steps_per_epoch.
   /// The first step of a warm-up has rate 0, as in epfml/relaysgd, which evaluates its schedule before the step.
   /// Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
   double at(double epoch, int64_t step = 0, double epochs_per_step = 0, int64_t steps = 0) const;

@@ -13,7 +13,7 @@ const std::vector<OptionGroup>& case_options() {
         {"shard-order", "sequential",
          "Which worker gets which shard of the split: sequential | random (drawn from the seed). With --skew label, "
          "sequential gives consecutive workers the same classes, which slows gossip on a sparse graph."},
-        {"model", "lenet", "Network. The datasets quadratics and pca are their own models.", kCommon},
+        {"model", "lenet", "Model architecture. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
          "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch "
@@ -22,7 +22,7 @@ const std::vector<OptionGroup>& case_options() {
         {"pixels", "standard",
          "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean "
          "training image) | relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of "
-         "torchvision's networks)."},
+         "torchvision's models)."},
         {"augment", "none",
          "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the "
          "image, and mirrors). Determined by seed, worker, sample and pass."},
@@ -31,7 +31,7 @@ const std::vector<OptionGroup>& case_options() {
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},
-        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default takes its own.",
+        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default selects its own.",
          kCommon},
         {"algorithm", "d_psgd",
          "Training algorithm, as NAME[:KEY=VALUE,...], or your own as FILE.py[:KEY=VALUE,...]. With --case, it says "
@@ -39,7 +39,9 @@ const std::vector<OptionGroup>& case_options() {
          kCommon},
         {"weights", "metropolis",
          "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
-        {"codec", "none", "Message compression. Most algorithms take bf16 and int8."},
+        {"codec", "none",
+         "Message compression. Most algorithms support bf16 and int8. With client sampling or --absence, federated "
+         "algorithms compress only the uploads."},
         {"as-published", "false",
          "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0",
@@ -50,7 +52,7 @@ const std::vector<OptionGroup>& case_options() {
          "| FILE.csv (with the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
          "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is "
-         "nccl). library does not give the same bits on other rank counts, and the result carries a warning."},
+         "nccl). library is not bit-identical across rank counts, and the result carries a warning."},
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
        {{"epochs", "3", "Length of the run. May be a fraction, or steps: 11800steps.", kCommon},
@@ -65,7 +67,7 @@ const std::vector<OptionGroup>& case_options() {
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
         {"weight-decay", "0.0001", "L2 penalty, added to the gradient; adamw applies it to the model directly."},
         {"clip-norm", "none",
-         "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
+         "Maximum norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
          "and any averaging."},
         {"stop-at", "none",
          "End at the first evaluation where the averaged model has this accuracy (87%) or this loss (2.2). On "
@@ -81,7 +83,8 @@ const std::vector<OptionGroup>& case_options() {
          "| 3xtf32 (three tf32 products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1",
-         "Epochs between evaluations. May be a fraction, steps (50steps), virtual seconds (30s), or a share of the "
+         "Epochs between evaluations. May be a fraction, steps (50steps), simulated seconds (30s), or a percentage of "
+         "the "
          "steps so far (10%)."},
         {"eval-samples", "2000", "Size of the stratified test subset for intermediate evaluations."},
         {"eval-full", "1", "Number of evaluations at the end that use the whole test set. May be 0."},
@@ -91,12 +94,12 @@ const std::vector<OptionGroup>& case_options() {
         {"eval-gossip", "0",
          "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
         {"eval-own", "false",
-         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share "
-         "with its mix of labels."},
+         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a subset "
+         "with its label distribution."},
         {"holdout", "0",
          "Size of a stratified validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
-      {"Virtual clock",
+      {"Simulated time",
        {{"sample-time", "0.001",
          "Compute time per sample in seconds: one value, a comma-separated value per worker, uniform:LOW:HIGH or "
          "normal:MEAN:SD."},
@@ -104,10 +107,11 @@ const std::vector<OptionGroup>& case_options() {
          "Simulated links between the workers: a name, or FILE.csv. With none, --latency and --bandwidth describe "
          "them."},
         {"mean-route", "fastest",
-         "Way of an exact mean: ring | tree | hub | hub:WORKER | fastest (the best of these) | direct (as the driver "
-         "sums; compare this one with real runs). Changes virtual times only."},
+         "All-reduce algorithm assumed by the network model: ring | tree | hub | hub:WORKER | fastest (the best of "
+         "these) | direct (as the driver "
+         "sums; compare this one with real runs). Affects only simulated time."},
         {"latency", "0.0001",
-         "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by "
+         "One-way link latency in seconds. Takes the forms of --sample-time (per sender), or n x n values by "
          "sender and receiver."},
         {"bandwidth", "125000000",
          "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n "

@@ -12,7 +12,7 @@ namespace skewbench::train {
 namespace {
 
 /// Normalises a number but keeps its type, because Python distinguishes 1.0 from 1.
-std::string spell_python_value(const std::string& value) {
+std::string canonical_python_value(const std::string& value) {
   double number = 0;
   const char* const end = value.data() + value.size();
   if (std::from_chars(value.data(), end, number).ptr != end) {
@@ -21,8 +21,8 @@ std::string spell_python_value(const std::string& value) {
     return escaped;
   }
   const auto is_float = [](const std::string& text) { return text.find_first_of(".eE") != text.npos; };
-  const std::string spelled = partitions::canonicalize(value);
-  return is_float(value) && !is_float(spelled) ? spelled + ".0" : spelled;
+  const std::string canonical = partitions::canonicalize(value);
+  return is_float(value) && !is_float(canonical) ? canonical + ".0" : canonical;
 }
 
 }  // namespace
@@ -38,7 +38,8 @@ std::optional<PythonFile> parse_python_file(const std::string& text) {
     const std::size_t equals = argument.find('=');
     REQUIRE(equals != argument.npos && equals > 0, "{}: '{}' does not have the form KEY=VALUE", text, argument);
     const std::string key = argument.substr(0, equals);
-    REQUIRE(values.emplace(key, spell_python_value(argument.substr(equals + 1))).second, "{} has {}= twice", text, key);
+    REQUIRE(values.emplace(key, canonical_python_value(argument.substr(equals + 1))).second, "{} has {}= twice", text,
+            key);
   }
   for (const auto& [key, value] : values)
     name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);

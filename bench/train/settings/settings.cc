@@ -5,7 +5,7 @@
 
 namespace skewbench::train {
 
-std::map<std::string, std::string> config_of(const Settings& settings) {
+std::map<std::string, std::string> result_config(const Settings& settings) {
   std::map<std::string, std::string> config = settings.options.all();
   if (settings.task) config["task"] = settings.options.text("model");
   return config;

@@ -38,7 +38,7 @@ struct Settings {
   bool on_device = false;
   device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
-  std::optional<double> eval_seconds{};      ///< --eval-every in virtual seconds, which then replaces eval_every
+  std::optional<double> eval_seconds{};      ///< --eval-every in simulated seconds, which then replaces eval_every
   std::optional<double> eval_growth{};       ///< --eval-every in %, as a fraction; it replaces eval_every too
   std::optional<double> stop_at_loss{};      ///< ends the run early; it counts from the optimum, if that is known
   std::optional<double> stop_at_accuracy{};  ///< likewise, as a fraction
@@ -49,8 +49,8 @@ struct Settings {
   bool eval_own = false;
   int64_t holdout = 0;                   ///< training samples that are evaluated instead of the test set
   double drop = 0;                       ///< probability that a message is lost
-  exchange::Speeds speeds{};             ///< for the virtual clock
-  std::optional<SpreadValues> stream{};  ///< samples per virtual second and worker; unset without --stream
+  exchange::Speeds speeds{};             ///< for simulated time
+  std::optional<SpreadValues> stream{};  ///< samples per simulated second and worker; unset without --stream
   partitions::Augmentation augmentation;
   bool trajectory = false;
   std::string save_model = "none";     ///< or average, or all; not part of the case
@@ -59,14 +59,14 @@ struct Settings {
   bool cuda_graph = true;              ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;     ///< at most; not part of the case
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case
-  std::vector<std::string> choices{};  ///< sentences for the log, about the options that the driver has chosen
-  std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
+  std::vector<std::string> choices{};  ///< log messages about options that the driver has set
+  std::string warning{};               ///< why the method is unsound or not reproducible; usually empty
 
   std::string replica_check = "sample";  ///< or all; not part of the case
 };
 
 /// Returns the `config` group of a result: every option, and `task` if there is one.
-std::map<std::string, std::string> config_of(const Settings& settings);
+std::map<std::string, std::string> result_config(const Settings& settings);
 
 /// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
 std::string option_that_needs_images(const Settings& settings);

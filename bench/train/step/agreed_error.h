@@ -1,4 +1,4 @@
-// Errors that all ranks share. They end a run in order, whereas an error of one rank aborts the others.
+// Errors raised on all ranks. They allow a clean shutdown, whereas an error on one rank aborts the others.
 #pragma once
 
 #include "kernels/base/error.h"
@@ -12,7 +12,7 @@ class CollectiveError : public Error {
   using Error::Error;
 };
 
-/// Calls an action that fails on all ranks or on none, and rethrows its error as an CollectiveError.
+/// Calls an action that fails on all ranks or on none, and rethrows its error as a CollectiveError.
 template <class Action>
 auto agreed(Action action) {
   try {

@@ -11,19 +11,19 @@ namespace skewbench::train {
 std::vector<double> class_shares(std::span<const int32_t> labels) {
   std::map<int32_t, double> sizes;
   for (const int32_t label : labels) ++sizes[label];
-  std::vector<double> shares;
-  for (const auto& [label, size] : sizes) shares.push_back(size / static_cast<double>(labels.size()));
-  return shares;
+  std::vector<double> frequencies;
+  for (const auto& [label, size] : sizes) frequencies.push_back(size / static_cast<double>(labels.size()));
+  return frequencies;
 }
 
-bool is_at_chance_level(double accuracy, std::span<const double> shares) {
-  if (shares.empty() || shares.front() == 1) return false;
-  for (const double share : shares) {
+bool is_at_chance_level(double accuracy, std::span<const double> frequencies) {
+  if (frequencies.empty() || frequencies.front() == 1) return false;
+  for (const double frequency : frequencies) {
     // Allows for a few other predictions: 0.9 points with ten equal classes.
-    const double margin = std::min(0.1 * share, 0.01 * (1 - share));
-    if (std::fabs(accuracy - share) <= margin) return true;
+    const double margin = std::min(0.1 * frequency, 0.01 * (1 - frequency));
+    if (std::fabs(accuracy - frequency) <= margin) return true;
   }
-  return accuracy < std::ranges::min(shares);
+  return accuracy < std::ranges::min(frequencies);
 }
 
 std::string chance_level_warning(const std::vector<int>& at_chance, int64_t evaluated) {

@@ -70,7 +70,8 @@ class Context {
         distance_(memory(), 1), origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
         loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
         counted_batches_(state.declare_worker("counted_batches", ScalarType::f64, 1, Location::host)),
-        rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
+        learning_rates_(
+            state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
     start_from(start.data());
@@ -116,21 +117,21 @@ class Context {
 
   SampleCount& samples() { return samples_; }
   bool is_absent(int worker) const { return hyper_.absence.is_absent(worker, step_); }  ///< in this step; of any worker
-  /// Advances the workers' clocks by a batch, for a step in which nobody takes part.
-  void let_step_pass() {
+  /// Advances the workers' clocks by a batch, for a step in which no worker participates.
+  void idle_step() {
     for_each_worker([&](int i) { clock().compute(i, static_cast<double>(hyper_.batch)); });
   }
-  /// Returns the batches that a local worker has trained on. Ask before it draws in this step.
+  /// Returns the batches that a local worker has trained on. Call it before this step's draw().
   int64_t updates_so_far(int worker) const {
     return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_;
   }
 
   int64_t step() const { return step_; }
-  double epoch() const { return epoch_; }  ///< epochs completed before this step
-  double lr() const { return rates_[0]; }  ///< current learning rate; 0 when a warm-up starts
+  double epoch() const { return epoch_; }           ///< epochs completed before this step
+  double lr() const { return learning_rates_[0]; }  ///< current learning rate; 0 when a warm-up starts
   double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< the schedule's current factor
   /// Returns lr() divided by the previous step's learning rate, or 0 if that was 0 or this is the first step.
-  double change_of_lr() const { return rates_[1] > 0 ? rates_[0] / rates_[1] : 0; }
+  double lr_ratio() const { return learning_rates_[1] > 0 ? learning_rates_[0] / learning_rates_[1] : 0; }
 
   /// Returns the length of the exchanged prefix of the flat vector.
   /// It includes the running statistics only if they are mixed.
@@ -153,7 +154,7 @@ class Context {
   void for_each_worker(Action action) const {  ///< action(i) for the local workers, ascending
     for (int i = first(); i < last(); ++i) action(i);
   }
-  /// The same, but a device may overlap the workers.
+  /// Like for_each_worker(), but the workers may run on concurrent CUDA streams.
   /// action(i) may write only gradient() and vectors that no other worker uses.
   void for_each_worker_in_parallel(const std::function<void(int)>& action) const {
     device::run_on_streams(memory(), first(), last(), action);
@@ -163,7 +164,7 @@ class Context {
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
 
   /// Draws a batch, writes the gradient at `parameters` and records the training loss.
-  /// For networks, see models/network.cc next. Every gradient that the context computes is clipped by --clip-norm.
+  /// For built-in models, see models/network.cc. Every gradient that the context computes is clipped by --clip-norm.
   void train(int worker, const T* parameters, T* gradient, int64_t count = 0) {
     train_on(draw(worker, count), worker, parameters, gradient);
   }
@@ -182,11 +183,11 @@ class Context {
       return loss;
     });
   }
-  /// Costs a third of a gradient on the virtual clock.
+  /// Costs a third of a gradient in simulated time.
   Evaluation evaluate(int worker, const T* parameters, const Batch& batch) {
     return compute(worker, static_cast<double>(batch.count) / 3, [&] { return task_.evaluate(parameters, batch); });
   }
-  /// Runs any other computation of `worker`, and charges the virtual clock for the gradients of `samples` samples.
+  /// Runs any other computation of `worker`, and charges the simulated clock for the gradients of `samples` samples.
   template <class Action>
   auto compute(int worker, double samples, Action action) {
     const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
@@ -195,13 +196,13 @@ class Context {
   }
 
   void record_loss(int worker, double loss) { record_loss({worker, step_, loss}); }
-  /// The same for a batch of only `count` samples. The run averages over full batches.
-  void record_loss_of_part(int worker, double loss, int64_t count) {
+  /// Records the loss of a batch of only `count` samples. The run averages over full batches.
+  void record_partial_batch_loss(int worker, double loss, int64_t count) {
     const auto part = static_cast<double>(count), full = static_cast<double>(hyper_.batch);
     if (loss != kNoTargets) record_loss({worker, step_, loss * part / full}, part / full);
   }
 
-  /// Returns the optimiser options of this step, for step_of(). Most algorithms use LocalStep instead.
+  /// Returns the optimiser options of this step, for optimizer_step(). Most algorithms use LocalStep instead.
   sgd::Options optimizer() const {
     sgd::Options options{.lr = lr(),
                          .momentum = hyper_.momentum,
@@ -213,8 +214,8 @@ class Context {
     return options;
   }
 
-  /// The same with Adam's correction for the worker's own number of updates. Ask before it draws.
-  sgd::Options optimizer_of(int worker) const {
+  /// Like optimizer(), with Adam's bias correction for this worker's update count. Call it before draw().
+  sgd::Options worker_optimizer(int worker) const {
     sgd::Options options = optimizer();
     if (samples_.is_uneven()) options.correct_moments(updates_so_far(worker));
     return options;
@@ -227,16 +228,16 @@ class Context {
   };
   /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD.
   /// See kernels/sgd/sgd.h.
-  void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first,
-               Moment second = {}) {
+  void optimizer_step(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first,
+                      Moment second = {}) {
     const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
-    apply(update_of(optimizer, parameters, gradient, out, first, second));
+    apply(make_update(optimizer, parameters, gradient, out, first, second));
   }
-  /// train() at x_i into gradient(), then step_of() from x_i.
-  /// For a network on a device, both are one launch, unless it clips.
+  /// train() at x_i into gradient(), then optimizer_step() from x_i.
+  /// For a built-in model on a device, both are one launch, unless it clips.
   void train_and_step(int worker, const sgd::Options& optimizer, T* out, Moment first, Moment second = {}) {
     const Batch& batch = draw(worker);
-    const sgd::BasicStep<T> update = update_of(optimizer, x(worker), gradient(), out, first, second);
+    const sgd::BasicStep<T> update = make_update(optimizer, x(worker), gradient(), out, first, second);
     train_with(worker, batch, [&](double& loss) {
       if (!hyper_.clip_norm && task_.enqueue_step(batch, gradient(), update, loss)) return;
       task_.enqueue_gradient(update.x, batch, gradient(), loss);
@@ -257,7 +258,7 @@ class Context {
     plain.weight_decay = 0;
     plain.nesterov = false;
     if (!momentum.values) plain.momentum = 0;
-    step_of(plain, from, gradient, out, momentum);
+    optimizer_step(plain, from, gradient, out, momentum);
   }
 
   /// Returns |a - b|_2 over the parameters. Synchronises with the device.
@@ -271,9 +272,9 @@ class Context {
   }
 
   /// Scales a term of a weighted sum by each tensor's learning rate or weight decay.
-  /// per_rate divides by the learning rate (at least 1e-8, because a warm-up starts at 0),
+  /// inverse_lr divides by the learning rate (at least 1e-8, because a warm-up starts at 0),
   /// which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
-  enum class Times { one, per_rate, rate, decay };
+  enum class Times { one, inverse_lr, lr, decay };
   struct Term {
     double weight;
     const T* x;
@@ -284,19 +285,19 @@ class Context {
   void combine_parameters(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, 0, layout_.statistics_begin());
   }
-  /// The same over all that a message carries: the parameters and, with --running-stats mixed, the running statistics.
+  /// Like combine_parameters(), over the parameters and, with --running-stats mixed, the running statistics.
   void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, 0, exchanged());
   }
-  /// The same over the whole vector, whatever --running-stats says.
+  /// Like combine_parameters(), over the whole vector, regardless of --running-stats.
   void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, 0, layout_.size());
   }
-  /// The same over only the running statistics that a message carries, if any.
+  /// Like combine_parameters(), over only the exchanged running statistics, if any.
   void combine_mixed_statistics(std::initializer_list<Term> terms, T* out) {
     combine_range(terms, out, layout_.statistics_begin(), exchanged());
   }
-  /// The same over the elements from `begin` to `end` - 1 of the flat vectors.
+  /// Like combine_parameters(), over the elements from `begin` to `end` - 1 of the flat vectors.
   void combine_range(std::initializer_list<Term> terms, T* out, int64_t begin, int64_t end) {
     const auto& tensors = layout_.tensors();
     const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
@@ -312,7 +313,7 @@ class Context {
                     next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
       if (first >= next) continue;
       std::vector<mix::Input<T>> inputs;
-      for (const Term& term : terms) inputs.push_back({term.x + first, 1, static_cast<T>(weight_of(term, tensor))});
+      for (const Term& term : terms) inputs.push_back({term.x + first, 1, static_cast<T>(term_weight(term, tensor))});
       mix::mix<T>(memory(), inputs, next - first, out + first, 1);
     }
   }
@@ -333,14 +334,14 @@ class Context {
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), meter(), local);
   }
 
-  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local
-  /// workers only. Call record() in a constructor, with the same names in the same order on every rank.
+  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `value` is called for
+  /// local workers only. Call record() in a constructor, with the same names in the same order on every rank.
   struct Recorded {
     std::string name, description;  ///< the description includes the unit
-    std::function<double(int worker)> of;
+    std::function<double(int worker)> value;
   };
-  void record(std::string name, std::string description, std::function<double(int)> of) {
-    recorded_.push_back({std::move(name), std::move(description), std::move(of)});
+  void record(std::string name, std::string description, std::function<double(int)> value) {
+    recorded_.push_back({std::move(name), std::move(description), std::move(value)});
   }
 
   /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here,
@@ -353,27 +354,27 @@ class Context {
     memory().upload(initial_.data(), start, layout_.size() * static_cast<int64_t>(sizeof(T)));
     for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
   }
-  /// Collective. Returns of(i) for all workers. Unlike all_gather(), it counts neither bytes nor time.
+  /// Collective. Returns value(i) for all workers. Unlike all_gather(), it counts neither bytes nor time.
   template <class Function>
-  auto collect(Function of) {
-    std::vector<decltype(of(0))> local;
-    for_each_worker([&](int i) { local.push_back(of(i)); });
+  auto collect(Function value) {
+    std::vector<decltype(value(0))> local;
+    for_each_worker([&](int i) { local.push_back(value(i)); });
     exchange::Meter uncounted;
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
   }
-  /// Returns of(i) at each local worker and zero at the others, for exchange::merge_ranks().
+  /// Returns value(i) at each local worker and zero at the others, for exchange::merge_ranks().
   template <class Function>
-  auto local_entries(Function of) {
-    std::vector<decltype(of(0))> entries(static_cast<std::size_t>(workers()));
-    for_each_worker([&](int i) { entries[static_cast<std::size_t>(i)] = of(i); });
+  auto local_entries(Function value) {
+    std::vector<decltype(value(0))> entries(static_cast<std::size_t>(workers()));
+    for_each_worker([&](int i) { entries[static_cast<std::size_t>(i)] = value(i); });
     return entries;
   }
   const std::vector<Recorded>& recorded() const { return recorded_; }
   void set_step(int64_t step, double epoch, double lr) {
     step_ = step;
     epoch_ = epoch;
-    rates_[1] = rates_[0];
-    rates_[0] = lr;
+    learning_rates_[1] = learning_rates_[0];
+    learning_rates_[0] = lr;
   }
   /// The first non-finite training loss of a local worker.
   struct Divergence {
@@ -401,13 +402,13 @@ class Context {
     double loss;
   };
   double& counted_batches(int worker) { return state_.worker<double>(counted_batches_, worker)[0]; }
-  void record_loss(const Loss& of, double batches = 1) {
-    if (of.loss == kNoTargets) return;
-    state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
-    counted_batches(of.worker) += batches;
+  void record_loss(const Loss& entry, double batches = 1) {
+    if (entry.loss == kNoTargets) return;
+    state_.worker<double>(loss_sum_, entry.worker)[0] += entry.loss;
+    counted_batches(entry.worker) += batches;
     // The lowest worker of a step counts as first, in whatever order they ran.
-    const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);
-    if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
+    const bool is_first = !diverged_ || (entry.step == diverged_->step && entry.worker < diverged_->worker);
+    if (!std::isfinite(entry.loss) && is_first) diverged_ = {entry.step, entry.worker};
   }
 
   /// Calls enqueue(loss), charges the batch to the worker and records the loss once it is known.
@@ -429,13 +430,13 @@ class Context {
     if (factor > 0 && factor < 1) combine_parameters({{factor, gradient}}, gradient);
   }
 
-  sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first,
-                              Moment second) const {
+  sgd::BasicStep<T> make_update(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first,
+                                Moment second) const {
     return {sgd_layout_.table(), optimizer,       from, gradient, first.values, out, first.is_stored,
             second.values,       second.is_stored};
   }
   void apply(const sgd::BasicStep<T>& update) {
-    if (hyper_.plain_loops && !memory().on_device())
+    if (hyper_.reference_kernels && !memory().on_device())
       run_ref(update);
     else
       device::run(memory(), update);
@@ -449,12 +450,12 @@ class Context {
     pending_losses_.clear();
   }
 
-  double weight_of(const Term& term, const Tensor& tensor) const {
+  double term_weight(const Term& term, const Tensor& tensor) const {
     const double rate = lr() * tensor.lr_multiplier;
     switch (term.times) {
-      case Times::per_rate:
+      case Times::inverse_lr:
         return term.weight / std::max(rate, 1e-8);
-      case Times::rate:
+      case Times::lr:
         return term.weight * rate;
       case Times::decay:
         return hyper_.is_adamw ? 0 : term.weight * hyper_.weight_decay * tensor.decay_multiplier;
@@ -471,7 +472,7 @@ class Context {
   Buffer<T> origin_;                 // zeros; empty without --clip-norm
   std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
   int loss_sum_, counted_batches_;
-  double* const rates_;  // learning rates of this step and the previous one
+  double* const learning_rates_;  // learning rates of this step and the previous one
   int64_t step_ = 0;
   double epoch_ = 0;
   std::optional<Divergence> diverged_;

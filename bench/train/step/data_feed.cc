@@ -12,7 +12,7 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
                    uint64_t seed, const partitions::Augmentation& augmentation, bool task_changes_images,
                    partitions::FeatureSkew features)
     : dataset_(dataset), state_(state),
-      place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
+      cursor_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
       augmentation_(augmentation), task_changes_images_(task_changes_images), features_(std::move(features)) {
   // Rejects invalid options early.
   partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});
@@ -24,7 +24,7 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
       images_.from_w = from[1];
     }
   }
-  for (const auto& share : partition) shard_sizes_.push_back(std::ssize(share));
+  for (const auto& shard : partition) shard_sizes_.push_back(std::ssize(shard));
   for (int worker = state.first(); worker < state.last(); ++worker)
     feeds_.push_back({{}, partitions::Sampler(partition[static_cast<std::size_t>(worker)], seed, worker)});
 }
@@ -48,15 +48,16 @@ void DataFeed::augment(int worker, int64_t step, AlignedVector<std::byte>& sampl
 const Batch& DataFeed::draw_originals(int worker, int64_t count) {
   if (streams_) streams_->take(worker, count);
   Feed& feed = feeds_[static_cast<std::size_t>(worker - state_.first())];
-  const std::span<int64_t> place = state_.worker<int64_t>(place_, worker);
+  const std::span<int64_t> cursor = state_.worker<int64_t>(cursor_, worker);
   // After a restart.
-  if (place[0] != feed.sampler.pass() || place[1] != feed.sampler.position()) feed.sampler.restore(place[0], place[1]);
+  if (cursor[0] != feed.sampler.pass() || cursor[1] != feed.sampler.position())
+    feed.sampler.restore(cursor[0], cursor[1]);
   const int64_t before = feed.sampler.samples_seen();
   indices_.clear();
   passes_.clear();
   feed.sampler.next(count, indices_, &passes_);
-  place[0] = feed.sampler.pass();
-  place[1] = feed.sampler.position();
+  cursor[0] = feed.sampler.pass();
+  cursor[1] = feed.sampler.position();
   copy_samples(worker, feed);
   feed.batch = {.count = count,
                 .samples = feed.samples.data(),
@@ -98,29 +99,29 @@ int64_t DataFeed::samples_drawn() const {
 }
 
 int64_t DataFeed::samples_drawn(int worker) const {
-  const std::span<const int64_t> place = state_.worker<int64_t>(place_, worker);
-  return place[0] * shard_size(worker) + place[1];
+  const std::span<const int64_t> cursor = state_.worker<int64_t>(cursor_, worker);
+  return cursor[0] * shard_size(worker) + cursor[1];
 }
 
-std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
-                                              AlignedVector<std::byte>& samples) {
+std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& augmentation,
+                                              bool is_left_to_task, AlignedVector<std::byte>& samples) {
   std::vector<augment::Change> changes;
-  if (!how.any() && dataset_.larger.empty()) return changes;
+  if (!augmentation.any() && dataset_.larger.empty()) return changes;
   const auto number = [](int64_t value) { return static_cast<int32_t>(value); };
   for (const auto& [mirror, down, right, height, width] :
-       partitions::draw_changes(dataset_.shape, dataset_.larger, how, seed_, worker, indices_, passes_))
+       partitions::draw_changes(dataset_.shape, dataset_.larger, augmentation, seed_, worker, indices_, passes_))
     changes.push_back({mirror, number(down), number(right), number(height), number(width)});
   if (is_left_to_task) return changes;
   auto* images = reinterpret_cast<uint8_t*>(samples.data());
   if (images_.stretches()) {
-    stretched_.resize(changes.size() * static_cast<std::size_t>(images_.image_bytes()));
-    auto* out = reinterpret_cast<uint8_t*>(stretched_.data());
+    resized_.resize(changes.size() * static_cast<std::size_t>(images_.image_bytes()));
+    auto* out = reinterpret_cast<uint8_t*>(resized_.data());
     for (const augment::Change& change : changes) {
       run_host(augment::Augment{images_, 1, images, &change, out});
       images += images_.bytes_in();
       out += images_.image_bytes();
     }
-    std::swap(stretched_, samples);
+    std::swap(resized_, samples);
   } else {
     run_host(augment::Augment{images_, std::ssize(changes), images, changes.data(), images});
   }

@@ -29,14 +29,14 @@ class DataFeed {
   /// Returns the worker's next `count` samples, valid until its next draw. An exhausted shard is reshuffled.
   const Batch& draw(int worker, int64_t count);
 
-  /// The same, but the samples are neither augmented nor cropped: they have the dataset's train_shape().
+  /// Like draw(), but the samples are neither augmented nor cropped: they have the dataset's train_shape().
   const Batch& draw_originals(int worker, int64_t count);
   /// Augments and crops such samples in place. `worker`, which may be remote, and `step` choose the random numbers.
-  /// They also depend on a sample's place among `samples`.
+  /// They also depend on a sample's index in `samples`.
   void augment(int worker, int64_t step, AlignedVector<std::byte>& samples);
 
-  /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
-  void arrive_as_streams(const SpreadValues& rates, exchange::SimulatedClock& clock) {
+  /// Enables streaming: draw() then waits for samples in simulated time. The rates and clock must outlive the feed.
+  void enable_streaming(const SpreadValues& rates, exchange::SimulatedClock& clock) {
     streams_.emplace(rates, clock, state_);
   }
   Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null without streaming
@@ -66,12 +66,12 @@ class DataFeed {
   };
   void copy_samples(int worker, Copies& to);  ///< gathers indices_ and applies the worker's feature skew
   /// Draws the augmentation for indices_ and passes_. Returns it if `is_left_to_task`, and applies it otherwise.
-  std::vector<augment::Change> change(int worker, const partitions::Augmentation& how, bool is_left_to_task,
+  std::vector<augment::Change> change(int worker, const partitions::Augmentation& augmentation, bool is_left_to_task,
                                       AlignedVector<std::byte>& samples);
 
   const partitions::Dataset& dataset_;
   StateTable& state_;
-  int place_;  // state handle: pass and position of each worker's sampler
+  int cursor_;  // state handle: pass and position of each worker's sampler
   uint64_t seed_;
   partitions::Augmentation augmentation_;
   bool task_changes_images_;
@@ -80,7 +80,7 @@ class DataFeed {
   std::optional<Streams> streams_;
   std::vector<Feed> feeds_;
   std::vector<int64_t> shard_sizes_, indices_, passes_;
-  AlignedVector<std::byte> stretched_;
+  AlignedVector<std::byte> resized_;
   Copies indexed_;  // for batch_of()
   Batch indexed_batch_;
 };

@@ -27,21 +27,21 @@ class LocalStep {
       if (out != ctx_.x(worker)) ctx_.copy(ctx_.x(worker), out);
       return;
     }
-    ctx_.train_and_step(worker, ctx_.optimizer_of(worker), out, {momentum(worker), !keep_momentum},
+    ctx_.train_and_step(worker, ctx_.worker_optimizer(worker), out, {momentum(worker), !keep_momentum},
                         {second_moment(worker), !keep_momentum});
   }
 
   /// The same with a given gradient. out may be x_i.
   void update(int worker, const T* gradient, T* out, bool keep_momentum = false) {
-    ctx_.step_of(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
-                 {second_moment(worker), !keep_momentum});
+    ctx_.optimizer_step(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
+                        {second_moment(worker), !keep_momentum});
   }
 
   /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay, as Times::decay.
   void update_from(int worker, const T* from, const T* gradient, T* out) {
     sgd::Options optimizer = ctx_.optimizer();
     if (!optimizer.decoupled_decay) optimizer.weight_decay = 0;
-    ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
+    ctx_.optimizer_step(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
   }
 
   void reset(int worker) {  ///< clears the moments

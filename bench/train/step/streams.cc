@@ -23,17 +23,16 @@ Streams::Streams(const SpreadValues& rates, exchange::SimulatedClock& clock, Sta
 
 int64_t Streams::buffered(int worker) const {
   // After waiting for sample k the clock reads k / rate, and the product may round to just below k.
-  return std::llround(std::floor(rate(worker) * clock_.now(worker) + 1e-6) - of(worker)[0]);
+  return std::llround(std::floor(rate(worker) * clock_.now(worker) + 1e-6) - consumed(worker));
 }
 
 void Streams::take(int worker, int64_t count) {
-  double &gone = of(worker)[0], &waited = of(worker)[1];
-  gone += static_cast<double>(count);
+  consumed(worker) += static_cast<double>(count);
   const double before = clock_.now(worker);
-  clock_.wait_until(worker, gone / rate(worker));
-  waited += clock_.now(worker) - before;
+  clock_.wait_until(worker, consumed(worker) / rate(worker));
+  wait_seconds(worker) += clock_.now(worker) - before;
 }
 
-void Streams::empty(int worker) { of(worker)[0] += static_cast<double>(buffered(worker)); }
+void Streams::empty(int worker) { consumed(worker) += static_cast<double>(buffered(worker)); }
 
 }  // namespace skewbench::train

@@ -1,6 +1,6 @@
-// --stream: training samples that arrive at each worker at its own constant rate, on the virtual clock.
+// --stream: training samples that arrive at each worker at its own constant rate, in simulated time.
 //
-// Drawing a batch waits on that clock for its last sample, so every algorithm supports streams.
+// Drawing a batch waits for its last sample, so every algorithm supports streams.
 // Samples stay in the worker's buffer until they are used or dropped. Dropping only costs arrival time:
 // it does not skip samples in the worker's order.
 #pragma once
@@ -24,16 +24,16 @@ class Streams {
   /// Serves the workers of `state` and stores its counters there. The references must outlive it.
   Streams(const SpreadValues& rates, exchange::SimulatedClock& clock, StateTable& state);
 
-  double rate(int worker) const { return rates_(worker); }   ///< samples per second
-  int64_t buffered(int worker) const;                        ///< samples at the worker's current time
-  double waited(int worker) const { return of(worker)[1]; }  ///< total seconds spent waiting for samples
+  double rate(int worker) const { return rates_(worker); }          ///< samples per second
+  int64_t buffered(int worker) const;                               ///< samples at the worker's current time
+  double waited(int worker) const { return wait_seconds(worker); }  ///< total seconds spent waiting for samples
 
   void take(int worker, int64_t count);  ///< waits for `count` samples and removes them
   void empty(int worker);                ///< drops all buffered samples
 
  private:
-  /// Returns two counters: samples used or dropped, and seconds waited.
-  double* of(int worker) const { return state_.worker<double>(handle_, worker).data(); }
+  double& consumed(int worker) const { return state_.worker<double>(handle_, worker)[0]; }  // samples used or dropped
+  double& wait_seconds(int worker) const { return state_.worker<double>(handle_, worker)[1]; }
 
   const SpreadValues& rates_;
   exchange::SimulatedClock& clock_;

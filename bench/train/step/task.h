@@ -34,12 +34,12 @@ struct Batch {
   int64_t before = 0;                ///< samples it drew earlier; with `worker`, the key of the task's random numbers
   const int64_t* numbers = nullptr;  ///< [count] indices into the training set, or null if unknown
   augment::Problem change{};         ///< image geometry for `changes`
-  /// Empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes.
+  /// Empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are not classes.
   std::span<double> correct_by_class{};
 };
 
 /// The training loss of a batch in which no target counts, as when all are padding.
-/// It is left out of the mean, and is no divergence.
+/// It is left out of the mean, and does not count as divergence.
 constexpr double kNoTargets = std::numeric_limits<double>::lowest();
 
 constexpr std::size_t kMaxMetrics = 16;
@@ -49,11 +49,11 @@ struct Evaluation {
   double loss_sum = 0, correct = 0, correct_top5 = 0;
   double loss_weight = 0;  ///< what the loss's mean divides by: samples, counted targets or their class weights
   double targets = 0;      ///< the predictions that count
-  std::array<double, kMaxMetrics> metrics{};  ///< the values of Task::metric_names(); they are no sums
-  bool is_at_chance = false;  ///< see chance_level.h; false if the task cannot tell. It is no sum either
+  std::array<double, kMaxMetrics> metrics{};  ///< the values of Task::metric_names(); not summed
+  bool is_at_chance = false;                  ///< see chance_level.h; false if unknown; not summed
 
   /// For `count` samples that have one target each, and the same weight.
-  static Evaluation of_samples(int64_t count, double loss_sum, double correct = 0, double correct_top5 = 0) {
+  static Evaluation from_sums(int64_t count, double loss_sum, double correct = 0, double correct_top5 = 0) {
     return {loss_sum, correct, correct_top5, static_cast<double>(count), static_cast<double>(count)};
   }
 
@@ -92,7 +92,7 @@ class Task {
   /// Returns why evaluate() cannot take that many samples. Empty if it can.
   virtual std::string why_no_evaluation_of(int64_t /*samples*/) const { return ""; }
 
-  /// Returns the share of its old value that the slowest running statistic keeps in a batch.
+  /// Returns the fraction of its old value that the slowest running statistic keeps in a batch.
   virtual double decay_of_statistics() const { return 1 - sgd::Options{}.statistic_momentum; }
 
   /// Returns the minimum of the mean test loss, or NaN if it is unknown.
@@ -113,7 +113,7 @@ class Task {
   /// 0: the task computes one gradient at a time and uses one stream.
   virtual int64_t bytes_per_stream(int64_t /*batch*/) const { return 0; }
 
-  /// A network calls this on the calling thread after each layer or graph launch.
+  /// A built-in model calls this on the calling thread after each layer or graph launch.
   /// The exchange uses it to progress messages in flight.
   std::function<void()> between_layers = [] {};
 

@@ -91,7 +91,7 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
           dataset.name);
   const int64_t size = shape.elements(), workers = std::ssize(partition);
   int64_t d = std::min(kDimensions, size);
-  for (const auto& share : partition) d = std::min(d, std::ssize(share));
+  for (const auto& shard : partition) d = std::min(d, std::ssize(shard));
   const auto images = [&](const partitions::Split& split, std::span<const int64_t> numbers) {
     Matrix x{std::ssize(numbers), size};
     for (int64_t i = 0; i < x.rows; ++i)
@@ -108,12 +108,12 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
   for (Random values = random(0, 0); double& value : anchors.values) value = static_cast<double>(values.below(256));
   std::vector<Matrix> maps, seen_anchors, seen;  // f_i, A f_i, X_i f_i
   for (int64_t i = 0; i < workers; ++i) {
-    const auto& share = partition[static_cast<std::size_t>(i)];
+    const auto& shard = partition[static_cast<std::size_t>(i)];
     const Matrix some = images(
-        dataset.train, std::span(share).first(static_cast<std::size_t>(std::min(kMaxForMap, std::ssize(share)))));
+        dataset.train, std::span(shard).first(static_cast<std::size_t>(std::min(kMaxForMap, std::ssize(shard)))));
     maps.push_back(leading({transposed(some)}, d, random(i, 1)));
     seen_anchors.push_back(anchors * maps.back());
-    seen.push_back(images(dataset.train, share) * maps.back());
+    seen.push_back(images(dataset.train, shard) * maps.back());
   }
   const Matrix z = leading(seen_anchors, d, random(0, 2));
 

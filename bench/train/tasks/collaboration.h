@@ -7,7 +7,7 @@
 //   x f_i G_i                   the aligned representation, which replaces the image x in training
 //
 // Imakura and Sakurai, "Data collaboration analysis", following Ayakie/data_collaboration with its
-// defaults d = 50 and 500 anchors. THE REST IS OUR OWN SET-UP: representations are quantised to bytes for our networks,
+// defaults d = 50 and 500 anchors. THE REST IS OUR OWN SET-UP: representations are quantised to bytes for our models,
 // and any algorithm can train on them. In the source the server trains alone, which all_reduce_sgd reproduces.
 #pragma once
 

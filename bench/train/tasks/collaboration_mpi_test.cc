@@ -1,4 +1,4 @@
-// Tests that aligned representations agree across workers, that networks learn from them,
+// Tests that aligned representations agree across workers, that models learn from them,
 // and that their messages are counted.
 // ranks: 1 2
 #include "bench/train/tasks/collaboration.h"

@@ -30,19 +30,19 @@ constexpr const char* kPcaDescription =
     "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - "
     "(v'u)^2 / |v|^2";
 
-Parameters parameters_of(const Settings& settings) {
+Parameters dataset_parameters(const Settings& settings) {
   const auto [name, argument, has_argument] = split_argument(settings.options.text("dataset"));
   return {name, name == "pca" ? pca_parameters() : quadratics_parameters(), name == "file" ? "" : argument};
 }
 
-QuadraticsData quadratics_of(const Settings& settings) {
+QuadraticsData case_quadratics(const Settings& settings) {
   const auto [name, path, has_path] = split_argument(settings.located.at("dataset"));
   if (name != "file") {
-    const Parameters of = parameters_of(settings);
+    const Parameters parameters = dataset_parameters(settings);
     const auto generator =
-        of.word("generator") == "relaysum" ? QuadraticsGenerator::relaysum : QuadraticsGenerator::philox;
-    return random_quadratics(settings.workers, of.count("dimension"), of.number("zeta2"), of.number("distance"),
-                             settings.hyper.seed, generator);
+        parameters.word("generator") == "relaysum" ? QuadraticsGenerator::relaysum : QuadraticsGenerator::philox;
+    return random_quadratics(settings.workers, parameters.count("dimension"), parameters.number("zeta2"),
+                             parameters.number("distance"), settings.hyper.seed, generator);
   }
   QuadraticsData data = load_quadratics(path);
   REQUIRE(data.workers == settings.workers, "{} holds the functions of {} workers, not of {} (--workers)", path,
@@ -192,7 +192,7 @@ std::optional<partitions::Dataset> load_images(const Settings& settings) {
 CaseData load_case(const Settings& settings, int local_rank, std::optional<partitions::Dataset> images) {
   CaseData data;
   if (settings.is_quadratics) {
-    const QuadraticsData functions = quadratics_of(settings);
+    const QuadraticsData functions = case_quadratics(settings);
     data.dataset = quadratics_dataset(functions, "quadratics", settings.located.at("dataset"));
     for (int64_t i = 0; i < settings.workers; ++i)
       data.partition.emplace_back(functions.batches.empty() ? 1 : functions.batches[static_cast<std::size_t>(i)], i);
@@ -206,7 +206,7 @@ CaseData load_case(const Settings& settings, int local_rank, std::optional<parti
     if (!images) images = load_images(settings);
     data.dataset = std::move(images.value());
   } else {
-    data.dataset = pca_dataset(parameters_of(settings), settings.hyper.seed);
+    data.dataset = pca_dataset(dataset_parameters(settings), settings.hyper.seed);
     apply_holdout(settings, data.dataset);
   }
   const std::string dataset_name = partitions::without_dataset_checksum(settings.options.text("dataset"));
@@ -237,7 +237,7 @@ std::string content_digits(const partitions::Dataset& dataset) {
   return fmt::format("{:08x}", crc);
 }
 
-Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset) {
+Architecture case_architecture(const Settings& settings, const partitions::Dataset& dataset) {
   const auto& dims = dataset.shape.dims;
   const double run_samples =
       settings.epochs.is_steps
@@ -258,7 +258,7 @@ Architecture architecture_of(const Settings& settings, const partitions::Dataset
 
 template <>
 std::unique_ptr<Task<double>> make_task(const Settings& settings, const partitions::Dataset&, Memory) {
-  return std::make_unique<Quadratics>(quadratics_of(settings), parameters_of(settings).number("noise"),
+  return std::make_unique<Quadratics>(case_quadratics(settings), dataset_parameters(settings).number("noise"),
                                       settings.hyper.seed);
 }
 
@@ -270,9 +270,9 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
     return std::make_unique<CopyThroughTask>(std::move(task), memory);
   };
   if (!settings.has_images) return on_host(std::make_unique<Pca>(dims[0]));
-  Architecture architecture = architecture_of(settings, dataset);
+  Architecture architecture = case_architecture(settings, dataset);
   const InputTransform transform = input_transform(settings.options.text("pixels"), dataset);
-  const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
+  const Kernels kernels = settings.hyper.reference_kernels ? Kernels::ref : Kernels::host;
   const auto ordered = [&](std::unique_ptr<Network> network) -> std::unique_ptr<Task<float>> {
     if (settings.topology.name == kTreesInPytorchOrder) return in_pytorch_order(std::move(network));
     return network;

@@ -14,13 +14,13 @@ const std::vector<Parameter>& pca_parameters() {
   return table;
 }
 
-partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed) {
-  const int64_t d = of.count("dimension"), n = of.count("samples");
+partitions::Dataset pca_dataset(const Parameters& parameters, uint64_t seed) {
+  const int64_t d = parameters.count("dimension"), n = parameters.count("samples");
   constexpr int64_t kMaxNumbers = int64_t{1} << 32;
   REQUIRE(n <= kMaxNumbers / d, "pca: {} samples of {} values exceed the limit of {} values", n, d, kMaxNumbers);
   partitions::Dataset dataset;
   dataset.name = "pca";
-  dataset.source = fmt::format("{} with seed {}", of.canonical_name(), seed);
+  dataset.source = fmt::format("{} with seed {}", parameters.canonical_name(), seed);
   dataset.shape = {partitions::SampleType::f32, {d}};
   dataset.classes = 1;
   dataset.train.count = n;

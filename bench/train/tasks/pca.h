@@ -22,7 +22,7 @@ const std::vector<Parameter>& pca_parameters();
 /// Returns normal float vectors with covariance eigenvalues 1/d, 2/d .. 1, as in the source.
 /// The eigenvectors are the axes, since the rule is rotation-invariant. There are no classes.
 /// The test set is one dummy sample, because the error needs no data.
-partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed);
+partitions::Dataset pca_dataset(const Parameters& parameters, uint64_t seed);
 
 /// The true component is the last axis.
 class Pca : public Task<float> {
@@ -36,7 +36,7 @@ class Pca : public Task<float> {
   void initial_parameters(uint64_t seed, float* v) const override;  ///< in a random direction
   double loss_and_gradient(const float* v, const Batch& batch, float* gradient) override;
   Evaluation evaluate(const float* v, const Batch& samples) override {
-    return Evaluation::of_samples(samples.count, static_cast<double>(samples.count) * error(v));
+    return Evaluation::from_sums(samples.count, static_cast<double>(samples.count) * error(v));
   }
 
  private:

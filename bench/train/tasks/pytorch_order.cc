@@ -60,10 +60,10 @@ class PytorchOrder : public Task<float> {
 
  private:
   enum class Order { network, pytorch };
-  struct Weights {  // [outputs, pixels, channels] in the network, [outputs, channels, pixels] in PyTorch
+  struct Weights {  // [outputs, pixels, channels] in the model, [outputs, channels, pixels] in PyTorch
     int64_t offset, outputs, pixels, channels;
   };
-  struct Scratch {  // in the network's order
+  struct Scratch {  // in the model's order
     Buffer<float> parameters, gradient;
   };
 
@@ -74,7 +74,7 @@ class PytorchOrder : public Task<float> {
     if (pixels > 1 && channels > 1) transposed_.push_back({tensor.offset, tensor.rows, pixels, channels});
   }
 
-  /// Workers that run side by side on a device get different vectors.
+  /// Workers that run concurrently on a device get different vectors.
   Scratch& scratch() {
     const std::size_t turn = memory().on_device() ? memory().queue().turn() : 0;
     while (scratch_.size() <= turn)

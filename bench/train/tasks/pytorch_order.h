@@ -1,9 +1,9 @@
-// Stores a network's weights in PyTorch's order, for --topology double_binary_trees:pytorch.
+// Stores a model's weights in PyTorch's order, for --topology double_binary_trees:pytorch.
 //
 // The two trees carry the even and the odd coordinates, so the order in memory decides which tree a weight takes.
 // epfml/relaysgd concatenates PyTorch's tensors without gaps (utils/communication.py, pack and
 // MultiTopologyRelayMechanism). There a filter is [C, R, S], and a linear layer flattens an image as [C, H, W].
-// Our networks keep the channels last in both.
+// Our models keep the channels last in both.
 #pragma once
 
 #include <memory>

@@ -20,7 +20,7 @@ namespace {
 
 using Vector = std::vector<double>;
 
-constexpr int64_t kLargestDimension = 1024;
+constexpr int64_t kMaxDimension = 1024;
 constexpr int64_t kMaxElements = int64_t{1} << 28;  // limit for all A_i together: 2 GiB
 constexpr double kSingular = 1e-13;                 // a relative pivot below this is rounding error
 constexpr double kSmallestSingularValue = 0.5, kLargestSingularValue = 1.0;
@@ -163,7 +163,7 @@ class TorchNormals {
   std::optional<double> spare_;
 };
 
-std::span<double> row_of(std::span<double> matrix, int64_t r, int64_t d) {
+std::span<double> matrix_row(std::span<double> matrix, int64_t r, int64_t d) {
   return matrix.subspan(index(r * d), index(d));
 }
 
@@ -185,12 +185,12 @@ Vector jacobi_svd(std::span<double> matrix, int64_t d) {
     converged = true;
     for (int64_t r = 0; r < d; ++r)
       for (int64_t other = 0; other < r; ++other) {
-        const auto x = row_of(matrix, r, d), y = row_of(matrix, other, d);
+        const auto x = matrix_row(matrix, r, d), y = matrix_row(matrix, other, d);
         const double xx = dot(x, x), yy = dot(y, y), xy = dot(x, y);
         if (std::abs(xy) <= kOrthogonal * std::sqrt(xx * yy)) continue;
         const double angle = std::atan(2 * xy / (xx - yy)) / 2;
         rotate(x, y, angle);
-        rotate(row_of(u_transposed, r, d), row_of(u_transposed, other, d), angle);
+        rotate(matrix_row(u_transposed, r, d), matrix_row(u_transposed, other, d), angle);
         converged = false;
       }
   }
@@ -200,7 +200,9 @@ Vector jacobi_svd(std::span<double> matrix, int64_t d) {
 // Keeps the singular vectors of a matrix. As in the source, its largest singular value becomes the smallest.
 void replace_spectrum(std::span<double> matrix, int64_t d) {
   const Vector u_transposed = jacobi_svd(matrix, d);
-  const auto singular_value = [&](int64_t r) { return std::sqrt(dot(row_of(matrix, r, d), row_of(matrix, r, d))); };
+  const auto singular_value = [&](int64_t r) {
+    return std::sqrt(dot(matrix_row(matrix, r, d), matrix_row(matrix, r, d)));
+  };
   std::vector<int64_t> descending(index(d));
   std::iota(descending.begin(), descending.end(), 0);
   std::ranges::sort(descending, std::greater(), singular_value);
@@ -222,7 +224,7 @@ Draws relaysum_draws(int workers, int64_t d, uint64_t seed) {
   draws.a = torch.draw(workers * d * d);
   draws.optima = torch.draw(workers * d);
   draws.direction = torch.draw(d);
-  for (int i = 0; i < workers; ++i) replace_spectrum(row_of(draws.a, i, d * d), d);
+  for (int i = 0; i < workers; ++i) replace_spectrum(matrix_row(draws.a, i, d * d), d);
   return draws;
 }
 
@@ -309,9 +311,8 @@ const std::vector<Parameter>& quadratics_parameters() {
 
 QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed,
                                  QuadraticsGenerator generator) {
-  REQUIRE(workers >= 1 && dimension >= 1 && dimension <= kLargestDimension,
-          "quadratics need at least 1 worker and 1 to {} dimensions, not {} and {}", kLargestDimension, workers,
-          dimension);
+  REQUIRE(workers >= 1 && dimension >= 1 && dimension <= kMaxDimension,
+          "quadratics need at least 1 worker and 1 to {} dimensions, not {} and {}", kMaxDimension, workers, dimension);
   REQUIRE(std::isfinite(zeta2) && zeta2 >= 0 && std::isfinite(r0) && r0 >= 0,
           "zeta2 = {} and r0 = {} of quadratics must be finite and not negative", zeta2, r0);
   REQUIRE(workers > 1 || zeta2 == 0, "one worker has no gradient at its own optimum: zeta2 must be 0, not {}", zeta2);
@@ -358,9 +359,9 @@ QuadraticsData load_quadratics(const std::string& path) {
   auto [b, b_dims] = read(file, path, "b", 2);
   auto [x0, x0_dims] = read(file, path, "x0", 1);
   const hsize_t n = a_dims[0], d = a_dims[1];
-  REQUIRE(a_dims[2] == d && d <= kLargestDimension,
+  REQUIRE(a_dims[2] == d && d <= kMaxDimension,
           "dataset 'A' of {} has shape {} x {} x {}: its matrices must be square and of at most {} rows", path, n, d,
-          a_dims[2], kLargestDimension);
+          a_dims[2], kMaxDimension);
   REQUIRE(b_dims[0] == n && b_dims[1] == d, "dataset 'b' of {} has shape {} x {} instead of {} x {}, as A has", path,
           b_dims[0], b_dims[1], n, d);
   REQUIRE(x0_dims[0] == d, "dataset 'x0' of {} has {} elements instead of {}, as A has", path, x0_dims[0], d);
@@ -455,7 +456,7 @@ double Quadratics::loss_and_gradient(const double* parameters, const Batch& batc
 }
 
 Evaluation Quadratics::evaluate(const double* parameters, const Batch& samples) {
-  Evaluation result = Evaluation::of_samples(samples.count, 0);
+  Evaluation result = Evaluation::from_sums(samples.count, 0);
   for (int64_t i = 0; i < samples.count; ++i) result.loss_sum += loss(parameters, sample(samples, i));
   return result;
 }

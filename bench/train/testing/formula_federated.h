@@ -14,7 +14,7 @@ inline int64_t round_length(const World& all) {
   return epochs > 0 ? epochs : all.parameters().count("every");
 }
 
-/// Returns the workers that take part in the current round.
+/// Returns the workers that participate in the current round.
 inline std::set<std::size_t> members(const World& all) {
   const int64_t length = round_length(all), round = all.step / length;
   std::set<std::size_t> present, chosen;

@@ -55,7 +55,7 @@ class TwoTensors : public Task<double> {
   Evaluation evaluate(const double* x, const Batch& batch) override {
     std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
     const auto count = static_cast<double>(batch.count);
-    return Evaluation::of_samples(batch.count, count * loss_and_gradient(x, batch, ignored.data()), 0, count);
+    return Evaluation::from_sums(batch.count, count * loss_and_gradient(x, batch, ignored.data()), 0, count);
   }
 
  private:
@@ -117,7 +117,7 @@ struct Problem {
     for (world.step = 0; world.step < steps; ++world.step) {
       world.epoch = static_cast<double>(world.step) / kStepsPerEpoch;
       world.lr = settings.learning_rate.at(world.epoch);
-      if (settings.hyper.has_partial_rounds || !settings.hyper.absence.any())
+      if (settings.hyper.partial_participation || !settings.hyper.absence.any())
         rule(world);
       else
         world.only([&](std::size_t i) { return !world.is_absent(i); }, [&] { rule(world); });

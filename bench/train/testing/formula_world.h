@@ -115,7 +115,7 @@ struct World {
   // [worker]: steps without an update.
   std::vector<int64_t> missed = std::vector<int64_t>(static_cast<std::size_t>(settings.workers));
   std::map<std::pair<std::string, std::size_t>, double> numbers{};  // by name and worker, initially zero
-  double now = 0;                                                   // virtual time, for asynchronous algorithms
+  double now = 0;                                                   // simulated time, for asynchronous algorithms
 
   int n() const { return settings.workers; }
   double momentum() const { return settings.hyper.momentum; }
@@ -126,7 +126,7 @@ struct World {
   double& number(const std::string& name, std::size_t worker) { return numbers[{name, worker}]; }
 
   bool is_absent(std::size_t i) const { return settings.hyper.absence.is_absent(static_cast<int>(i), step); }
-  /// Runs an action, and undoes what it did to the model and the moments of each worker that does not take part.
+  /// Runs an action, and undoes what it did to the model and the moments of each worker that does not participate.
   void only(const std::function<bool(std::size_t)>& takes_part, const std::function<void()>& action) {
     const Matrix models = x, m = keep("m"), v = keep("v");
     action();

@@ -27,7 +27,7 @@ inline std::string describe(const Case& c) {
                      c.frozen ? " frozen" : "");
 }
 
-inline Architecture architecture_of(const Case& c) {
+inline Architecture case_architecture(const Case& c) {
   return make_architecture(c.model, {.input = c.input, .classes = 10, .norm = c.norm, .frozen_statistics = c.frozen});
 }
 
@@ -134,9 +134,9 @@ testing::AssertionResult passes_on_some_batch(Check check) {
 
 /// Compares the host kernels with the references on n samples.
 inline void expect_host_matches_reference(const Case& c, int64_t n) {
-  Network production(architecture_of(c), transform_of(c), Kernels::host),
-      plain(architecture_of(c), transform_of(c), Kernels::ref);
-  BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
+  Network production(case_architecture(c), transform_of(c), Kernels::host),
+      plain(case_architecture(c), transform_of(c), Kernels::ref);
+  BasicNetwork<double> exact(case_architecture(c), transform_of(c), Kernels::ref);
   const AlignedVector<float> parameters = random_parameters<float>(production.layout(), 2);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const testing::AssertionResult result = passes_on_some_batch([&](uint32_t stream) {

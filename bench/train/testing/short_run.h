@@ -67,7 +67,7 @@ inline Outcome train(const Settings& settings, const CaseData& data, const excha
   ctx.complete_models();
   outcome.x = vectors();
   outcome.train_loss = take_losses(ctx);
-  for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.of);
+  for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.value);
   if (length.evaluate) {
     outcome.subset = evaluator.evaluate(false);
     outcome.full = evaluator.evaluate(true);

@@ -82,7 +82,7 @@ inline std::vector<Tried> cases_to_try(const AlgorithmEntry& entry, bool with_ev
       if (entry.codecs == Codecs::differences && text.find("feedback=on") != std::string::npos) continue;
       all.push_back(
           {has_rounds ? entry.name + ":every=2" : entry.name,
-           (check_codec_of(entry, codec::Choice(text)).empty() ? "/codec=" : "/as-published=true/codec=") + text});
+           (check_codec_support(entry, codec::Choice(text)).empty() ? "/codec=" : "/as-published=true/codec=") + text});
     }
   return all;
 }

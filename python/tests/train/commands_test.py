@@ -35,7 +35,7 @@ def test_train_oversubscribes_and_ends_with_the_drivers_output(tmp_path):
     assert "; 3 ranks" in first.stdout
     assert max(map(len, first.stdout.splitlines())) <= 80
     result, _, file, next_command = unwrapped(first.stdout).splitlines()[-4:]
-    assert re.match(r"Result: the mean worker has [\d.]+ % accuracy", result)
+    assert re.match(r"Result: mean worker accuracy [\d.]+ %", result)
     assert (file, next_command) == (f"File:   {tmp_path}/x.h5", f"Next:   skewbench report {tmp_path}/x.h5")
 
     second = skewbench(*arguments)

@@ -31,7 +31,7 @@ EDGE = ("network", "edge")
 
 
 def clocks(path):
-    """Returns the virtual seconds, [evaluations, workers]."""
+    """Returns the simulated seconds, [evaluations, workers]."""
     with h5py.File(path) as file:
         return file["recorded/virtual_seconds"][()]
 

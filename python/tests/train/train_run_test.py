@@ -283,7 +283,7 @@ class SameBits(RunTest):
         self.assertEqual(got["payload_bytes"].tolist(), want["payload_bytes"].tolist())
         self.assertIn("/all-reduce=library/", texts["case"])
         with h5py.File(path, "r") as file:
-            self.assertIn("not give the same bits on other rank counts", file["environment"].attrs["warning"])
+            self.assertIn("not bit-identical across rank counts", file["environment"].attrs["warning"])
 
     def test_on_any_number_of_threads(self):
         batches = ("workers", "2"), ("batch", "40")  # 32 samples are taken at a time
@@ -376,7 +376,7 @@ class Quadratics(RunTest):
         arrays, texts = contents(path)
         self.assertEqual((texts["status"], texts["verdict"]), ("complete", "DIVERGED"))
         self.assertRegex(texts["reason"], r"not finite .*step \d+|step \d+ .*not finite")
-        self.assertIn("DIVERGED", output)
+        self.assertIn("diverged: ", output)
         self.assertLess(arrays["step"][-1], 500)
         self.assertEqual({len(arrays[name]) for name in BITS}, {len(arrays["step"])})
         self.assertEqual(len(arrays["trajectory"]), arrays["step"][-1] + 1)
