@@ -5,6 +5,7 @@
 #include <string>
 
 #include "bench/train/settings/settings.h"
+#include "bench/train/step/context.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {

@@ -184,4 +184,4 @@ def convert_partition(
         published_splits.write_shards(out, shards, labels, dataset=name, spec="converted", seed=0)
     model = ["--task", "TASK.py"] if labels is None else ["--model", "mlp", "--dataset", dataset]
     folder = ["--data", str(data)] if data else []
-    _report(notes, [*model, *folder, "--skew", f"file:{out}"])
+    _report(notes, [*model, *folder, "--workers", str(len(shards)), "--skew", f"file:{out}"])

@@ -73,7 +73,8 @@ class SpellingsAndDefaults(TrainTest):
         names = re.findall(r"(?m)^(algorithm|topology)\t(\w+)[\t[]", self.run_train("--list")[1])
         self.assertGreater(len(names), 35)
         for option, name in names:
-            self.case(f"--{option} {name}")
+            if name != "none":  # this topology needs --algorithm no_communication
+                self.case(f"--{option} {name}")
 
     def test_a_default_that_fits_stays(self):
         self.assertIn("/ring/n16/", self.case("--algorithm sgp"))
