@@ -31,7 +31,7 @@ struct SteppedRun {
   }
   Vector recorded(const std::string& name) {
     const auto& all = ctx.recorded();
-    return ctx.collect(std::ranges::find(all, name, &Context<double>::Recorded::name)->of);
+    return ctx.collect(std::ranges::find(all, name, &Context<double>::Recorded::name)->value);
   }
   std::vector<int64_t> payload() {
     return ctx.collect([&](int i) { return ctx.meter().ledger.sent_by(i).payload; });

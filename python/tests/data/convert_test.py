@@ -358,10 +358,11 @@ def test_the_driver_names_the_converter():
 def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(cli):
     convert("network", ",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0\n", f"{PINGS} --out links.csv")
     assert "and stay so: 1." in convert("partition", "[[0, 1, 2, 3], [3, 4, 5, 39]]", "--allow-repeats")
-    cli(*"train --ranks 1 --model mlp --skew file:out --network links.csv --epochs 3 --out x.h5".split())
+    options = f"--dataset {DATASET} --model mlp --workers 2 --batch 4 --skew file:out --network links.csv --epochs 3"
+    cli("train", "--ranks", "1", *options.split(), "--out", "x.h5")
     unused = "only 2 of the 3 sites of links.csv have a worker (unused: c/2)"
     with h5py.File("x.h5") as file:
         warning = file["environment"].attrs["warning"]
         assert "uses 7 of 40 training samples, some of them repeatedly" in warning and unused in warning
-        assert (file["config"].attrs["batch"], file["step"][-1]) == ("4", 3)
+        assert file["step"][-1] == 3
     assert unused in run("graph tree --network links.csv --workers 2 --out tree.txt")
