@@ -1,12 +1,7 @@
 #include "bench/train/settings/options.h"
 
-#include "bench/train/algorithms/algorithm.h"
-#include "bench/train/settings/python_file.h"
-#include "bench/train/tasks/make_task.h"
-#include "comm/topology/network.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
-#include "partitions/value_name.h"
 
 namespace skewbench::train {
 
@@ -18,7 +13,7 @@ const std::vector<OptionGroup>& case_options() {
         {"shard-order", "sequential",
          "Which worker gets which shard of the split: sequential | random (drawn from the seed). With --skew label, "
          "sequential gives consecutive workers the same classes, which slows gossip on a sparse graph."},
-        {"model", "lenet", "Network. The datasets quadratics and pca are their own models.", kCommon},
+        {"model", "lenet", "Model architecture. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
          "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch "
@@ -27,7 +22,7 @@ const std::vector<OptionGroup>& case_options() {
         {"pixels", "standard",
          "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean "
          "training image) | relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of "
-         "torchvision's networks)."},
+         "torchvision's models)."},
         {"augment", "none",
          "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the "
          "image, and mirrors). Determined by seed, worker, sample and pass."},
@@ -36,7 +31,7 @@ const std::vector<OptionGroup>& case_options() {
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},
-        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default takes its own.",
+        {"topology", "ring", "Communication graph. An algorithm that cannot run on the default selects its own.",
          kCommon},
         {"algorithm", "d_psgd",
          "Training algorithm, as NAME[:KEY=VALUE,...], or your own as FILE.py[:KEY=VALUE,...]. With --case, it says "
@@ -44,7 +39,9 @@ const std::vector<OptionGroup>& case_options() {
          kCommon},
         {"weights", "metropolis",
          "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
-        {"codec", "none", "Message compression. Most algorithms take bf16 and int8."},
+        {"codec", "none",
+         "Message compression. Most algorithms support bf16 and int8. With client sampling or --absence, federated "
+         "algorithms compress only the uploads."},
         {"as-published", "false",
          "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0",
@@ -55,7 +52,7 @@ const std::vector<OptionGroup>& case_options() {
          "| FILE.csv (with the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
          "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is "
-         "nccl). library does not give the same bits on other rank counts, and the result carries a warning."},
+         "nccl). library is not bit-identical across rank counts, and the result carries a warning."},
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
        {{"epochs", "3", "Length of the run. May be a fraction, or steps: 11800steps.", kCommon},
@@ -70,7 +67,7 @@ const std::vector<OptionGroup>& case_options() {
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
         {"weight-decay", "0.0001", "L2 penalty, added to the gradient; adamw applies it to the model directly."},
         {"clip-norm", "none",
-         "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
+         "Maximum norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum "
          "and any averaging."},
         {"stop-at", "none",
          "End at the first evaluation where the averaged model has this accuracy (87%) or this loss (2.2). On "
@@ -86,7 +83,8 @@ const std::vector<OptionGroup>& case_options() {
          "| 3xtf32 (three tf32 products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1",
-         "Epochs between evaluations. May be a fraction, steps (50steps), virtual seconds (30s), or a share of the "
+         "Epochs between evaluations. May be a fraction, steps (50steps), simulated seconds (30s), or a percentage of "
+         "the "
          "steps so far (10%)."},
         {"eval-samples", "2000", "Size of the stratified test subset for intermediate evaluations."},
         {"eval-full", "1", "Number of evaluations at the end that use the whole test set. May be 0."},
@@ -96,12 +94,12 @@ const std::vector<OptionGroup>& case_options() {
         {"eval-gossip", "0",
          "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
         {"eval-own", "false",
-         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share "
-         "with its mix of labels."},
+         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a subset "
+         "with its label distribution."},
         {"holdout", "0",
          "Size of a stratified validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
-      {"Virtual clock",
+      {"Simulated time",
        {{"sample-time", "0.001",
          "Compute time per sample in seconds: one value, a comma-separated value per worker, uniform:LOW:HIGH or "
          "normal:MEAN:SD."},
@@ -109,10 +107,11 @@ const std::vector<OptionGroup>& case_options() {
          "Simulated links between the workers: a name, or FILE.csv. With none, --latency and --bandwidth describe "
          "them."},
         {"mean-route", "fastest",
-         "Way of an exact mean: ring | tree | hub | hub:WORKER | fastest (the best of these) | direct (as the driver "
-         "sums; compare this one with real runs). Changes virtual times only."},
+         "All-reduce algorithm assumed by the network model: ring | tree | hub | hub:WORKER | fastest (the best of "
+         "these) | direct (as the driver "
+         "sums; compare this one with real runs). Affects only simulated time."},
         {"latency", "0.0001",
-         "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by "
+         "One-way link latency in seconds. Takes the forms of --sample-time (per sender), or n x n values by "
          "sender and receiver."},
         {"bandwidth", "125000000",
          "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n "
@@ -123,40 +122,6 @@ const std::vector<OptionGroup>& case_options() {
   };
   return table;
 }
-
-namespace {
-
-template <class Table>
-std::vector<Named> names_in(const Table& table) {
-  std::vector<Named> names;
-  for (const auto& entry : table) names.push_back({entry.name, entry.description});
-  return names;
-}
-
-/// Returns the names that an option takes. Empty if they have no table.
-std::vector<Named> names_for(const std::string& option) {
-  if (option == "algorithm") return names_in(algorithm_table());
-  if (option == "codec") return names_in(codec::list_codecs());
-  if (option == "dataset") return list_all_datasets();
-  if (option == "model") return list_all_models();
-  if (option == "network") return topology::list_networks();
-  if (option == "norm") return names_in(norm_table());
-  if (option == "skew") return partitions::list_partitioners();
-  if (option == "weights") return topology::list_weights();
-  return {};
-}
-
-/// Returns the one spelling that a value has in case strings.
-std::string spelling_of(const std::string& option, const std::string& value) {
-  if (option == "model" || option == "algorithm")
-    if (const auto file = parse_python_file(value)) return file->text();
-  if (option == "device") return device_name(value);
-  if (option == "topology") return partitions::canonicalize(topology::listed_name(value));
-  const bool may_be_csv = option == "network" || option == "absence";
-  return partitions::canonicalize(as_listed(may_be_csv ? topology::with_file_prefix(value) : value, names_for(option)));
-}
-
-}  // namespace
 
 Options::Options() {
   for (const OptionGroup& group : case_options())
@@ -184,7 +149,18 @@ void Options::set(const std::string& name, const std::string& value) {
     for (const auto& option : values_) known.push_back(option.first);
     fail_unknown("option", name, known);
   }
-  at->second = spelling_of(name, value);
+  at->second = value;
+}
+
+std::vector<std::string> split_at(char separator, const std::string& text) {
+  std::vector<std::string> parts(1);
+  for (const char c : text) {
+    if (c == separator)
+      parts.emplace_back();
+    else
+      parts.back() += c;
+  }
+  return parts;
 }
 
 }  // namespace skewbench::train

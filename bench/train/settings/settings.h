@@ -1,16 +1,17 @@
-// The parsed and validated options of a run. check_options() is where most invalid runs are rejected.
+// The parsed and validated options of a run. parsing/parse_settings.h creates them.
 #pragma once
 
 #include <map>
 #include <string>
 
-#include "bench/train/models/architecture.h"
+#include "bench/train/settings/hyperparameters.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
 #include "bench/train/settings/python_file.h"
-#include "bench/train/step/context.h"
+#include "comm/exchange/simulated_clock.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/queue.h"
+#include "partitions/sampler.h"
 
 namespace skewbench::train {
 
@@ -37,7 +38,7 @@ struct Settings {
   bool on_device = false;
   device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
-  std::optional<double> eval_seconds{};      ///< --eval-every in virtual seconds, which then replaces eval_every
+  std::optional<double> eval_seconds{};      ///< --eval-every in simulated seconds, which then replaces eval_every
   std::optional<double> eval_growth{};       ///< --eval-every in %, as a fraction; it replaces eval_every too
   std::optional<double> stop_at_loss{};      ///< ends the run early; it counts from the optimum, if that is known
   std::optional<double> stop_at_accuracy{};  ///< likewise, as a fraction
@@ -48,8 +49,8 @@ struct Settings {
   bool eval_own = false;
   int64_t holdout = 0;                   ///< training samples that are evaluated instead of the test set
   double drop = 0;                       ///< probability that a message is lost
-  exchange::Speeds speeds{};             ///< for the virtual clock
-  std::optional<SpreadValues> stream{};  ///< samples per virtual second and worker; unset without --stream
+  exchange::Speeds speeds{};             ///< for simulated time
+  std::optional<SpreadValues> stream{};  ///< samples per simulated second and worker; unset without --stream
   partitions::Augmentation augmentation;
   bool trajectory = false;
   std::string save_model = "none";     ///< or average, or all; not part of the case
@@ -58,22 +59,14 @@ struct Settings {
   bool cuda_graph = true;              ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;     ///< at most; not part of the case
   int threads = 1;                     ///< compute threads per rank on the host; not part of the case
-  std::vector<std::string> choices{};  ///< sentences for the log, about the options that the driver has chosen
-  std::string warning{};               ///< why the method is unsound or its bits may vary; usually empty
+  std::vector<std::string> choices{};  ///< log messages about options that the driver has set
+  std::string warning{};               ///< why the method is unsound or not reproducible; usually empty
 
   std::string replica_check = "sample";  ///< or all; not part of the case
 };
 
-/// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it
-/// is loaded. Files in options are looked up in the folder `data` and hashed; only an edge list is also parsed. With
-/// `is_only_named`, a file whose hash is already given may be missing. Such settings identify a case but cannot be run.
-Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
-
 /// Returns the `config` group of a result: every option, and `task` if there is one.
-std::map<std::string, std::string> config_of(const Settings& settings);
-
-/// Returns whether the algorithm may average by all-reduce throughout the run.
-bool uses_all_reduce(const Settings& settings);
+std::map<std::string, std::string> result_config(const Settings& settings);
 
 /// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
 std::string option_that_needs_images(const Settings& settings);

@@ -10,9 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
-#include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/compare.h"
 
@@ -66,7 +67,7 @@ inline Outcome train(const Settings& settings, const CaseData& data, const excha
   ctx.complete_models();
   outcome.x = vectors();
   outcome.train_loss = take_losses(ctx);
-  for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.of);
+  for (const auto& recorded : ctx.recorded()) outcome.recorded[recorded.name] = ctx.collect(recorded.value);
   if (length.evaluate) {
     outcome.subset = evaluator.evaluate(false);
     outcome.full = evaluator.evaluate(true);

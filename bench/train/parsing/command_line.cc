@@ -1,4 +1,4 @@
-#include "bench/train/settings/command_line.h"
+#include "bench/train/parsing/command_line.h"
 
 #include <fmt/ranges.h>
 
@@ -8,9 +8,10 @@
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/models/models.h"
-#include "bench/train/settings/case_string.h"
-#include "bench/train/settings/defaults.h"
-#include "bench/train/settings/settings.h"
+#include "bench/train/parsing/case_string.h"
+#include "bench/train/parsing/defaults.h"
+#include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/version.h"
 #include "partitions/dataset_name.h"
@@ -21,7 +22,7 @@ namespace {
 /// A case stores this option as its model.
 const Option kTask = {"task", "",
                       "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset "
-                      "defaults to own. With --case, it says where the file is. See docs/own_model.md.",
+                      "defaults to own. With --case, gives the file's location. See docs/own_model.md.",
                       kCommon};
 
 const OptionGroup kExecution = {
@@ -38,19 +39,19 @@ const OptionGroup kExecution = {
       "depend on it."},
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
-      "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
-     {"patience", fmt::format("{}", exchange::kTimeout),
+      "CUDA streams for a rank's workers; fewer if memory is low. Results do not depend on it."},
+     {"timeout", fmt::format("{}", exchange::kTimeout),
       "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
       "SKEWBENCH_HEARTBEATS=off."},
      {"preflight", "false",
-      "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the "
+      "Check that all ranks have the same program, data and instruction set and that there is enough disk space, then "
+      "time the "
       "exchange."},
-     {"timetable", "false",
-      "Store what each step computes and sends, so that the run can be timed on other networks. Needs one rank."},
+     {"comm-trace", "false",
+      "Record a communication trace, which can be replayed on other networks. Requires one rank."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
       "Minutes between checkpoints. 0: only on SIGTERM, SIGINT or SIGUSR1."},
-     {"if-changed", "refuse",
-      "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
+     {"if-changed", "error", "Action if the program or data changed since the checkpoint: error | resume | restart."}}};
 
 const OptionGroup kOutput = {
     "Case and result",
@@ -60,7 +61,7 @@ const OptionGroup kOutput = {
      {"variant", "",
       "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
      {"time-on", "",
-      "Do not train, but print the virtual time of every evaluation on each of these networks, such as "
+      "Do not train, but print the simulated time of every evaluation on each of these networks, such as "
       "gaia,regions,mine.csv."},
      {"trace", "",
       "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the "
@@ -84,12 +85,20 @@ std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
   return groups;
 }
 
+/// Former option names, which are accepted but not listed.
+const std::map<std::string, std::string> kRenamedOptions = {{"--patience", "--timeout"},
+                                                            {"--timetable", "--comm-trace"}};
+
 Option find_option(const std::string& dashed_name) {
+  const std::string name = in_lower_case(dashed_name);
+  if (kRenamedOptions.contains(name)) return find_option(kRenamedOptions.at(name));
   static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
   std::vector<std::string> known;
   for (const OptionGroup& group : groups)
-    for (const Option& option : group.options)
-      if (known.emplace_back("--" + option.name) == in_lower_case(dashed_name)) return option;
+    for (const Option& option : group.options) {
+      if ("--" + option.name == name) return option;
+      known.push_back("--" + option.name);
+    }
   fail("unknown option '{}'{} See --help-all", dashed_name, hint_at_nearest(dashed_name, known));
 }
 
@@ -126,7 +135,7 @@ void relocate(const char* option, const PythonFile& given, Options& options) {
               (given.arguments.empty() || given.arguments == name->arguments),
           "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
   name->file = given.file;
-  options.set(option, name->text());
+  set_option(options, option, name->text());
 }
 
 std::string help_text(bool all) {
@@ -160,7 +169,7 @@ std::string list_text() {
   };
   add("algorithm", algorithm_table());
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const Alias& alias : entry.known_as) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
+    for (const Alias& alias : entry.aliases) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
@@ -186,7 +195,7 @@ std::string config_text(const Settings& settings) {
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
-  for (const auto& [name, value] : config_of(settings)) text += fmt::format("{}\t{}\n", name, value);
+  for (const auto& [name, value] : result_config(settings)) text += fmt::format("{}\t{}\n", name, value);
   return text;
 }
 
@@ -200,8 +209,8 @@ std::string configs_text(std::istream& command_lines) {
     try {
       CommandLine line = parse_command_line(words);
       const std::pair dataset{line.data, line.options.text("dataset")};
-      if (hashed.contains(dataset)) line.options.set("dataset", hashed[dataset]);
-      const Settings settings = check_options(line.options, line.data, /*is_only_named=*/true);
+      if (hashed.contains(dataset)) set_option(line.options, "dataset", hashed[dataset]);
+      const Settings settings = check_options(line.options, line.data, /*allow_missing_files=*/true);
       if (dataset.second.starts_with("file:")) hashed[dataset] = settings.options.text("dataset");
       answers += config_text(settings) + "\n";
     } catch (const Error& error) {
@@ -218,7 +227,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   CommandLine line;
   if (given.contains("case")) {
     line.options = from_case_string(given["case"]);
-    line.options.set("dataset", partitions::pin_published_dataset(line.options.text("dataset")));
+    set_option(line.options, "dataset", partitions::pin_published_dataset(line.options.text("dataset")));
   }
   if (given.contains("task")) {
     const std::optional<PythonFile> task = parse_python_file(given["task"]);
@@ -235,16 +244,16 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
     given.erase("algorithm");
   }
   if (given.contains("model") && parse_python_file(given["model"]))
-    for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);
+    for (const char* name : {"dataset", "norm"}) set_option(line.options, name, kOwn);
   std::set<std::string> named;
   for (const auto& [name, value] : given) {
     if (value == "true" && std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
     named.insert(name);
     if (!line.options.all().contains(name)) continue;
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
-    line.options.set(name, value);
+    set_option(line.options, name, value);
   }
-  if (!given.contains("case")) line.choices = fit_defaults(line.options, named, given["data"], ranks);
+  if (!given.contains("case")) line.choices = apply_defaults(line.options, named, given["data"], ranks);
   for (const char* name : {"cuda-graph", "cuda-streams"})
     REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name,
             given[name]);
@@ -270,9 +279,9 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   REQUIRE(line.replica_check == "sample" || line.replica_check == "all",
           "--replica-check must be sample or all, not {}", line.replica_check);
   line.preflight = given["preflight"] != "false";
-  line.comm_trace = given["timetable"] != "false";
-  line.timeout = parse_number(given["patience"], "--patience");
-  REQUIRE(line.timeout >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.timeout);
+  line.comm_trace = given["comm-trace"] != "false";
+  line.timeout = parse_number(given["timeout"], "--timeout");
+  REQUIRE(line.timeout >= 0, "--timeout must be a number of seconds, or 0 for no limit, not {}", line.timeout);
   const int64_t threads = parse_integer(given["threads"], "--threads");
   REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
@@ -286,7 +295,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}",
           given["checkpoint-every"]);
-  const std::vector<std::string> actions = {"refuse", "resume", "restart"};  // in the order of IfChanged
+  if (given["if-changed"] == "refuse") given["if-changed"] = "error";       // the former name
+  const std::vector<std::string> actions = {"error", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);
   line.checkpoints.if_changed = static_cast<IfChanged>(action - actions.begin());
@@ -294,7 +304,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
 }
 
 std::string answer_queries(const CommandLine& line) {
-  const auto settings = [&] { return check_options(line.options, line.data, /*is_only_named=*/true); };
+  const auto settings = [&] { return check_options(line.options, line.data, /*allow_missing_files=*/true); };
   std::string text;
   for (const std::string& query : line.queries) {
     if (query == "help" || query == "help-all") text += help_text(query == "help-all");

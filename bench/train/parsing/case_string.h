@@ -10,9 +10,6 @@
 
 namespace skewbench::train {
 
-/// Splits at every separator, and keeps empty parts.
-std::vector<std::string> split_at(char separator, const std::string& text);
-
 /// Throws if the value of the option `name` cannot be a part of a case string.
 void require_no_slash(const std::string& name, const std::string& value);
 
@@ -23,7 +20,7 @@ std::string to_case_string(const Options& options);
 Options from_case_string(const std::string& text);
 
 /// The path of a case's result in `folder`, such as FOLDER/ring-d_psgd-label100-3f2a1c9e.h5.
-/// The ID matches python/skewbench/sweeps/file_names.py. A result or checkpoint with these digits,
+/// The ID matches python/skewbench/sweeps/file_names.py. A result or checkpoint with this ID,
 /// or with the long name of earlier versions, keeps its name.
 std::string result_path_in(const std::string& folder, const std::string& case_string, const std::string& variant);
 
