@@ -221,7 +221,7 @@ const std::vector<CodecEntry>& table() {
     const Parameter share = {"share", "0.01", "(0, 1]",
                              "Fraction of each tensor to send, rounded down to at least one coordinate"};
     Parameter contractive = kUnbiased;
-    contractive.standard = "contractive";
+    contractive.default_value = "contractive";
     std::vector<CodecEntry> all = {
         {{"none", "No compression", {}}, nullptr},
         {{"bf16", "Rounding to bfloat16; also for gossip, RelaySGD, FedAvg and DiLoCo", {}},

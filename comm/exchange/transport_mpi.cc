@@ -40,7 +40,7 @@ class Staging {
     if (bytes > memory_.bytes()) device::wait(stream_.get());  // the last round's uploads may still read the old memory
     std::byte* const memory = memory_.at_least(bytes);
     ready_.record(queue_.stream());
-    ready_.hold(stream_.get());
+    ready_.make_stream_wait(stream_.get());
     for (const auto& [vector, offset] : offsets)
       device::copy_to_host(memory + offset, vector.first, vector.second, stream_.get());
     for (Message& message : sends) message.data = memory + offsets[{message.data, message.bytes}];
@@ -54,7 +54,7 @@ class Staging {
     for (std::size_t i = 0; i < uploads_.size(); ++i)
       device::copy_to_device(uploads_[i].data, arrived_[i].data, uploads_[i].bytes, stream_.get());
     done_.record(stream_.get());
-    done_.hold(queue_.stream());
+    done_.make_stream_wait(queue_.stream());
   }
 
  private:

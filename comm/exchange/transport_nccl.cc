@@ -57,7 +57,7 @@ class NcclTransport : public Transport {
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
     if (sends.empty() && receives.empty()) return;
     ready_.record(memory().queue().stream());
-    ready_.hold(stream_.get());
+    ready_.make_stream_wait(stream_.get());
     ncclResult_t first = ncclSuccess;  // always end the group, then report the first error
     const auto keep = [&](ncclResult_t result) {
       if (first == ncclSuccess) first = result;
@@ -95,7 +95,7 @@ class NcclTransport : public Transport {
  private:
   // The queue waits for the messages, the host does not.
   void end_overlap() override {
-    if (progress() != kWhole) done_.hold(memory().queue().stream());
+    if (progress() != kWhole) done_.make_stream_wait(memory().queue().stream());
     is_in_flight_ = false;
   }
 

@@ -80,7 +80,7 @@ void Gossip<T>::post_vectors() {
         }
         post(channels_[at(v, lane)], lane, i, {message, length});
       }
-  sums_.form();
+  sums_.flush();
 }
 
 template <class T>
@@ -210,7 +210,7 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
           inputs.push_back(input(v, lane, weights.worker[k], i, begin, static_cast<T>(weights.weight[k])));
         sums_.add({inputs, length, vectors_[static_cast<std::size_t>(v)].destination(i) + lane + begin * lanes, lanes});
       }
-  sums_.form();
+  sums_.flush();
 }
 
 /// The only negative term comes last, so a running variance stays non-negative.

@@ -188,7 +188,7 @@ void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exc
         inputs.push_back({missing + lane.id, stride_, (all - count) / all});
       sums.add({inputs, lane.length, destination(i) + lane.id, stride_});
     }
-  sums.form();
+  sums.flush();
 }
 
 template <class T>

@@ -94,7 +94,7 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     form_counts();
     add_messages(/*to_other_ranks=*/true, 0, lanes_[0].length);
-    sums_.form();
+    sums_.flush();
   }
   post(round);
   exchange_.state().template global<int64_t>(rounds_)[1] = exchange_.rounds();
@@ -158,7 +158,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     if (!on_device) add_messages(/*to_other_ranks=*/false, begin, end);
     add_averages(begin, end, destination, reference);
-    sums_.form();
+    sums_.flush();
     begin = end;
   }
   exchange_.end();

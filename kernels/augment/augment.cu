@@ -25,12 +25,12 @@ struct Image {
   __device__ int bytes() const { return h * w * pixel; }
 
   // Returns byte `at` of the augmented image.
-  __device__ unsigned char changed(const uint8_t* image, const Change& change, int at) const {
-    return pixel_of(image, change, at / pixel / w, at / pixel % w, at % pixel);
+  __device__ unsigned char augmented_byte(const uint8_t* image, const Change& change, int at) const {
+    return pixel_byte(image, change, at / pixel / w, at / pixel % w, at % pixel);
   }
 
   // Returns byte b of pixel (y, x) of the augmented image.
-  __device__ unsigned char pixel_of(const uint8_t* image, const Change& change, int y, int x, int b) const {
+  __device__ unsigned char pixel_byte(const uint8_t* image, const Change& change, int y, int x, int b) const {
     const int row = y + change.down, column = x + change.right;
     if (row < 0 || row >= h || column < 0 || column >= w) return 0;
     return image[(row * w + (change.mirror ? w - 1 - column : column)) * pixel + b];
@@ -44,7 +44,7 @@ __global__ void augment_v1_kernel(Image image, const uint8_t* __restrict__ image
   const int at = static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x);  // in the image
   if (at >= image.bytes()) return;
   const int64_t begin = int64_t{blockIdx.x} * image.bytes();
-  out[begin + at] = image.changed(images + begin, changes[blockIdx.x], at);
+  out[begin + at] = image.augmented_byte(images + begin, changes[blockIdx.x], at);
 }
 
 __global__ void augment_v2_kernel(Image image, const uint8_t* __restrict__ images, const Change* __restrict__ changes,
@@ -54,7 +54,7 @@ __global__ void augment_v2_kernel(Image image, const uint8_t* __restrict__ image
   const int64_t begin = int64_t{blockIdx.x} * groups;
   const uint8_t* const from = images + 4 * begin;
   const Change change = changes[blockIdx.x];
-  const auto byte = [&](int k) { return image.changed(from, change, 4 * group + k); };
+  const auto byte = [&](int k) { return image.augmented_byte(from, change, 4 * group + k); };
   out[begin + group] = {byte(0), byte(1), byte(2), byte(3)};
 }
 
@@ -65,20 +65,20 @@ __global__ void augment_v3_kernel(Image image, Image from, const uint8_t* __rest
   const Change change = changes[blockIdx.x];
   const uint8_t* const in = images + int64_t{blockIdx.x} * from.bytes();
   const int b = at % image.pixel;
-  const Between y(static_cast<uint32_t>(at / image.pixel / image.w), static_cast<uint32_t>(image.h),
-                  static_cast<uint32_t>(change.height));
-  const Between x(static_cast<uint32_t>(at / image.pixel % image.w), static_cast<uint32_t>(image.w),
-                  static_cast<uint32_t>(change.width));
-  const auto byte = [&](int h, int w) { return static_cast<int>(from.pixel_of(in, change, h, w, b)); };
-  const int upper = (256 - x.part) * byte(y.first, x.first) + x.part * byte(y.first, x.second);
-  const int lower = (256 - x.part) * byte(y.second, x.first) + x.part * byte(y.second, x.second);
+  const Interpolation y(static_cast<uint32_t>(at / image.pixel / image.w), static_cast<uint32_t>(image.h),
+                        static_cast<uint32_t>(change.height));
+  const Interpolation x(static_cast<uint32_t>(at / image.pixel % image.w), static_cast<uint32_t>(image.w),
+                        static_cast<uint32_t>(change.width));
+  const auto byte = [&](int h, int w) { return static_cast<int>(from.pixel_byte(in, change, h, w, b)); };
+  const int upper = (256 - x.fraction) * byte(y.first, x.first) + x.fraction * byte(y.first, x.second);
+  const int lower = (256 - x.fraction) * byte(y.second, x.first) + x.fraction * byte(y.second, x.second);
   out[int64_t{blockIdx.x} * image.bytes() + at] =
-      static_cast<uint8_t>(((256 - y.part) * upper + y.part * lower + 32768) >> 16);
+      static_cast<uint8_t>(((256 - y.fraction) * upper + y.fraction * lower + 32768) >> 16);
 }
 
-dim3 grid(const Augment& a, int bytes_of_thread) {
+dim3 grid(const Augment& a, int bytes_per_thread) {
   return {static_cast<unsigned>(a.n),
-          static_cast<unsigned>(ceil_div(a.problem.image_bytes(), bytes_of_thread * kBlock))};
+          static_cast<unsigned>(ceil_div(a.problem.image_bytes(), bytes_per_thread * kBlock))};
 }
 
 }  // namespace

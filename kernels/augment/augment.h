@@ -28,23 +28,23 @@ struct Change {
 struct Problem {
   int64_t h, w, pixel_bytes;
   int64_t from_h = 0, from_w = 0;  ///< input size; 0: no resizing
-  bool stretches() const { return from_h > 0; }
+  bool resizes() const { return from_h > 0; }
   int64_t row_bytes() const { return w * pixel_bytes; }
   int64_t image_bytes() const { return h * row_bytes(); }
-  int64_t bytes_in() const { return stretches() ? from_h * from_w * pixel_bytes : image_bytes(); }
+  int64_t bytes_in() const { return resizes() ? from_h * from_w * pixel_bytes : image_bytes(); }
 };
 
-/// Maps output position `to` of `extent` into a box of `box` pixels: `part` 256ths of the way from pixel `first` to
+/// Maps output position `to` of `extent` into a box of `box` pixels: `fraction` 256ths of the way from pixel `first` to
 /// pixel `second`. Requires extent * box < 2^24.
-struct Between {
-  SKEWBENCH_HOST_DEVICE Between(uint32_t to, uint32_t extent, uint32_t box) {
+struct Interpolation {
+  SKEWBENCH_HOST_DEVICE Interpolation(uint32_t to, uint32_t extent, uint32_t box) {
     const uint32_t centre = (2 * to + 1) * box * 128 / extent;  // 128 is half a pixel
     const uint32_t at = centre < 128 ? 0 : centre - 128, last = box - 1;
     first = static_cast<int>(at / 256 < last ? at / 256 : last);
     second = static_cast<int>(at / 256 < last ? first + 1 : first);
-    part = static_cast<int>(at % 256);
+    fraction = static_cast<int>(at % 256);
   }
-  int first, second, part;
+  int first, second, fraction;
 };
 
 /// Throws unless extents are positive and below 2^31, or at most 4,095 when resizing.

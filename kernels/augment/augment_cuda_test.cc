@@ -35,7 +35,7 @@ bool expect_reference(const device::Version<Augment>& version, const Problem& pr
 
 // Gives the resizing version a different source size.
 Problem for_version(const device::Version<Augment>& version, Problem problem) {
-  if (std::string_view(version.idea) == "bilinear") {
+  if (std::string_view(version.name) == "bilinear") {
     problem.from_h = problem.h + 1;
     problem.from_w = std::max<int64_t>(problem.w - 2, 1);
   }
@@ -78,22 +78,24 @@ TEST_P(AugmentCuda, SizesNearTheBlockSize) {
 TEST(AugmentCudaCalls, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<uint8_t> a(64);
-  const auto refused = [&](std::size_t version, const Problem& problem, int64_t n, uint8_t* out) {
+  const auto rejection_message = [&](std::size_t version, const Problem& problem, int64_t n, uint8_t* out) {
     return refusal([&] {
       device::launch(augment_versions()[version], "augment", Augment{problem, n, a.data(), nullptr, out}, nullptr,
                      nullptr);
     });
   };
-  EXPECT_EQ(refused(0, {4, 0, 3}, 1, a.data()),
+  EXPECT_EQ(rejection_message(0, {4, 0, 3}, 1, a.data()),
             "augment v1 byte_per_thread: images of 4 x 0 pixels of 3 bytes: extents must be positive");
-  EXPECT_EQ(refused(0, {4, 4, 1}, 0, a.data()), "augment v1 byte_per_thread: batch size 0: it must be positive");
+  EXPECT_EQ(rejection_message(0, {4, 4, 1}, 0, a.data()),
+            "augment v1 byte_per_thread: batch size 0: it must be positive");
   EXPECT_EQ(
-      refused(0, {4096, 4096, 3}, 1, a.data()),
+      rejection_message(0, {4096, 4096, 3}, 1, a.data()),
       "augment v1 byte_per_thread: images of 4096 x 4096 pixels of 3 bytes: the limit is 8388480 bytes per image");
-  EXPECT_EQ(refused(0, {4, 4, 1}, int64_t{1} << 31, a.data()),
+  EXPECT_EQ(rejection_message(0, {4, 4, 1}, int64_t{1} << 31, a.data()),
             "augment v1 byte_per_thread: 2147483648 images: too many for a grid");
-  EXPECT_EQ(refused(1, {3, 3, 1}, 1, a.data()), "augment v2 four_bytes: images of 9 bytes: not a multiple of 4");
-  EXPECT_NE(refused(1, {4, 4, 1}, 1, a.data() + 1).find("is not a multiple of 4"), std::string::npos);
+  EXPECT_EQ(rejection_message(1, {3, 3, 1}, 1, a.data()),
+            "augment v2 four_bytes: images of 9 bytes: not a multiple of 4");
+  EXPECT_NE(rejection_message(1, {4, 4, 1}, 1, a.data() + 1).find("is not a multiple of 4"), std::string::npos);
 }
 
 }  // namespace skewbench::augment::augment_cuda_test

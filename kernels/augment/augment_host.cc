@@ -38,14 +38,14 @@ void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* i
   }
 }
 
-void stretch_image(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
+void resize_image(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
   const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h,
                 from_w = problem.from_w;
   const int64_t row_bytes = from_w * pixel;
   // Source of each column in the interpolated row. Out-of-range sources use a zero pixel at the end of the row.
   struct Column {
     int64_t first, second;
-    uint32_t part;
+    uint32_t fraction;
   };
   std::vector<Column> columns;
   int64_t begin = row_bytes, end = 0;  // the needed range of a row
@@ -58,30 +58,30 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     return byte;
   };
   for (int64_t x = 0; x < w; ++x) {
-    const Between at(static_cast<uint32_t>(x), static_cast<uint32_t>(w), static_cast<uint32_t>(change.width));
+    const Interpolation at(static_cast<uint32_t>(x), static_cast<uint32_t>(w), static_cast<uint32_t>(change.width));
     const int64_t first = find(at.first), second = find(at.second);
-    columns.push_back({first, second, static_cast<uint32_t>(at.part)});
+    columns.push_back({first, second, static_cast<uint32_t>(at.fraction)});
   }
   std::vector<uint16_t> mixed(static_cast<std::size_t>(row_bytes + pixel));  // at most 255 * 256
-  const std::vector<uint8_t> black(static_cast<std::size_t>(row_bytes));
+  const std::vector<uint8_t> zero_row(static_cast<std::size_t>(row_bytes));
   const auto row = [&](int64_t y) {
     const int64_t at = y + change.down;
-    return at < 0 || at >= from_h ? black.data() : image + at * row_bytes;
+    return at < 0 || at >= from_h ? zero_row.data() : image + at * row_bytes;
   };
   const auto mix_columns = [&](auto bytes, uint8_t* to) {
-    for (const auto [left, right, part] : columns) {  // by value, because byte stores may alias anything
+    for (const auto [left, right, fraction] : columns) {  // by value, because byte stores may alias anything
       const uint16_t *const first = mixed.data() + left, *const second = mixed.data() + right;
       for (int64_t b = 0; b < bytes; ++b)
-        to[b] = static_cast<uint8_t>(((256 - part) * first[b] + part * second[b] + 32768) >> 16);
+        to[b] = static_cast<uint8_t>(((256 - fraction) * first[b] + fraction * second[b] + 32768) >> 16);
       to += bytes;
     }
   };
   for (int64_t y = 0; y < h; ++y, out += problem.row_bytes()) {
-    const Between at(static_cast<uint32_t>(y), static_cast<uint32_t>(h), static_cast<uint32_t>(change.height));
+    const Interpolation at(static_cast<uint32_t>(y), static_cast<uint32_t>(h), static_cast<uint32_t>(change.height));
     const uint8_t *const upper = row(at.first), *const lower = row(at.second);
-    const auto part = static_cast<uint16_t>(at.part), rest = static_cast<uint16_t>(256 - at.part);
+    const auto fraction = static_cast<uint16_t>(at.fraction), rest = static_cast<uint16_t>(256 - at.fraction);
     for (int64_t i = begin; i < end; ++i)
-      mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
+      mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + fraction * lower[i]);
     // RGB: lets the compiler unroll the loop.
     if (pixel == 3)
       mix_columns(std::integral_constant<int64_t, 3>(), out);
@@ -98,8 +98,8 @@ void run_host(const Augment& a) {
     const Change change = a.changes[i];
     const uint8_t* const image = a.images + i * a.problem.bytes_in();
     uint8_t* const out = a.out + i * a.problem.image_bytes();
-    if (a.problem.stretches()) {
-      stretch_image(a.problem, change, image, out);
+    if (a.problem.resizes()) {
+      resize_image(a.problem, change, image, out);
       continue;
     }
     if (out != image) std::copy_n(image, a.problem.image_bytes(), out);

@@ -5,7 +5,7 @@
 namespace skewbench::augment {
 namespace {
 
-std::string any(const Augment& a) {
+std::string why_not_general(const Augment& a) {
   if (std::string reason = device::error_message_of([&] { check(a.problem); }); !reason.empty()) return reason;
   constexpr int64_t kMaxBytes = 128 * device::kMaxBlocksY;
   const int64_t image = product({a.problem.h, a.problem.w, a.problem.pixel_bytes});
@@ -17,12 +17,16 @@ std::string any(const Augment& a) {
   return "";
 }
 
-std::string shifts(const Augment& a) { return a.problem.stretches() ? "this version cannot resize" : any(a); }
+std::string why_not_crop(const Augment& a) {
+  return a.problem.resizes() ? "this version cannot resize" : why_not_general(a);
+}
 
-std::string stretches(const Augment& a) { return a.problem.stretches() ? any(a) : "this version only resizes"; }
+std::string why_not_resize(const Augment& a) {
+  return a.problem.resizes() ? why_not_general(a) : "this version only resizes";
+}
 
-std::string fours(const Augment& a) {
-  if (std::string reason = shifts(a); !reason.empty()) return reason;
+std::string why_not_vectorised(const Augment& a) {
+  if (std::string reason = why_not_crop(a); !reason.empty()) return reason;
   if (a.problem.image_bytes() % 4 != 0)
     return fmt::format("images of {} bytes: not a multiple of 4", a.problem.image_bytes());
   if (!device::is_aligned(a.out, 4))
@@ -30,9 +34,9 @@ std::string fours(const Augment& a) {
   return "";
 }
 
-const device::Version<Augment> kAugment[] = {{1, "byte_per_thread", shifts, device::no_workspace, launch<1>},
-                                             {2, "four_bytes", fours, device::no_workspace, launch<2>},
-                                             {3, "bilinear", stretches, device::no_workspace, launch<3>}};
+const device::Version<Augment> kAugment[] = {{1, "byte_per_thread", why_not_crop, device::no_workspace, launch<1>},
+                                             {2, "four_bytes", why_not_vectorised, device::no_workspace, launch<2>},
+                                             {3, "bilinear", why_not_resize, device::no_workspace, launch<3>}};
 
 }  // namespace
 

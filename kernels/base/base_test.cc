@@ -39,7 +39,7 @@ TEST(Random, RandomAccessMatchesTheStream) {
       EXPECT_EQ(behind.of(i - 16), want) << i;
     }
   }
-  const Draws last(kSeed, 5, 6, Purpose::codec, Draws::kLongest - 4);
+  const Draws last(kSeed, 5, 6, Purpose::codec, Draws::kStreamLength - 4);
   EXPECT_EQ(last.of(3), philox({~0u, 7, 5, 6}, 0x90abcdef, 0x12345678).d);
 }
 

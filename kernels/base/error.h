@@ -1,4 +1,4 @@
-// User-facing errors, thrown as skewbench::Error. A message is one clear sentence that includes the offending values.
+// User-facing errors, thrown as skewbench::Error. A message includes the offending values.
 //
 // Library code never prints or exits. An Error propagates to main() (bench/train/train_main.cc,
 // partitions/partition_main.cc), which shares it between the ranks, prints it once and exits non-zero on every rank.
@@ -18,8 +18,8 @@ class Error : public std::runtime_error {
 
 /// Throws Error with the formatted message. Use it for invalid input, and assert() for internal invariants.
 template <class... Args>
-[[noreturn]] void fail(fmt::format_string<Args...> description, Args&&... args) {
-  throw Error(fmt::format(description, std::forward<Args>(args)...));
+[[noreturn]] void fail(fmt::format_string<Args...> message, Args&&... args) {
+  throw Error(fmt::format(message, std::forward<Args>(args)...));
 }
 
 /// Text appended to CUDA, NCCL and cuDNN error messages. The program sets it once, to its rank and case.

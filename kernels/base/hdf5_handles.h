@@ -59,16 +59,16 @@ void write_text(hid_t object, const std::string& name, const std::string& text);
 /// Reads a fixed- or variable-length string attribute. Returns nullopt if there is none.
 std::optional<std::string> read_text(hid_t object, const std::string& name);
 
-/// Throws "<sentence>: <HDF5's text>" if the call that returned `status` failed.
+/// Throws "<message>: <HDF5's text>" if the call that returned `status` failed.
 template <class... Args>
-void check(herr_t status, fmt::format_string<Args...> description, Args&&... args) {
-  if (status < 0) fail("{}: {}", fmt::format(description, std::forward<Args>(args)...), error_text());
+void check(herr_t status, fmt::format_string<Args...> message, Args&&... args) {
+  if (status < 0) fail("{}: {}", fmt::format(message, std::forward<Args>(args)...), error_text());
 }
 
 /// Like check(), for a call that returns an identifier. Takes ownership of it.
 template <class... Args>
-Handle take(hid_t id, herr_t (*closer)(hid_t), fmt::format_string<Args...> description, Args&&... args) {
-  if (id < 0) fail("{}: {}", fmt::format(description, std::forward<Args>(args)...), error_text());
+Handle take(hid_t id, herr_t (*closer)(hid_t), fmt::format_string<Args...> message, Args&&... args) {
+  if (id < 0) fail("{}: {}", fmt::format(message, std::forward<Args>(args)...), error_text());
   return Handle(id, closer);
 }
 

@@ -65,7 +65,7 @@ SKEWBENCH_INLINE Vector broadcast(T value) {
 }
 /// Per lane a > b ? a : b. Returns b if they are equal or either is NaN.
 template <class Vector>
-SKEWBENCH_INLINE Vector larger_or_second(Vector a, Vector b) {
+SKEWBENCH_INLINE Vector lanewise_max(Vector a, Vector b) {
 #ifdef __AVX512F__
   if constexpr (sizeof(Vector) == 64) return _mm512_maskz_max_ps(0xFFFF, a, b);  // 1 cycle; compare and blend take 7
 #endif
@@ -115,7 +115,7 @@ SKEWBENCH_INLINE Byte<N> narrow(Int<N> value) {
 }
 
 /// Bit i is the highest bit of byte i.
-SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
+SKEWBENCH_INLINE uint32_t movemask(Byte<32> value) {
 #ifdef __AVX2__
   return static_cast<uint32_t>(_mm256_movemask_epi8(reinterpret_cast<__m256i>(value)));
 #else
@@ -127,7 +127,7 @@ SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
 
 /// Per lane, the 64-bit product of the low 32 bits. GCC 12 would also multiply the high halves,
 /// even when masked to zero.
-SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
+SKEWBENCH_INLINE Wide multiply_low_32(Wide a, Wide b) {
 #if defined __AVX512F__
   return reinterpret_cast<Wide>(
       _mm512_maskz_mul_epu32(0xFF, reinterpret_cast<__m512i>(a), reinterpret_cast<__m512i>(b)));

@@ -33,7 +33,7 @@ bool is_alive(const FileWriter& writer, const std::string& path);
 /// Seconds since the file was modified, by the file server's clock; 0 if that is unknown.
 double seconds_of_silence(const std::string& path);
 
-/// Renews a file's modification time until the returned thread is destroyed.
+/// Periodically updates a file's modification time until the returned thread is destroyed.
 [[nodiscard]] std::jthread start_heartbeat(const std::string& path,
                                            std::chrono::milliseconds interval = std::chrono::seconds(10));
 

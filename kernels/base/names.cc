@@ -33,7 +33,7 @@ std::size_t edit_distance(std::string_view a, std::string_view b) {
 }
 
 template <class T>
-T parse_whole(std::string_view text, std::string_view what, const char* kind) {
+T parse_exactly(std::string_view text, std::string_view what, const char* kind) {
   T value{};
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc() || end != text.data() + text.size()) fail("{} must be {}, not '{}'", what, kind, text);
@@ -74,39 +74,39 @@ std::string in_lower_case(const std::string& value) {
 
 std::string as_listed(const std::string& value, const std::vector<Named>& known) {
   const std::string lower = in_lower_case(value);
-  const std::string typed = split_argument(lower).name;
+  const std::string input = split_argument(lower).name;
   for (const Named& entry : known) {
     const std::string name = entry.name.substr(0, entry.name.find_first_of(":["));
-    if (bare_name(name) == bare_name(typed)) return name + lower.substr(typed.size());
+    if (bare_name(name) == bare_name(input)) return name + lower.substr(input.size());
   }
   return lower;
 }
 
-std::string device_name(const std::string& typed) {
-  const std::string name = in_lower_case(typed);
+std::string device_name(const std::string& input) {
+  const std::string name = in_lower_case(input);
   if (name == "cpu") return "host";
   if (name == "gpu") return "cuda";
   return name;
 }
 
-std::string place_name(const std::string& typed) {
-  return device_name(typed) == "cuda" ? "device" : device_name(typed);
+std::string place_name(const std::string& input) {
+  return device_name(input) == "cuda" ? "device" : device_name(input);
 }
 
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known) {
-  const std::string typed = bare_name(name);
+  const std::string input = bare_name(name);
   std::string nearest;
   for (const std::string& candidate : known) {
-    const bool contains = typed.size() >= 3 && bare_name(candidate).find(typed) != std::string::npos;
+    const bool contains = input.size() >= 3 && bare_name(candidate).find(input) != std::string::npos;
     if (contains && (nearest.empty() || candidate.size() < nearest.size())) nearest = candidate;
   }
   if (!nearest.empty()) return nearest;
-  std::size_t too_far = std::min<std::size_t>(typed.size() / 3, 2) + 1;
+  std::size_t distance_limit = std::min<std::size_t>(input.size() / 3, 2) + 1;
   for (const std::string& candidate : known) {
-    const std::size_t distance = edit_distance(typed, bare_name(candidate));
-    if (distance >= too_far) continue;
+    const std::size_t distance = edit_distance(input, bare_name(candidate));
+    if (distance >= distance_limit) continue;
     nearest = candidate;
-    too_far = distance;
+    distance_limit = distance;
   }
   return nearest;
 }
@@ -142,13 +142,13 @@ std::vector<std::string> csv_fields(std::string line) {
 }
 
 double parse_number(std::string_view text, std::string_view what) {
-  const double value = parse_whole<double>(text, what, "a number");
+  const double value = parse_exactly<double>(text, what, "a number");
   REQUIRE(std::isfinite(value), "{} must be finite, not {}", what, text);
   return value;
 }
 
 int64_t parse_integer(std::string_view text, std::string_view what) {
-  return parse_whole<int64_t>(text, what, "an integer");
+  return parse_exactly<int64_t>(text, what, "an integer");
 }
 
 double parse_quantity(std::string_view text, std::string_view what, std::span<const Unit> units) {
@@ -168,8 +168,8 @@ std::string quantity_text(double value, std::span<const Unit> units) {
   std::size_t at = units.size() - 1;
   while (at > 0 && value < 0.9995 * units[at].size) --at;  // 999.6 rounds to 1.00 of the next unit
   const double number = value / units[at].size;
-  const int behind_point = !(number < 99.95) || number == 0 ? 0 : number < 9.995 ? 2 : 1;
-  return number < 99'999.5 ? fmt::format("{:.{}f} {}", number, behind_point, units[at].name)
+  const int decimals = !(number < 99.95) || number == 0 ? 0 : number < 9.995 ? 2 : 1;
+  return number < 99'999.5 ? fmt::format("{:.{}f} {}", number, decimals, units[at].name)
                            : fmt::format("{:.2g} {}", number, units[at].name);
 }
 

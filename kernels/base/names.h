@@ -30,12 +30,12 @@ std::string in_lower_case(const std::string& value);
 std::string as_listed(const std::string& value, const std::vector<Named>& known);
 
 /// Returns a device's name in lower case, with "host" for "cpu" and "cuda" for "gpu".
-std::string device_name(const std::string& typed);
+std::string device_name(const std::string& input);
 
-/// The same for the benchmarks, which call the GPU "device".
-std::string place_name(const std::string& typed);
+/// Like device_name(), for the benchmarks, which call the GPU "device".
+std::string place_name(const std::string& input);
 
-/// Returns the shortest entry of `known` that contains `name`, or else the one that is a slip or two away.
+/// Returns the shortest entry of `known` that contains `name`, or else the nearest within an edit distance of 2.
 /// Returns "" if there is neither.
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known);
 

@@ -13,26 +13,26 @@ namespace skewbench {
 
 namespace {
 
-constexpr std::string_view kOr = " | ", kFrom = " ..";
+constexpr std::string_view kChoiceSeparator = " | ", kLowerBoundSuffix = " ..";
 
-std::vector<std::string> split(std::string_view text, std::string_view mark) {
+std::vector<std::string> split(std::string_view text, std::string_view separator) {
   std::vector<std::string> parts;
   while (!text.empty()) {
-    const std::size_t end = std::min(text.find(mark), text.size());
+    const std::size_t end = std::min(text.find(separator), text.size());
     parts.emplace_back(text.substr(0, end));
-    text.remove_prefix(std::min(text.size(), end + mark.size()));
+    text.remove_prefix(std::min(text.size(), end + separator.size()));
   }
   return parts;
 }
 
-/// Returns the canonical spelling of `value`. Throws if it is out of range.
-std::string read(const std::string& component, const Parameter& parameter, const std::string& value) {
+/// Returns the canonical form of `value`. Throws if it is out of range.
+std::string canonical_value(const std::string& component, const Parameter& parameter, const std::string& value) {
   const std::string what = fmt::format("{} of {}", parameter.name, component);
   const std::string& range = parameter.range;
-  if (range.ends_with(kFrom)) {
+  if (range.ends_with(kLowerBoundSuffix)) {
     const int64_t integer = parse_integer(value, what);
-    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kFrom.size()), what), "{} must be in {}, not {}",
-            what, range, value);
+    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kLowerBoundSuffix.size()), what),
+            "{} must be in {}, not {}", what, range, value);
     return fmt::format("{}", integer);
   }
   if (range.starts_with('[') || range.starts_with('(')) {
@@ -70,15 +70,15 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
       fail_unknown("parameter of " + component, name, known);
     REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, component);
   }
-  char mark = ':';
+  char separator = ':';
   for (const Parameter& parameter : table) {
-    const std::string standard = read(component, parameter, parameter.standard);
+    const std::string default_value = canonical_value(component, parameter, parameter.default_value);
     const auto at = given.find(parameter.name);
-    const std::string value = at == given.end() ? standard : read(component, parameter, at->second);
+    const std::string value = at == given.end() ? default_value : canonical_value(component, parameter, at->second);
     values_[parameter.name] = value;
-    if (value == standard) continue;
-    canonical_name_ += fmt::format("{}{}={}", mark, parameter.name, value);
-    mark = ',';
+    if (value == default_value) continue;
+    canonical_name_ += fmt::format("{}{}={}", separator, parameter.name, value);
+    separator = ',';
   }
 }
 
@@ -98,8 +98,9 @@ int64_t Parameters::count(const std::string& name) const { return parse_integer(
 
 std::vector<std::string> choices_of(const Parameter& parameter) {
   const std::string& range = parameter.range;
-  return range.ends_with(kFrom) || range.starts_with('[') || range.starts_with('(') ? std::vector<std::string>()
-                                                                                    : split(range, kOr);
+  return range.ends_with(kLowerBoundSuffix) || range.starts_with('[') || range.starts_with('(')
+             ? std::vector<std::string>()
+             : split(range, kChoiceSeparator);
 }
 
 }  // namespace skewbench

@@ -15,7 +15,7 @@
 namespace skewbench {
 
 struct Parameter {
-  std::string name, standard, range, description;
+  std::string name, default_value, range, description;
 };
 
 /// The parameter values of one component.
@@ -33,7 +33,7 @@ class Parameters {
   int64_t count(const std::string& name) const;
   const std::string& word(const std::string& name) const;
 
-  /// Changes a value during a run. Does not affect spelling().
+  /// Changes a value during a run. Does not affect canonical_name().
   void set(const std::string& name, const std::string& value);
 
   /// Canonical form: the component's name, then its non-default values in table order.

@@ -27,7 +27,7 @@ TEST(Parameters, DefaultsAndValues) {
   EXPECT_THROW(plain.number("shape"), Error);
 }
 
-TEST(Parameters, SpellingIsCanonical) {
+TEST(Parameters, NameIsCanonical) {
   EXPECT_EQ(read("").canonical_name(), "slowmo");
   EXPECT_EQ(read("every=6,share=1e-2,rate=1.0,fires=first").canonical_name(), "slowmo");
   EXPECT_EQ(read("fires=last,share=2.0e-1,every=007").canonical_name(), "slowmo:every=7,share=0.2,fires=last");

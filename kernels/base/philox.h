@@ -1,7 +1,7 @@
 // Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11) for host and device,
 // with random access by array element. random.h provides sequential streams.
 //
-// Cheap to include in .cu files. Uses only integers, so every device gives the same bits.
+// Cheap to include in .cu files. Uses only integers, so results are bit-identical on every device.
 #pragma once
 
 #include <cstdint>
@@ -71,12 +71,12 @@ struct Draws {
   uint32_t key_low, key_high, purpose, worker, step;
   int64_t first;
 
-  static constexpr int64_t kLongest = int64_t{1} << 34;  ///< elements of a stream: 2^32 blocks of four
+  static constexpr int64_t kStreamLength = int64_t{1} << 34;  ///< elements of a stream: 2^32 blocks of four
 
-  /// `first` must be a multiple of 4 in [0, kLongest), as all tensor offsets are. The operations that draw check this.
-  Draws(uint64_t seed, uint32_t of_worker, uint32_t of_step, Purpose of_purpose, int64_t of_first = 0)
+  /// `first` must be a multiple of 4 in [0, kStreamLength), as all tensor offsets are. Operations check this.
+  Draws(uint64_t seed, uint32_t worker_id, uint32_t step_index, Purpose stream_purpose, int64_t first_element = 0)
       : key_low(static_cast<uint32_t>(seed)), key_high(static_cast<uint32_t>(seed >> 32)),
-        purpose(static_cast<uint32_t>(of_purpose)), worker(of_worker), step(of_step), first(of_first) {}
+        purpose(static_cast<uint32_t>(stream_purpose)), worker(worker_id), step(step_index), first(first_element) {}
 
   /// The numbers of elements 4 * index .. 4 * index + 3 of the array.
   SKEWBENCH_HOST_DEVICE PhiloxBlock quad(int64_t index) const {

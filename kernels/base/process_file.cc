@@ -27,10 +27,10 @@ void* map_file(const ProcessFile& file, const std::string& what) {
                             status.st_size >= static_cast<off_t>(file.bytes);
   void* const pages =
       is_same_file ? mmap(nullptr, file.bytes, PROT_READ, MAP_SHARED | MAP_NORESERVE, descriptor, 0) : MAP_FAILED;
-  const int why = errno;
+  const int saved_errno = errno;
   close(descriptor);
   REQUIRE(is_same_file, "cannot open {}: id {} refers to a different process here", what, file.process);
-  REQUIRE(pages != MAP_FAILED, "cannot map the {} bytes of {}: {}", file.bytes, what, std::strerror(why));
+  REQUIRE(pages != MAP_FAILED, "cannot map the {} bytes of {}: {}", file.bytes, what, std::strerror(saved_errno));
   return pages;
 }
 

@@ -7,7 +7,7 @@
 
 namespace skewbench {
 
-/// All that another process needs to map an open file.
+/// Identifies an open file, so that another process can map it.
 struct ProcessFile {
   int process, descriptor;
   uint64_t inode;

@@ -17,9 +17,9 @@
 #define BUILT_FOR "native"
 #endif
 
-#define TEXT_OF(macro) #macro
-#define CHECK_FEATURE(feature, macro)                               \
-  if (TEXT_OF(macro)[0] == '1' && !__builtin_cpu_supports(feature)) \
+#define STRINGIFY(macro) #macro
+#define CHECK_FEATURE(feature, macro)                                 \
+  if (STRINGIFY(macro)[0] == '1' && !__builtin_cpu_supports(feature)) \
   strcat(strcat(missing, *missing ? ", " : ""), feature)
 
 namespace {
@@ -59,14 +59,14 @@ __attribute__((target("arch=x86-64"), constructor(101))) void check_processor_fe
   CHECK_FEATURE("avx512vpopcntdq", __AVX512VPOPCNTDQ__);
   CHECK_FEATURE("gfni", __GFNI__);
   if (!*missing) return;
-  const char* const runs_here =
+  const char* const supported_march =
       __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma") ? "x86-64-v3" : "x86-64";
   gethostname(host, sizeof host - 1);
   if (is_first_local_rank())
     fprintf(stderr,
             "%s: it was built with MARCH=" BUILT_FOR
             " and uses %s, which the processor of %s lacks: build with MARCH=%s\n",
-            program_invocation_short_name, missing, host, runs_here);
+            program_invocation_short_name, missing, host, supported_march);
   // MPICH's launcher stops the other ranks after a signal, but leaves them waiting after a plain exit.
   if (getenv("MPI_LOCALRANKID")) {
     sigset_t none;

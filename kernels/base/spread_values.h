@@ -17,7 +17,7 @@ namespace skewbench {
 class SpreadValues {
  public:
   struct Limits {
-    double least, most;  ///< inclusive; listed values must be in range, random draws are clamped
+    double min, max;  ///< inclusive; listed values must be in range, random draws are clamped
   };
 
   SpreadValues() = default;  ///< 0 for all

@@ -62,15 +62,15 @@ std::string read_text_file(const std::string& path, std::string_view what) {
 }
 
 std::string escaped_line(std::string_view line) {
-  constexpr std::size_t kLongest = 80;
+  constexpr std::size_t kMaxLineLength = 80;
   std::string text;
-  for (const char byte : line.substr(0, kLongest)) {
+  for (const char byte : line.substr(0, kMaxLineLength)) {
     if (byte >= ' ' && byte <= '~')
       text += byte;
     else
       text += fmt::format("\\x{:02X}", static_cast<unsigned char>(byte));
   }
-  return line.size() > kLongest ? text + "..." : text;
+  return line.size() > kMaxLineLength ? text + "..." : text;
 }
 
 }  // namespace skewbench

@@ -49,9 +49,9 @@ struct Lane {
   bool has_channel;
   int64_t channel, row;  // row in [0, kLaneRows), or past the last row
   __device__ Lane(int64_t c, int64_t rows) : lane(threadIdx.x % kLanes) {
-    const int64_t own = int64_t{blockIdx.x} * kLanes + lane;
-    has_channel = own < c;
-    channel = has_channel ? own : 0;
+    const int64_t index = int64_t{blockIdx.x} * kLanes + lane;
+    has_channel = index < c;
+    channel = has_channel ? index : 0;
     row = has_channel ? threadIdx.x / kLanes : rows;
   }
 };
@@ -82,31 +82,31 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v1_kernel(
   const int64_t c = a.problem.c;
   const float pivot = a.x[at.channel], rows = static_cast<float>(a.rows);
 
-  Sums<1> own{};
-  for_lane_rows(at, a.rows, c, [&](int64_t i) { own.of[0] += a.x[i] - pivot; });
-  const Sums<1> sum = sum_over_rows(own, means);
-  if (threadIdx.x < kLanes) means[at.lane].of[0] = sum.of[0] / rows;
+  Sums<1> thread_value{};
+  for_lane_rows(at, a.rows, c, [&](int64_t i) { thread_value.values[0] += a.x[i] - pivot; });
+  const Sums<1> sum = sum_over_rows(thread_value, means);
+  if (threadIdx.x < kLanes) means[at.lane].values[0] = sum.values[0] / rows;
   __syncthreads();  // the means are ready
-  const float mean = means[at.lane].of[0];
+  const float mean = means[at.lane].values[0];
 
-  own = {};
+  thread_value = {};
   for_lane_rows(at, a.rows, c, [&](int64_t i) {
     const float deviation = (a.x[i] - pivot) - mean;
-    own.of[0] = fmaf(deviation, deviation, own.of[0]);
+    thread_value.values[0] = fmaf(deviation, deviation, thread_value.values[0]);
   });
-  const Sums<1> square = sum_over_rows(own, squares);
+  const Sums<1> square = sum_over_rows(thread_value, squares);
   if (threadIdx.x < kLanes) {
-    const float variance = square.of[0] / rows;
+    const float variance = square.values[0] / rows;
     const ScaleShift<1> result = scale_shift_from(pivot, mean, variance, eps, a.gamma[at.channel], a.beta[at.channel]);
     coefficients[at.lane] = result;
     if (at.has_channel) {
-      a.mean[at.channel] = result.centre.of[0];
+      a.mean[at.channel] = result.centre.values[0];
       a.variance[at.channel] = variance;
     }
   }
   __syncthreads();  // the coefficients are ready
   const ScaleShift<1> normalise = coefficients[at.lane];
-  for_lane_rows(at, a.rows, c, [&](int64_t i) { a.y[i] = normalise({a.x[i]}).of[0]; });
+  for_lane_rows(at, a.rows, c, [&](int64_t i) { a.y[i] = normalise({a.x[i]}).values[0]; });
 }
 
 __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_v1_kernel(ForwardInference a, float eps) {
@@ -115,7 +115,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_v1_kernel
 #pragma unroll 1
   for (int64_t r = int64_t{blockIdx.y} * kLaneRows + at.row; r < a.rows; r += int64_t{gridDim.y} * kLaneRows) {
     const int64_t i = r * a.problem.c + at.channel;
-    a.y[i] = normalise({a.x[i]}).of[0];
+    a.y[i] = normalise({a.x[i]}).values[0];
   }
 }
 
@@ -128,16 +128,17 @@ __global__ void __launch_bounds__(kBlock)
   const int64_t c = a.problem.c;
   const float mean = a.mean[at.channel];
 
-  Sums<2> own{};
-  for_lane_rows(at, a.rows, c, [&](int64_t i) { own.merge({g[i], g[i] * (a.x[i] - mean)}); });
-  const Sums<2> sum = sum_over_rows(own, sums);
+  Sums<2> thread_value{};
+  for_lane_rows(at, a.rows, c, [&](int64_t i) { thread_value.merge({g[i], g[i] * (a.x[i] - mean)}); });
+  const Sums<2> sum = sum_over_rows(thread_value, sums);
   if (threadIdx.x < kLanes && at.has_channel) coefficients[at.lane] = channel_gradient(a, eps, at.channel, sum);
   __syncthreads();  // the coefficients are ready
   if (!at.has_channel) return;
-  const ChannelGradient of_channel = coefficients[at.lane];
-  const InputGradient<1> gradient{{mean}, {of_channel.factor}, {of_channel.slope}, {of_channel.shift}};
-  for_lane_rows(at, a.rows, c,
-                [&](int64_t i) { a.dx[i] = is_frozen ? of_channel.factor * g[i] : gradient({a.x[i]}, {g[i]}).of[0]; });
+  const ChannelGradient channel_terms = coefficients[at.lane];
+  const InputGradient<1> gradient{{mean}, {channel_terms.factor}, {channel_terms.slope}, {channel_terms.shift}};
+  for_lane_rows(at, a.rows, c, [&](int64_t i) {
+    a.dx[i] = is_frozen ? channel_terms.factor * g[i] : gradient({a.x[i]}, {g[i]}).values[0];
+  });
 }
 
 void backward_in_two_passes(const Backward& a, bool is_frozen, device::Stream stream) {
@@ -154,10 +155,10 @@ constexpr int kChannels = version == 2 ? 1 : 4;  // per thread
 
 // Calls visit(offset) for this thread's packs: over the block's run of rows in v2, and grid-strided otherwise.
 template <int version, class Visit>
-__device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at, Visit visit) {
+__device__ void for_rows(const Shape& shape, const ThreadPosition<kChannels<version>>& at, Visit visit) {
   constexpr bool is_run = version == 2;
-  const int64_t begin = blockIdx.y * (is_run ? kRowsOfAPart : at.rows),
-                end = is_run ? min(begin + kRowsOfAPart, shape.rows) : shape.rows;
+  const int64_t begin = blockIdx.y * (is_run ? kRowsPerSplit : at.rows),
+                end = is_run ? min(begin + kRowsPerSplit, shape.rows) : shape.rows;
   const int64_t step = is_run ? at.rows : int64_t{gridDim.y} * at.rows;
 #pragma unroll 1
   for (int64_t r = begin + at.row; r < end; r += step) visit(at.offset(shape, r));
@@ -166,7 +167,8 @@ __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at
 // Reduces `sums` over all rows: first within the block, then over the parts in the last block of the tile.
 // Returns true in the one thread that holds the total of its channels.
 template <int N, class T, int kTerms>
-__device__ bool reduce_rows(T& sums, const Shape& shape, const Place<N>& at, const Workspace<kTerms>& workspace) {
+__device__ bool reduce_rows(T& sums, const Shape& shape, const ThreadPosition<N>& at,
+                            const Workspace<kTerms>& workspace) {
   __shared__ T slots[kMaxWarps * kMaxColumns];
   const bool has_result = threadIdx.x < shape.columns && at.has_pack;
   device::reduce_whole_block_classes<kMaxColumns>(sums, shape.columns, slots);
@@ -184,7 +186,7 @@ template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_forward_moments_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  const Place<N> at(shape);
+  const ThreadPosition<N> at(shape);
   const Pack<N> pivot = device::load<N>(a.x + at.channel);
   ChannelMoments<N> moments{};
   for_rows<version>(shape, at, [&](int64_t i) { moments.add(difference(device::load<N>(a.x + i), pivot)); });
@@ -192,23 +194,26 @@ __global__ void __launch_bounds__(kBlock)
 #pragma unroll
   for (int i = 0; i < N; ++i) {
     const int64_t channel = at.channel + i;
-    const float variance = moments.squares.of[i] / moments.count;
-    const ScaleShift<1> y =
-        scale_shift_from(pivot.of[i], moments.mean.of[i], variance, shape.eps, a.gamma[channel], a.beta[channel]);
-    a.mean[channel] = y.centre.of[0];
+    const float variance = moments.squares.values[i] / moments.count;
+    const ScaleShift<1> y = scale_shift_from(pivot.values[i], moments.mean.values[i], variance, shape.eps,
+                                             a.gamma[channel], a.beta[channel]);
+    a.mean[channel] = y.centre.values[0];
     a.variance[channel] = variance;
-    workspace.set_coefficients(channel, y.centre.of[0], y.scale.of[0], y.shift.of[0]);
+    workspace.set_coefficients(channel, y.centre.values[0], y.scale.values[0], y.shift.values[0]);
   }
 }
 
 // Stores y for this thread's rows, in training or inference.
 template <int version, int N, class Forward>
-__device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at, const ScaleShift<N>& normalise) {
+__device__ void store_y(const Forward& a, const Shape& shape, const ThreadPosition<N>& at,
+                        const ScaleShift<N>& normalise) {
   for_rows<version>(shape, at, [&](int64_t i) {
     Pack<N> y = normalise(device::load<N>(a.x + i));
     if (version == 5 && a.residual)
-      y = device::each([](float of_y, float of_r) { return of_y + of_r; }, y, device::load<N>(a.residual + i));
-    if (version == 5 && a.problem.relu) y = device::each([](float of_y) { return of_y < 0 ? 0.0f : of_y; }, y);
+      y = device::map_elements([](float y_value, float residual_value) { return y_value + residual_value; }, y,
+                               device::load<N>(a.residual + i));
+    if (version == 5 && a.problem.relu)
+      y = device::map_elements([](float y_value) { return y_value < 0 ? 0.0f : y_value; }, y);
     device::store(a.y + i, y);
   });
 }
@@ -216,13 +221,13 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
 template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_forward_training_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
-  const Place<kChannels<version>> at(shape);
-  store_y<version>(a, shape, at, combined<kChannels<version>>(workspace, at.channel));
+  const ThreadPosition<kChannels<version>> at(shape);
+  store_y<version>(a, shape, at, load_coefficients<kChannels<version>>(workspace, at.channel));
 }
 
 template <int version>
 __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_kernel(ForwardInference a, Shape shape) {
-  const Place<kChannels<version>> at(shape);
+  const ThreadPosition<kChannels<version>> at(shape);
   store_y<version>(a, shape, at, scale_shift_given<kChannels<version>>(a, shape.eps, at.channel));
 }
 
@@ -231,9 +236,9 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_kernel(Fo
 template <int version>
 __device__ Pack<kChannels<version>> gradient_at(const Backward& a, const float* g, int64_t i) {
   constexpr int N = kChannels<version>;
-  const Pack<N> of_g = device::load<N>(g + i);
-  if (version != 5 || !a.problem.relu) return of_g;
-  return device::each([](float dy, float y) { return y > 0 ? dy : 0.0f; }, of_g, device::load<N>(a.y + i));
+  const Pack<N> masked_dy = device::load<N>(g + i);
+  if (version != 5 || !a.problem.relu) return masked_dy;
+  return device::map_elements([](float dy, float y) { return y > 0 ? dy : 0.0f; }, masked_dy, device::load<N>(a.y + i));
 }
 
 // With frozen statistics, also writes dx and, in v5, dresidual.
@@ -241,20 +246,21 @@ template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_backward_sums_kernel(Backward a, Shape shape, const float* g, bool is_frozen, SumsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  const Place<N> at(shape);
+  const ThreadPosition<N> at(shape);
   const Pack<N> mean = device::load<N>(a.mean + at.channel), factor = frozen_factor<N>(a, shape.eps, at.channel);
   Sums<2 * N> sums{};
   for_rows<version>(shape, at, [&](int64_t i) {
-    const Pack<N> of_g = gradient_at<version>(a, g, i);
-    add_gradient(sums, of_g, device::load<N>(a.x + i), mean);
+    const Pack<N> masked_dy = gradient_at<version>(a, g, i);
+    add_gradient(sums, masked_dy, device::load<N>(a.x + i), mean);
     if (!is_frozen) return;
-    if (version == 5 && a.dresidual) device::store(a.dresidual + i, of_g);
-    device::store(a.dx + i, product(factor, of_g));
+    if (version == 5 && a.dresidual) device::store(a.dresidual + i, masked_dy);
+    device::store(a.dx + i, product(factor, masked_dy));
   });
   if (!reduce_rows(sums, shape, at, workspace)) return;
 #pragma unroll
   for (int i = 0; i < N; ++i) {
-    const ChannelGradient gradient = channel_gradient(a, shape.eps, at.channel + i, {sums.of[i], sums.of[N + i]});
+    const ChannelGradient gradient =
+        channel_gradient(a, shape.eps, at.channel + i, {sums.values[i], sums.values[N + i]});
     workspace.set_coefficients(at.channel + i, gradient.factor, gradient.slope, gradient.shift);
   }
 }
@@ -263,26 +269,26 @@ template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_backward_kernel(Backward a, Shape shape, const float* g, SumsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  const Place<N> at(shape);
-  const InputGradient<N> gradient = combined<N>(workspace, a.mean, at.channel);
+  const ThreadPosition<N> at(shape);
+  const InputGradient<N> gradient = load_coefficients<N>(workspace, a.mean, at.channel);
   for_rows<version>(shape, at, [&](int64_t i) {
-    const Pack<N> of_g = gradient_at<version>(a, g, i);
-    if (version == 5 && a.dresidual) device::store(a.dresidual + i, of_g);
-    device::store(a.dx + i, gradient(device::load<N>(a.x + i), of_g));
+    const Pack<N> masked_dy = gradient_at<version>(a, g, i);
+    if (version == 5 && a.dresidual) device::store(a.dresidual + i, masked_dy);
+    device::store(a.dx + i, gradient(device::load<N>(a.x + i), masked_dy));
   });
 }
 
 template <int version>
 void backward(const Backward& a, bool is_frozen, void* memory, device::Stream stream) {
-  const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
-  const int64_t parts = parts_of_rows(version, a.problem, a.rows);
+  const Shape shape = make_shape(a.problem, a.rows, kChannels<version>);
+  const int64_t parts = row_splits(version, a.problem, a.rows);
   const SumsWorkspace workspace(memory, parts, a.problem.c, stream);
   const float* const g = version == 5 ? a.dy : masked_gradient(a, stream);
   batch_norm_backward_sums_kernel<version>
-      <<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
+      <<<launch_grid(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
   CUDA_LAUNCHED(batch_norm_backward_sums_kernel);
   if (is_frozen) return;
-  batch_norm_backward_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, workspace);
+  batch_norm_backward_kernel<version><<<launch_grid(shape, parts), kBlock, 0, stream>>>(a, shape, g, workspace);
   CUDA_LAUNCHED(batch_norm_backward_kernel);
 }
 
@@ -301,7 +307,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
 
   const Sums<4> sum = sum_of_rows(x, a.rows, slots, [&](const Pack<4>& value) { return difference(value, pivot); });
   if (threadIdx.x == 0)
-    for (int i = 0; i < 4; ++i) shared_mean.of[i] = sum.of[i] / rows;
+    for (int i = 0; i < 4; ++i) shared_mean.values[i] = sum.values[i] / rows;
   __syncthreads();  // the means are ready and the slots are free
   const Pack<4> mean = shared_mean;
   const Sums<4> square = sum_of_rows(x, a.rows, slots, [&](const Pack<4>& value) {
@@ -310,18 +316,18 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
   });
   if (threadIdx.x == 0)
     for (int i = 0; i < 4; ++i) {
-      const float variance = square.of[i] / rows;
+      const float variance = square.values[i] / rows;
       const auto result =
-          scale_shift_from(pivot.of[i], mean.of[i], variance, eps, a.gamma[channel + i], a.beta[channel + i]);
-      shared.centre.of[i] = result.centre.of[0];
-      a.mean[channel + i] = result.centre.of[0];
+          scale_shift_from(pivot.values[i], mean.values[i], variance, eps, a.gamma[channel + i], a.beta[channel + i]);
+      shared.centre.values[i] = result.centre.values[0];
+      a.mean[channel + i] = result.centre.values[0];
       a.variance[channel + i] = variance;
-      shared.scale.of[i] = result.scale.of[0];
-      shared.shift.of[i] = result.shift.of[0];
+      shared.scale.values[i] = result.scale.values[0];
+      shared.shift.values[i] = result.shift.values[0];
     }
   __syncthreads();  // the coefficients are ready
   const ScaleShift<4> normalise = shared;
-  for_own_rows(a.rows, [&](int64_t r) { device::store(a.y + r * c + channel, normalise(in_row(x, r))); });
+  for_own_rows(a.rows, [&](int64_t r) { device::store(a.y + r * c + channel, normalise(load_row(x, r))); });
 }
 
 // g is dy masked by the ReLU. It may alias dx.
@@ -330,27 +336,28 @@ __global__ void __launch_bounds__(kBlock)
   extern __shared__ float4 x[];  // [rows], then g
   __shared__ Sums<8> slots[kMaxWarps];
   __shared__ Pack<4> factor, slope, shift;
-  float4* const of_g = x + a.rows;
+  float4* const masked_dy = x + a.rows;
   const int64_t channel = int64_t{blockIdx.x} * 4, c = a.problem.c;
   start_copying(x, a.x + channel, a.rows, c);
-  start_copying(of_g, g + channel, a.rows, c);
+  start_copying(masked_dy, g + channel, a.rows, c);
   const Pack<4> mean = device::load<4>(a.mean + channel);
   wait_for_copies();
 
   Sums<8> sums{};
-  for_own_rows(a.rows, [&](int64_t r) { add_gradient(sums, in_row(of_g, r), in_row(x, r), mean); });
+  for_own_rows(a.rows, [&](int64_t r) { add_gradient(sums, load_row(masked_dy, r), load_row(x, r), mean); });
   device::reduce_whole_block(sums, slots);
   if (threadIdx.x == 0)
     for (int i = 0; i < 4; ++i) {
-      const ChannelGradient of_channel = channel_gradient(a, eps, channel + i, {sums.of[i], sums.of[4 + i]});
-      factor.of[i] = of_channel.factor;
-      slope.of[i] = of_channel.slope;
-      shift.of[i] = of_channel.shift;
+      const ChannelGradient channel_terms = channel_gradient(a, eps, channel + i, {sums.values[i], sums.values[4 + i]});
+      factor.values[i] = channel_terms.factor;
+      slope.values[i] = channel_terms.slope;
+      shift.values[i] = channel_terms.shift;
     }
   __syncthreads();  // the coefficients are ready
   const InputGradient<4> gradient{mean, factor, slope, shift};
-  for_own_rows(a.rows,
-               [&](int64_t r) { device::store(a.dx + r * c + channel, gradient(in_row(x, r), in_row(of_g, r))); });
+  for_own_rows(a.rows, [&](int64_t r) {
+    device::store(a.dx + r * c + channel, gradient(load_row(x, r), load_row(masked_dy, r)));
+  });
 }
 
 // Returns the shared memory size for `arrays` arrays of rows, and raises the kernel's limit to allow it.
@@ -369,21 +376,21 @@ unsigned blocks(const Problem& problem, int channels) { return static_cast<unsig
 template <int version>
 void launch(const ForwardTraining& a, void* memory, device::Stream stream) {
   constexpr int kMoments = version == 2 ? 2 : 3;  // v5 reuses the kernel of v3
-  const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
-  const int64_t parts = parts_of_rows(version, a.problem, a.rows);
+  const Shape shape = make_shape(a.problem, a.rows, kChannels<version>);
+  const int64_t parts = row_splits(version, a.problem, a.rows);
   const MomentsWorkspace workspace(memory, parts, a.problem.c, stream);
-  batch_norm_forward_moments_kernel<kMoments><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
+  batch_norm_forward_moments_kernel<kMoments><<<launch_grid(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
   CUDA_LAUNCHED(batch_norm_forward_moments_kernel);
-  batch_norm_forward_training_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
+  batch_norm_forward_training_kernel<version><<<launch_grid(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
   CUDA_LAUNCHED(batch_norm_forward_training_kernel);
   if (version < 5) add_and_relu(a, stream);
 }
 
 template <int version>
 void launch(const ForwardInference& a, void*, device::Stream stream) {
-  const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
+  const Shape shape = make_shape(a.problem, a.rows, kChannels<version>);
   batch_norm_forward_inference_kernel<version>
-      <<<grid_of(shape, parts_of_rows(version, a.problem, a.rows)), kBlock, 0, stream>>>(a, shape);
+      <<<launch_grid(shape, row_splits(version, a.problem, a.rows)), kBlock, 0, stream>>>(a, shape);
   CUDA_LAUNCHED(batch_norm_forward_inference_kernel);
   if (version < 5) add_and_relu(a, stream);
 }

@@ -14,23 +14,23 @@ using device::kWarp;
 using device::Pack;
 using device::Sums;
 
-inline dim3 grid_of(const Shape& shape, int64_t parts) {
+inline dim3 launch_grid(const Shape& shape, int64_t parts) {
   return {static_cast<unsigned>(tiles(shape)), static_cast<unsigned>(parts)};
 }
 
 /// A thread's pack and first row within its block. Columns past c get the first pack's channels and no rows.
 template <int N>
-struct Place {
+struct ThreadPosition {
   bool has_pack;
   int64_t channel, row;  // first of N channels; row in [0, rows), or past the last row
   int rows;
-  __device__ explicit Place(const Shape& shape) : rows(kBlock >> shape.log2_columns) {
+  __device__ explicit ThreadPosition(const Shape& shape) : rows(kBlock >> shape.log2_columns) {
     const int64_t pack = int64_t{blockIdx.x} * shape.columns + (threadIdx.x & (shape.columns - 1));
     has_pack = pack < shape.packs;
     channel = has_pack ? pack * N : 0;
     row = has_pack ? threadIdx.x >> shape.log2_columns : shape.rows;
   }
-  __device__ int64_t offset(const Shape& shape, int64_t row_of_x) const { return row_of_x * shape.c + channel; }
+  __device__ int64_t offset(const Shape& shape, int64_t row_index) const { return row_index * shape.c + channel; }
 };
 
 /// Like device::Moments, for N channels with a common count, so that an update needs only one division.
@@ -40,32 +40,32 @@ struct ChannelMoments {
   Pack<N> mean, squares;
   __device__ void add(const Pack<N>& value) {
     count += 1;
-    const float share = 1.0f / count;
+    const float weight = 1.0f / count;
 #pragma unroll
     for (int i = 0; i < N; ++i) {
-      const float delta = value.of[i] - mean.of[i];
-      mean.of[i] = fmaf(delta, share, mean.of[i]);
-      squares.of[i] = fmaf(delta, value.of[i] - mean.of[i], squares.of[i]);
+      const float delta = value.values[i] - mean.values[i];
+      mean.values[i] = fmaf(delta, weight, mean.values[i]);
+      squares.values[i] = fmaf(delta, value.values[i] - mean.values[i], squares.values[i]);
     }
   }
   __device__ void merge(const ChannelMoments& other) {
     if (other.count == 0) return;  // also avoids 0 / 0 when both are empty
     const float before = count;
     count += other.count;
-    const float share = other.count / count;
+    const float weight = other.count / count;
 #pragma unroll
     for (int i = 0; i < N; ++i) {
-      const float delta = other.mean.of[i] - mean.of[i];
-      mean.of[i] = fmaf(delta, share, mean.of[i]);
-      squares.of[i] += fmaf(delta * delta, before * share, other.squares.of[i]);
+      const float delta = other.mean.values[i] - mean.values[i];
+      mean.values[i] = fmaf(delta, weight, mean.values[i]);
+      squares.values[i] += fmaf(delta * delta, before * weight, other.squares.values[i]);
     }
   }
   __device__ ChannelMoments down(int offset) const {
-    ChannelMoments result{device::lane_above(count, offset), {}, {}};
+    ChannelMoments result{device::shuffle_down(count, offset), {}, {}};
 #pragma unroll
     for (int i = 0; i < N; ++i) {
-      result.mean.of[i] = device::lane_above(mean.of[i], offset);
-      result.squares.of[i] = device::lane_above(squares.of[i], offset);
+      result.mean.values[i] = device::shuffle_down(mean.values[i], offset);
+      result.squares.values[i] = device::shuffle_down(squares.values[i], offset);
     }
     return result;
   }
@@ -79,7 +79,7 @@ struct ScaleShift {
   __device__ Pack<N> operator()(const Pack<N>& x) const {
     Pack<N> y;
 #pragma unroll
-    for (int i = 0; i < N; ++i) y.of[i] = fmaf(x.of[i] - centre.of[i], scale.of[i], shift.of[i]);
+    for (int i = 0; i < N; ++i) y.values[i] = fmaf(x.values[i] - centre.values[i], scale.values[i], shift.values[i]);
     return y;
   }
 };
@@ -98,8 +98,9 @@ template <int N>
 __device__ inline ScaleShift<N> scale_shift_given(const ForwardInference& a, float eps, int64_t channel) {
   const Pack<N> gamma = device::load<N>(a.gamma + channel), variance = device::load<N>(a.variance + channel);
   return {device::load<N>(a.mean + channel),
-          device::each([eps](float of_gamma, float of_variance) { return of_gamma / sqrtf(of_variance + eps); }, gamma,
-                       variance),
+          device::map_elements(
+              [eps](float gamma_value, float variance_value) { return gamma_value / sqrtf(variance_value + eps); },
+              gamma, variance),
           device::load<N>(a.beta + channel)};
 }
 
@@ -113,7 +114,8 @@ struct InputGradient {
     Pack<N> dx;
 #pragma unroll
     for (int i = 0; i < N; ++i)
-      dx.of[i] = fmaf(g.of[i], factor.of[i], -fmaf(x.of[i] - mean.of[i], slope.of[i], shift.of[i]));
+      dx.values[i] =
+          fmaf(g.values[i], factor.values[i], -fmaf(x.values[i] - mean.values[i], slope.values[i], shift.values[i]));
     return dx;
   }
 };
@@ -125,9 +127,9 @@ struct ChannelGradient {
 __device__ inline ChannelGradient channel_gradient(const Backward& a, float eps, int64_t channel, const Sums<2>& sums) {
   const float rstd = 1.0f / sqrtf(a.variance[channel] + eps), factor = a.gamma[channel] * rstd,
               rows = static_cast<float>(a.rows);
-  a.dbeta[channel] = sums.of[0];
-  a.dgamma[channel] = sums.of[1] * rstd;
-  return {factor, factor * rstd * rstd * (sums.of[1] / rows), factor * (sums.of[0] / rows)};
+  a.dbeta[channel] = sums.values[0];
+  a.dgamma[channel] = sums.values[1] * rstd;
+  return {factor, factor * rstd * rstd * (sums.values[1] / rows), factor * (sums.values[0] / rows)};
 }
 
 /// Workspace of the versions that split rows over blocks: partial results [parts, kTerms, c],
@@ -158,7 +160,7 @@ __device__ inline void store_sums(const MomentsWorkspace& workspace, int64_t par
                                   const ChannelMoments<N>& moments) {
   Pack<N> count;
 #pragma unroll
-  for (int i = 0; i < N; ++i) count.of[i] = moments.count;
+  for (int i = 0; i < N; ++i) count.values[i] = moments.count;
   device::store(workspace.term(part, 0) + channel, count);
   device::store(workspace.term(part, 1) + channel, moments.mean);
   device::store(workspace.term(part, 2) + channel, moments.squares);
@@ -168,10 +170,10 @@ __device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, 
                                   const Sums<2 * N>& sums) {
 #pragma unroll
   for (int which = 0; which < 2; ++which) {
-    Pack<N> values;
+    Pack<N> pack;
 #pragma unroll
-    for (int i = 0; i < N; ++i) values.of[i] = sums.of[which * N + i];
-    device::store(workspace.term(part, which) + channel, values);
+    for (int i = 0; i < N; ++i) pack.values[i] = sums.values[which * N + i];
+    device::store(workspace.term(part, which) + channel, pack);
   }
 }
 
@@ -179,7 +181,7 @@ __device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, 
 template <int N>
 __device__ inline ChannelMoments<N> load_sums(const MomentsWorkspace& workspace, int64_t part, int64_t channel) {
   const auto term = [&](int which) { return device::load_part<N>(workspace.term(part, which) + channel); };
-  return {term(0).of[0], term(1), term(2)};
+  return {term(0).values[0], term(1), term(2)};
 }
 template <int N>
 __device__ inline Sums<2 * N> load_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel) {
@@ -188,20 +190,21 @@ __device__ inline Sums<2 * N> load_sums(const SumsWorkspace& workspace, int64_t 
   Sums<2 * N> sums;
 #pragma unroll
   for (int i = 0; i < N; ++i) {
-    sums.of[i] = g.of[i];
-    sums.of[N + i] = gx.of[i];
+    sums.values[i] = g.values[i];
+    sums.values[N + i] = gx.values[i];
   }
   return sums;
 }
 
 /// Loads the coefficients that the previous kernel combined from all parts.
 template <int N>
-__device__ inline ScaleShift<N> combined(const MomentsWorkspace& workspace, int64_t channel) {
+__device__ inline ScaleShift<N> load_coefficients(const MomentsWorkspace& workspace, int64_t channel) {
   return {device::load<N>(workspace.coefficient(0) + channel), device::load<N>(workspace.coefficient(1) + channel),
           device::load<N>(workspace.coefficient(2) + channel)};
 }
 template <int N>
-__device__ inline InputGradient<N> combined(const SumsWorkspace& workspace, const float* mean, int64_t channel) {
+__device__ inline InputGradient<N> load_coefficients(const SumsWorkspace& workspace, const float* mean,
+                                                     int64_t channel) {
   return {device::load<N>(mean + channel), device::load<N>(workspace.coefficient(0) + channel),
           device::load<N>(workspace.coefficient(1) + channel), device::load<N>(workspace.coefficient(2) + channel)};
 }
@@ -211,26 +214,26 @@ template <int N>
 __device__ inline void add_gradient(Sums<2 * N>& sums, const Pack<N>& g, const Pack<N>& x, const Pack<N>& mean) {
 #pragma unroll
   for (int i = 0; i < N; ++i) {
-    sums.of[i] += g.of[i];
-    sums.of[N + i] = fmaf(g.of[i], x.of[i] - mean.of[i], sums.of[N + i]);
+    sums.values[i] += g.values[i];
+    sums.values[N + i] = fmaf(g.values[i], x.values[i] - mean.values[i], sums.values[N + i]);
   }
 }
 
 /// gamma * rstd, the factor of g with frozen statistics.
 template <int N>
 __device__ inline Pack<N> frozen_factor(const Backward& a, float eps, int64_t channel) {
-  return device::each([eps](float gamma, float variance) { return gamma / sqrtf(variance + eps); },
-                      device::load<N>(a.gamma + channel), device::load<N>(a.variance + channel));
+  return device::map_elements([eps](float gamma, float variance) { return gamma / sqrtf(variance + eps); },
+                              device::load<N>(a.gamma + channel), device::load<N>(a.variance + channel));
 }
 
 /// Elementwise difference and product.
 template <int N>
 __device__ inline Pack<N> difference(const Pack<N>& a, const Pack<N>& b) {
-  return device::each([](float of_a, float of_b) { return of_a - of_b; }, a, b);
+  return device::map_elements([](float left, float right) { return left - right; }, a, b);
 }
 template <int N>
 __device__ inline Pack<N> product(const Pack<N>& a, const Pack<N>& b) {
-  return device::each([](float of_a, float of_b) { return of_a * of_b; }, a, b);
+  return device::map_elements([](float left, float right) { return left * right; }, a, b);
 }
 
 // Helpers for v4, which keeps all rows of four channels in shared memory.
@@ -252,15 +255,15 @@ __device__ inline void for_own_rows(int64_t rows, Visit visit) {
 #pragma unroll 1
   for (int64_t r = threadIdx.x; r < rows; r += kBlock) visit(r);
 }
-__device__ inline Pack<4> in_row(const float4* rows, int64_t r) { return device::load<4>(&rows[r].x); }
+__device__ inline Pack<4> load_row(const float4* rows, int64_t r) { return device::load<4>(&rows[r].x); }
 
 /// Sums term(x[row]) over the rows. Thread 0 gets the result.
 template <class Term>
 __device__ inline Sums<4> sum_of_rows(const float4* x, int64_t rows, Sums<4>* slots, Term term) {
   Sums<4> sums{};
   for_own_rows(rows, [&](int64_t r) {
-    const Pack<4> value = term(in_row(x, r));
-    sums.merge({value.of[0], value.of[1], value.of[2], value.of[3]});
+    const Pack<4> value = term(load_row(x, r));
+    sums.merge({value.values[0], value.values[1], value.values[2], value.values[3]});
   });
   device::reduce_whole_block(sums, slots);
   return sums;

@@ -112,7 +112,7 @@ struct Shape {
   float eps;
 };
 
-inline Shape shape_of(const Problem& problem, int64_t rows, int n) {
+inline Shape make_shape(const Problem& problem, int64_t rows, int n) {
   Shape shape{rows, problem.c, ceil_div(problem.c, n), 1, 0, static_cast<float>(problem.eps)};
   while (shape.columns < kMaxColumns && shape.columns < shape.packs) {
     shape.columns *= 2;
@@ -121,17 +121,18 @@ inline Shape shape_of(const Problem& problem, int64_t rows, int n) {
   return shape;
 }
 inline int64_t tiles(const Shape& shape) { return ceil_div(shape.packs, shape.columns); }
-inline int64_t rows_at_once(const Shape& shape) { return kBlock / shape.columns; }
+inline int64_t rows_per_block(const Shape& shape) { return kBlock / shape.columns; }
 
 /// The number of partial sums per channel. v2 uses fixed runs of rows. v3 and v5 launch as many blocks
 /// as an A100 holds at once (eight per multiprocessor), but keep at least eight rows per thread.
 /// With fewer, merging the parts is expected to cost more than it saves.
-inline constexpr int64_t kRowsOfAPart = 512;
-inline int64_t parts_of_rows(int version, const Problem& problem, int64_t rows) {
-  if (version == 2) return ceil_div(rows, kRowsOfAPart);
-  const Shape shape = shape_of(problem, rows, 4);
-  const int64_t wanted = ceil_div(rows, 8 * rows_at_once(shape)), most = 8 * 108 / tiles(shape);
-  return wanted < most ? wanted : most < 1 ? 1 : most;
+inline constexpr int64_t kRowsPerSplit = 512;
+inline int64_t row_splits(int version, const Problem& problem, int64_t rows) {
+  if (version == 2) return ceil_div(rows, kRowsPerSplit);
+  const Shape shape = make_shape(problem, rows, 4);
+  const int64_t wanted = ceil_div(rows, 8 * rows_per_block(shape)), max_splits = 8 * 108 / tiles(shape);
+  if (wanted < max_splits) return wanted;
+  return max_splits < 1 ? 1 : max_splits;
 }
 
 }  // namespace skewbench::batch_norm

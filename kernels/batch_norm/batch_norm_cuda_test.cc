@@ -191,7 +191,7 @@ std::vector<BackwardVersion> backward_versions() {
 }
 using BatchNormCudaBackward = VersionTest<BackwardVersion>;
 INSTANTIATE_TEST_SUITE_P(Versions, BatchNormCudaBackward, ::testing::ValuesIn(backward_versions()), [](const auto& at) {
-  return fmt::format("v{}_{}{}", at.param.version.number, at.param.version.idea, at.param.is_frozen ? "_frozen" : "");
+  return fmt::format("v{}_{}{}", at.param.version.number, at.param.version.name, at.param.is_frozen ? "_frozen" : "");
 });
 
 bool expect_backward(const Version<Backward>& version, const Case& at, bool is_frozen) {
@@ -305,7 +305,7 @@ TEST(BatchNormCuda, NothingBeyondTheArraysIsTouched) {
   expect_no_access_beyond(backward_frozen_versions());
 }
 
-TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
+TEST(BatchNormCudaErrors, MessagesGiveTheReason) {
   const auto why = [](int version, Problem problem, int64_t rows) {
     const auto at = static_cast<std::size_t>(version - 1);
     const std::string forward = forward_training_versions()[at].why_not({problem, rows, {}, {}, {}, {}, {}, {}, {}});

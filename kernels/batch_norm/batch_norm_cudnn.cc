@@ -34,11 +34,12 @@ ActivationDescriptor relu_descriptor() {
 
 template <class Arguments>
 std::string why_not_cudnn(const Arguments& a) {
-  constexpr int64_t kMax = 2147483647;  // cuDNN's extents and strides are ints, and the image stride is rows * c
+  // cuDNN's extents and strides are ints, and the image stride is rows * c
+  constexpr int64_t kMaxElements = 2147483647;
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) return reason;
   if (a.problem.c < 1 || a.rows < 1) return fmt::format("c={} and rows={} must be positive", a.problem.c, a.rows);
   const int64_t size = product({a.rows, a.problem.c});
-  if (size < 0 || size > kMax)
+  if (size < 0 || size > kMaxElements)
     return fmt::format("cuDNN does not support c={} and rows={}: their product must be below 2^31", a.problem.c,
                        a.rows);
   if (!(a.problem.eps >= CUDNN_BN_MIN_EPSILON))

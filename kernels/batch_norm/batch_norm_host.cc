@@ -60,12 +60,12 @@ Statistics<N> statistics(const Column<N>& x, int64_t rows) {
       s += d;
       t = lanes::fma(d, d, t);
     });
-    const double count = double(end - begin), before = double(begin), share = count / double(end),
-                 both = before * share;
+    const double count = double(end - begin), before = double(begin), weight = count / double(end),
+                 both = before * weight;
     for (int j = 0; j < N; ++j) {
       const double offset = double(sum[j]) / count, delta = double(shift[j]) + offset - total.mean[j];
       total.squares[j] += std::max(double(squares[j]) - double(sum[j]) * offset, 0.0) + delta * delta * both;
-      total.mean[j] += delta * share;
+      total.mean[j] += delta * weight;
     }
   }
   return total;
@@ -94,13 +94,13 @@ void forward_training(const ForwardTraining& a) {
     const Statistics<N> batch = statistics(column, a.rows);
     lanes::Float<N> high, scale, shift;
     for (int j = 0; j < N; ++j) {
-      const double spread = batch.squares[j] / double(a.rows),
-                   factor = double(a.gamma[first + j]) / std::sqrt(spread + a.problem.eps);
+      const double batch_variance = batch.squares[j] / double(a.rows),
+                   factor = double(a.gamma[first + j]) / std::sqrt(batch_variance + a.problem.eps);
       high[j] = float(batch.mean[j]);
       scale[j] = float(factor);
       shift[j] = float(double(a.beta[first + j]) - (batch.mean[j] - double(high[j])) * factor);
       a.mean[first + j] = high[j];
-      a.variance[first + j] = float(spread);
+      a.variance[first + j] = float(batch_variance);
     }
     normalise<kRelu>(column, a.rows, high, scale, shift, a.y + first);
   });
@@ -191,21 +191,32 @@ void residual_gradient(int64_t count, bool relu, const float* y, const float* dy
 
 void run_host(const ForwardTraining& a) {
   a.problem.validate(a.rows);
-  (a.problem.relu && !a.residual ? forward_training<true> : forward_training<false>)(a);
+  if (a.problem.relu && !a.residual)
+    forward_training<true>(a);
+  else
+    forward_training<false>(a);
   if (a.residual) add_residual(a.rows * a.problem.c, a.problem.relu, a.residual, a.y);
 }
 
 void run_host(const ForwardInference& a) {
   a.problem.validate(a.rows);
-  (a.problem.relu && !a.residual ? forward_inference<true> : forward_inference<false>)(a);
+  if (a.problem.relu && !a.residual)
+    forward_inference<true>(a);
+  else
+    forward_inference<false>(a);
   if (a.residual) add_residual(a.rows * a.problem.c, a.problem.relu, a.residual, a.y);
 }
 
 void run_host(const Backward& a) {
   a.problem.validate(a.rows);
-  if (!a.dresidual) return (a.problem.relu ? backward<true> : backward<false>)(a, a.dy);
-  residual_gradient(a.rows * a.problem.c, a.problem.relu, a.y, a.dy, a.dresidual);
-  backward<false>(a, a.dresidual);
+  if (a.dresidual) {
+    residual_gradient(a.rows * a.problem.c, a.problem.relu, a.y, a.dy, a.dresidual);
+    backward<false>(a, a.dresidual);
+  } else if (a.problem.relu) {
+    backward<true>(a, a.dy);
+  } else {
+    backward<false>(a, a.dy);
+  }
 }
 
 }  // namespace skewbench::batch_norm

@@ -29,13 +29,14 @@ void run_ref(const BasicForwardTraining<T>& a) {
     for (int64_t i = 0; i < rows; ++i) sum += double(x[i * c + j]);
     const double centre = sum / double(rows);
     for (int64_t i = 0; i < rows; ++i) squares += (double(x[i * c + j]) - centre) * (double(x[i * c + j]) - centre);
-    const double spread = squares / double(rows), scale = double(gamma[j]) / std::sqrt(spread + problem.eps);
+    const double batch_variance = squares / double(rows),
+                 scale = double(gamma[j]) / std::sqrt(batch_variance + problem.eps);
     for (int64_t i = 0; i < rows; ++i) {
       const double value = (double(x[i * c + j]) - centre) * scale + double(beta[j]);
       y[i * c + j] = output(value, problem.relu, residual, i * c + j);
     }
     mean[j] = T(centre);
-    variance[j] = T(spread);
+    variance[j] = T(batch_variance);
   }
 }
 

@@ -164,7 +164,7 @@ TEST(BatchNormHost, ANaNStaysInItsChannelAndPassesTheRelu) {
   EXPECT_TRUE(std::isnan(got.variance.span()[5]));
 }
 
-TEST(BatchNormRefusals, MessagesGiveTheReason) {
+TEST(BatchNormErrors, MessagesGiveTheReason) {
   float v[4] = {};
   auto run = [&](Problem problem, int64_t rows) {
     return refusal([&] { run_host(ForwardTraining{problem, rows, v, v, v, nullptr, v, v, v}); });

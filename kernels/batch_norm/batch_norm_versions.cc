@@ -22,8 +22,8 @@ std::string check_sizes(const Problem& p, int64_t rows) {
 std::string check_parts(const Problem& p, int64_t rows) {
   if (p.c > device::kCounters * kMaxColumns)
     return fmt::format("{} channels are more than {} tiles of {}", p.c, device::kCounters, kMaxColumns);
-  if (rows <= kMaxBlocksY * kRowsOfAPart) return "";
-  return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMaxBlocksY, kRowsOfAPart);
+  if (rows <= kMaxBlocksY * kRowsPerSplit) return "";
+  return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMaxBlocksY, kRowsPerSplit);
 }
 
 std::string check_quads(const Problem& p, std::initializer_list<const void*> pointers) {
@@ -56,18 +56,17 @@ std::string check_separate_addition(const Arguments& a) {
 template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   constexpr int64_t kArrays = std::is_same_v<Arguments, Backward> ? 2 : 1;  // in shared memory
-  return device::first_of([&] { return check_sizes(a.problem, a.rows); },
-                          [&] { return version == 2 ? check_parts(a.problem, a.rows) : ""; },
-                          [&] { return version >= 3 ? check_quads(a) : ""; },
-                          [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
-                          [&] { return version < 5 ? check_separate_addition(a) : ""; });
+  return device::first_error([&] { return check_sizes(a.problem, a.rows); },
+                             [&] { return version == 2 ? check_parts(a.problem, a.rows) : ""; },
+                             [&] { return version >= 3 ? check_quads(a) : ""; },
+                             [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
+                             [&] { return version < 5 ? check_separate_addition(a) : ""; });
 }
 
 // Scratch memory per channel: three partial terms per part (two in the backward pass) and three coefficients.
 template <int version, class Arguments>
 int64_t parts_bytes(const Arguments& a) {
-  return (parts_of_rows(version, a.problem, a.rows) * (std::is_same_v<Arguments, Backward> ? 2 : 3) + 3) * a.problem.c *
-         4;
+  return (row_splits(version, a.problem, a.rows) * (std::is_same_v<Arguments, Backward> ? 2 : 3) + 3) * a.problem.c * 4;
 }
 
 using device::no_workspace;

@@ -44,7 +44,7 @@ struct Problem {
 /// The reference and the CUDA versions ignore it.
 ///
 /// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders,
-/// but the kernels and the bits of one size never depend on the sizes before it.
+/// but the kernels and the results of one size never depend on the sizes before it.
 class HostPlan {
  public:
   HostPlan(const Problem& problem, bool has_bias, bool relu);  ///< calls that use the plan must match these
@@ -114,7 +114,7 @@ struct BasicBackwardFilter {
 };
 SKEWBENCH_OPERATION(BackwardFilter, backward_filter_versions);
 
-/// Returns cuDNN with TF32 allowed, or null without cuDNN. The tables' vendor() is held to float32.
+/// Returns cuDNN with TF32 allowed, or null without cuDNN. The tables' vendor() is restricted to float32.
 const device::Version<Forward>* tf32_vendor_of(const Forward&);
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&);
 const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&);
@@ -123,20 +123,20 @@ const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&);
 /// to beat oneDNN.
 struct HostKernel {
   const char* name;
-  bool (*takes)(const Problem& problem);
+  bool (*supports)(const Problem& problem);
   /// KRSC -> the layout that forward() reads. If null, it reads KRSC.
-  void (*lay_out_filter)(const Problem& problem, const float* filter, AlignedVector<float>& laid_out);
+  void (*pack_filter)(const Problem& problem, const float* filter, AlignedVector<float>& packed);
   /// x [n,h,w,c] -> y [n,p,q,k]; bias [k] may be null; relu: max(y, 0).
-  void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias,
-                  bool relu, float* y);
+  void (*forward)(const Problem& problem, int64_t n, const float* x, const float* packed, const float* bias, bool relu,
+                  float* y);
   /// x, dy -> dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter,
                           float* dbias);
   bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
-  /// The bound for distinct samples, in epsilons of the sum of magnitudes. Above 4, small integers are not exact.
+  /// Error bound for distinct samples, in epsilons of the sum of magnitudes. Above 4, small integers are not exact.
   /// conv2d_winograd_wide.cc says how it applies to Winograd's filter gradient, and to repeated samples.
   double error = 4;
-  double saving = 1;  ///< the direct algorithm's products divided by this version's
+  double flop_reduction = 1;  ///< the direct algorithm's products divided by this version's
   /// Computes dx [n,h,w,c] from dy and the KRSC filter.
   /// If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;

@@ -8,22 +8,22 @@
 namespace skewbench::conv2d {
 
 /// (a, b) is (x, filter) forward, (dy, filter) for the input gradient, and (dy, x) for the filter gradient.
-template <class Finish>
+template <class Epilogue>
 struct Product {
   Shape shape;
   int64_t n;
   const float* a;
   const float* b;
   bool a_by_four, b_by_four;
-  gemm::Output<Finish> out;
+  gemm::Output<Epilogue> out;
   gemm::Grid grid;
 };
 using ForwardProduct = Product<gemm::BiasRelu>;
 using InputProduct = Product<gemm::Accumulate>;
-using FilterProduct = Product<gemm::Plain>;
+using FilterProduct = Product<gemm::Identity>;
 using gemm::by_four;
 
-inline ForwardProduct product_of(const Forward& a, const gemm::Grid& grid) {
+inline ForwardProduct make_product(const Forward& a, const gemm::Grid& grid) {
   const int64_t c = a.problem.c;
   const bool y_by_four = by_four(a.y, a.problem.k) && device::is_aligned(a.bias);
   return {Shape(a.problem),
@@ -35,7 +35,7 @@ inline ForwardProduct product_of(const Forward& a, const gemm::Grid& grid) {
           {a.y, y_by_four, {a.bias, a.relu}},
           grid};
 }
-inline InputProduct product_of(const BackwardInput& a, const gemm::Grid& grid) {
+inline InputProduct make_product(const BackwardInput& a, const gemm::Grid& grid) {
   const int64_t c = a.problem.c, k = a.problem.k;
   return {Shape(a.problem),
           a.n,
@@ -46,7 +46,7 @@ inline InputProduct product_of(const BackwardInput& a, const gemm::Grid& grid) {
           {a.dx, by_four(a.dx, c), {a.accumulate}},
           grid};
 }
-inline FilterProduct product_of(const BackwardFilter& a, const gemm::Grid& grid) {
+inline FilterProduct make_product(const BackwardFilter& a, const gemm::Grid& grid) {
   const int64_t c = a.problem.c, k = a.problem.k;
   return {Shape(a.problem),
           a.n,
@@ -62,7 +62,7 @@ inline FilterProduct product_of(const BackwardFilter& a, const gemm::Grid& grid)
 template <class Loop>
 __device__ void forward_block(const ForwardProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;
-  const gemm::Place place(product.grid);
+  const gemm::BlockPosition place(product.grid);
   const int64_t pixels = product.n * (shape.p * shape.q), pixel = place.row_tile * tile.rows,
                 channel = place.column_tile * tile.columns;
   const int taps = shape.r * shape.s * shape.c, first = static_cast<int>(place.split) * product.grid.split_depth;
@@ -77,7 +77,7 @@ __device__ void forward_block(const ForwardProduct& product, gemm::TileSize tile
 template <class Loop>
 __device__ void backward_input_block(const InputProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;
-  const gemm::Place place(product.grid);
+  const gemm::BlockPosition place(product.grid);
   const Part part(shape, static_cast<int>(place.part));
   const int64_t pixel = place.row_tile * tile.rows;
   const int channel = static_cast<int>(place.column_tile * tile.columns);
@@ -98,7 +98,7 @@ __device__ void backward_input_block(const InputProduct& product, gemm::TileSize
 template <class Loop>
 __device__ void backward_filter_block(const FilterProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;
-  const gemm::Place place(product.grid);
+  const gemm::BlockPosition place(product.grid);
   const int64_t pixels = product.n * (shape.p * shape.q), channel = place.row_tile * tile.rows;
   const int taps = shape.r * shape.s * shape.c, tap = static_cast<int>(place.column_tile * tile.columns);
   const int64_t first = int64_t{place.split} * product.grid.split_depth,

@@ -98,7 +98,7 @@ TEST(Conv2dCuda, SplitsAreAddedInATree) {
   exact_on_integers(device::find_version(backward_filter_versions(), "async_copies"), deep);
 }
 
-/// Skips on a device that refuses v5.
+/// Skips on a device that does not support v5.
 class Conv2dTf32 : public ::testing::Test {
   void SetUp() override {
     NEEDS_DEVICE();
@@ -197,11 +197,11 @@ TEST(Conv2dCuda, InputGradientAccumulates) {
     run_ref(BackwardInput{at.problem, at.n, in.dy.data(), in.filter.data(), of_reference.data(), nullptr, true});
     EXPECT_EQ(of_reference, want);
     for (const auto& version : backward_input_versions()) {
-      if (std::string_view(version.idea).ends_with("tf32") && !device::why_no_tf32().empty()) continue;
+      if (std::string_view(version.name).ends_with("tf32") && !device::why_no_tf32().empty()) continue;
       DeviceArray<float> dy(in.dy), filter(in.filter), dx(in.x);
       test_arrays::run_version(version, "product",
                                BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data(), nullptr, true});
-      EXPECT_TRUE(same_numbers(dx.download(), want)) << text(at) << " " << version.idea;
+      EXPECT_TRUE(same_numbers(dx.download(), want)) << text(at) << " " << version.name;
     }
   }
 }
@@ -210,24 +210,24 @@ TEST(Conv2dCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
   const Problem problem{8, 8, 3, 16, 3, 3, 1, 1};
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{problem, 1, &x, &x, nullptr, &y}).idea,
+  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{problem, 1, &x, &x, nullptr, &y}).name,
                "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{problem, 1, &x, &x, &y}).idea,
+  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{problem, 1, &x, &x, &y}).name,
                "async_copies");
   EXPECT_STREQ(
-      device::preferred_version(backward_filter_versions(), BackwardFilter{problem, 1, &x, &x, &y, nullptr}).idea,
+      device::preferred_version(backward_filter_versions(), BackwardFilter{problem, 1, &x, &x, &y, nullptr}).name,
       "async_copies");
   const Problem pixels{1, 1, 1, 1, 1, 1, 1, 0};
   EXPECT_STREQ(
-      device::preferred_version(forward_versions(), Forward{pixels, int64_t{1} << 40, &x, &x, nullptr, &y}).idea,
+      device::preferred_version(forward_versions(), Forward{pixels, int64_t{1} << 40, &x, &x, nullptr, &y}).name,
       "direct");
 }
 
 TEST(Conv2dCuda, RejectsInvalidArguments) {
   const float x = 0;
   float y = 0;
-  const auto why_not = [&](const Problem& problem, int64_t n, const char* idea = "async_copies") {
-    return device::find_version(forward_versions(), idea).why_not(Forward{problem, n, &x, &x, nullptr, &y});
+  const auto why_not = [&](const Problem& problem, int64_t n, const char* variant_name = "async_copies") {
+    return device::find_version(forward_versions(), variant_name).why_not(Forward{problem, n, &x, &x, nullptr, &y});
   };
   EXPECT_EQ(why_not({8, 8, 3, 16, 3, 3, 1, 1}, 1), "");
   EXPECT_EQ(why_not({0, 5, 1, 1, 3, 3, 1, 1}, 1),

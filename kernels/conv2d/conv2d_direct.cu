@@ -1,6 +1,6 @@
 // Direct convolution with one output per thread.
 //
-// Idea       Each thread evaluates the defining sum: over taps (r, s, c) forward, over k and the taps (r, s) that reach
+// Method     Each thread evaluates the defining sum: over taps (r, s, c) forward, over k and the taps (r, s) that reach
 //            its pixel for the input gradient, and over all output pixels for the filter gradient.
 // Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive channels.
 // Traffic    Both operands are loaded for every product, 8 bytes per multiply-add before caching.
@@ -19,13 +19,13 @@ constexpr int kBlock = 256;
 
 /// Calls visit(i) for this thread's outputs.
 template <class Visit>
-__device__ void outputs_of_thread(int64_t count, Visit visit) {
+__device__ void for_thread_outputs(int64_t count, Visit visit) {
 #pragma unroll 1  // this baseline version unrolls no loops
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += int64_t{gridDim.x} * kBlock) visit(i);
 }
 
 /// Finds the output index p (or q) that reads input index `pixel` through `tap`. Returns false if there is none.
-__device__ bool output_of(int pixel, int tap, int outputs, const Shape& shape, int& output) {
+__device__ bool find_output(int pixel, int tap, int outputs, const Shape& shape, int& output) {
   const int scaled = pixel + shape.pad - tap;
   output = scaled / shape.stride;
   return scaled >= 0 && output * shape.stride == scaled && output < outputs;
@@ -33,7 +33,7 @@ __device__ bool output_of(int pixel, int tap, int outputs, const Shape& shape, i
 
 __global__ void __launch_bounds__(kBlock)
     conv2d_forward_v1_kernel(const __grid_constant__ Shape shape, const __grid_constant__ Forward a) {
-  outputs_of_thread(a.n * (shape.p * shape.q) * shape.k, [&](int64_t i) {
+  for_thread_outputs(a.n * (shape.p * shape.q) * shape.k, [&](int64_t i) {
     const int64_t pixel = i / shape.k, image = pixel / (shape.p * shape.q);
     const int k = static_cast<int>(i - pixel * shape.k), inside = static_cast<int>(pixel - image * (shape.p * shape.q));
     const int top = inside / shape.q * shape.stride - shape.pad, left = inside % shape.q * shape.stride - shape.pad;
@@ -48,10 +48,10 @@ __global__ void __launch_bounds__(kBlock)
       for (int s = 0; s < shape.s; ++s) {
         const int column = left + s;
         if (column < 0 || column >= shape.w) continue;
-        const float* const seen = x + (row * shape.w + column) * shape.c;
-        const float* const of_tap = filter + (r * shape.s + s) * shape.c;
+        const float* const input_pixel = x + (row * shape.w + column) * shape.c;
+        const float* const tap_weights = filter + (r * shape.s + s) * shape.c;
 #pragma unroll 1
-        for (int c = 0; c < shape.c; ++c) sum = fmaf(seen[c], of_tap[c], sum);
+        for (int c = 0; c < shape.c; ++c) sum = fmaf(input_pixel[c], tap_weights[c], sum);
       }
     }
     if (a.bias) sum += a.bias[k];
@@ -61,7 +61,7 @@ __global__ void __launch_bounds__(kBlock)
 
 __global__ void __launch_bounds__(kBlock)
     conv2d_backward_input_v1_kernel(const __grid_constant__ Shape shape, const __grid_constant__ BackwardInput a) {
-  outputs_of_thread(a.n * (shape.h * shape.w) * shape.c, [&](int64_t i) {
+  for_thread_outputs(a.n * (shape.h * shape.w) * shape.c, [&](int64_t i) {
     const int64_t pixel = i / shape.c, image = pixel / (shape.h * shape.w);
     const int c = static_cast<int>(i - pixel * shape.c), inside = static_cast<int>(pixel - image * (shape.h * shape.w));
     const int h = inside / shape.w, w = inside % shape.w;
@@ -69,14 +69,14 @@ __global__ void __launch_bounds__(kBlock)
     float sum = 0;
 #pragma unroll 1
     for (int r = 0, p = 0; r < shape.r; ++r) {
-      if (!output_of(h, r, shape.p, shape, p)) continue;
+      if (!find_output(h, r, shape.p, shape, p)) continue;
 #pragma unroll 1
       for (int s = 0, q = 0; s < shape.s; ++s) {
-        if (!output_of(w, s, shape.q, shape, q)) continue;
-        const float* const of_output = dy + (p * shape.q + q) * shape.k;
-        const float* const of_tap = a.filter + (r * shape.s + s) * shape.c + c;
+        if (!find_output(w, s, shape.q, shape, q)) continue;
+        const float* const dy_pixel = dy + (p * shape.q + q) * shape.k;
+        const float* const tap_weights = a.filter + (r * shape.s + s) * shape.c + c;
 #pragma unroll 1
-        for (int k = 0; k < shape.k; ++k) sum = fmaf(of_output[k], of_tap[k * (shape.r * shape.s * shape.c)], sum);
+        for (int k = 0; k < shape.k; ++k) sum = fmaf(dy_pixel[k], tap_weights[k * (shape.r * shape.s * shape.c)], sum);
       }
     }
     a.dx[i] = a.accumulate ? a.dx[i] + sum : sum;
@@ -85,7 +85,7 @@ __global__ void __launch_bounds__(kBlock)
 
 __global__ void __launch_bounds__(kBlock)
     conv2d_backward_filter_v1_kernel(const __grid_constant__ Shape shape, const __grid_constant__ BackwardFilter a) {
-  outputs_of_thread(shape.k * (shape.r * shape.s * shape.c), [&](int64_t i) {
+  for_thread_outputs(shape.k * (shape.r * shape.s * shape.c), [&](int64_t i) {
     const int index = static_cast<int>(i), place = index / shape.c, c = index - place * shape.c;
     const int s = place % shape.s, r = place / shape.s % shape.r, k = place / shape.s / shape.r;
     float sum = 0;

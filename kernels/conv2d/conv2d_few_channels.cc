@@ -132,12 +132,12 @@ constexpr auto kGradientStrips = gradient_strips(std::make_integer_sequence<int,
 // Without AVX-512 each sum takes two registers and a tile does not fit into 16.
 // Measured on AVX2 (lenet.conv1, resnet20.stem, vgg11.conv1), this version reached 0.23 of oneDNN's speed,
 // and oneDNN was within 15 % of the core's peak.
-bool takes(const Problem& problem) {
+bool supports(const Problem& problem) {
   return lanes::kHasAvx512 && problem.stride == 1 && problem.c <= kMaxChannels && problem.k % kWidth == 0;
 }
 
 // KRSC -> RSCK
-void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& rsck) {
+void pack_filter(const Problem& problem, const float* filter, AlignedVector<float>& rsck) {
   rsck.resize(std::size_t(problem.filter_size()));
   block_filter(problem, problem.k, filter, rsck.data());
 }
@@ -161,20 +161,20 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
     image.fill(x + i * problem.x_size(1));
     for (int64_t p = 0; p < p_extent; p += strip) {
       const int64_t rows = std::min(strip, p_extent - p);
-      const float* slopes = dy + p * row_size;
+      const float* output_gradient = dy + p * row_size;
       for (int64_t first = 0; first < k;) {
         const int registers = first + 2 * kWidth <= k ? 2 : 1;
         for (int64_t r = 0; r < problem.r; ++r)
           for (int64_t tap = 0; tap < row_taps;) {
             const int64_t taps = std::min<int64_t>(row_taps - tap, kMaxTaps);
             kGradientStrips[std::size_t(registers - 1)][std::size_t(taps - 1)](
-                problem, rows, image.data() + (p + r) * image.pitch() + tap, image.pitch(), slopes + first,
+                problem, rows, image.data() + (p + r) * image.pitch() + tap, image.pitch(), output_gradient + first,
                 gradient.data() + (r * row_taps + tap) * k + first);
             tap += taps;
           }
         first += registers * kWidth;
       }
-      if (dbias) add_bias_gradient(rows * problem.q(), k, slopes, bias_gradient.data());
+      if (dbias) add_bias_gradient(rows * problem.q(), k, output_gradient, bias_gradient.data());
     }
   }
   store_sums(problem, k, gradient.data(), bias_gradient.data(), dfilter, dbias);
@@ -182,6 +182,6 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const HostKernel few_channels = {"few_channels", takes, lay_out_filter, forward, backward_filter};
+const HostKernel few_channels = {"few_channels", supports, pack_filter, forward, backward_filter};
 
 }  // namespace skewbench::conv2d

@@ -22,10 +22,10 @@ constexpr auto kFloat = dnnl::memory::data_type::f32;
 constexpr auto kAlgorithm = dnnl::algorithm::convolution_direct;
 
 /// Reorders a filter between KRSC and a oneDNN layout. Does nothing if the layouts are equal.
-class Relayout {
+class FilterReorder {
  public:
-  Relayout() = default;
-  Relayout(const desc& from, const desc& to) : bytes_(to.get_size()) {
+  FilterReorder() = default;
+  FilterReorder(const desc& from, const desc& to) : bytes_(to.get_size()) {
     dnnl_support::checked("planning a filter reorder", [&] {
       const auto& engine = dnnl_support::engine();
       const dnnl::reorder::primitive_desc plan(engine, from, engine, to, attributes());
@@ -47,21 +47,21 @@ class Relayout {
 };
 
 /// The filter in one of oneDNN's layouts. It is reordered on first use after the parameters have changed.
-struct LaidOutFilter {
+struct PackedFilter {
   desc layout;
   bool plain;  // layout is KRSC: the caller's array is used in place
-  Relayout relayout;
+  FilterReorder filter_reorder;
   AlignedVector<float> copy;
   bool current = false;  // false after parameters_changed()
 
-  LaidOutFilter(const desc& chosen, const desc& krsc) : layout(chosen), plain(chosen == krsc) {
+  PackedFilter(const desc& chosen, const desc& krsc) : layout(chosen), plain(chosen == krsc) {
     if (plain) return;
-    relayout = Relayout(krsc, chosen);
-    copy.resize(relayout.bytes() / sizeof(float));
+    filter_reorder = FilterReorder(krsc, chosen);
+    copy.resize(filter_reorder.bytes() / sizeof(float));
   }
   const float* get(const float* filter) {
     if (plain) return filter;
-    if (!current) relayout(filter, copy.data());
+    if (!current) filter_reorder(filter, copy.data());
     current = true;
     return copy.data();
   }
@@ -70,19 +70,19 @@ struct LaidOutFilter {
 /// The forward pass or the input gradient of one batch size.
 struct FilterReader {
   Plan plan;
-  LaidOutFilter* filter = nullptr;
+  PackedFilter* filter = nullptr;
 };
 
 struct FilterGradient {
   Plan plan;
-  bool plain = false;      // oneDNN writes the gradient as KRSC
-  std::size_t floats = 0;  // size of the gradient in oneDNN's layout
-  Relayout relayout;       // reorders it to KRSC unless `plain`
+  bool plain = false;            // oneDNN writes the gradient as KRSC
+  std::size_t floats = 0;        // size of the gradient in oneDNN's layout
+  FilterReorder filter_reorder;  // reorders it to KRSC unless `plain`
 };
 
 /// KRSC -> CRSK, rotated by 180 degrees. The result lasts until this thread's next call.
 const float* rotate_filter(const Problem& problem, const float* filter) {
-  constexpr int64_t kRows = 16;               // of the filter at a time, which fills whole cache lines of the result
+  constexpr int64_t kRows = 16;               // filter rows per transpose; fills whole cache lines of the result
   thread_local AlignedVector<float> rotated;  // page faults on a fresh array would cost more than the rotation
   if (std::ssize(rotated) < problem.filter_size()) rotated.resize(static_cast<std::size_t>(problem.filter_size()));
   const int64_t taps = problem.r * problem.s, c = problem.c, k = problem.k;
@@ -98,22 +98,22 @@ const float* rotate_filter(const Problem& problem, const float* filter) {
 const HostKernel* host_kernel_for(const Problem& problem) {
   for (const HostKernel* version : {&few_channels, &winograd_wide_4x4, &winograd_wide_2x2, &winograd_4x4, &winograd_2x2,
                                     &winograd_4x4_5x5, &register_blocks, &sample_lanes})
-    if (version->takes(problem)) return version;
+    if (version->supports(problem)) return version;
   return nullptr;
 }
 
 double Problem::min_host_flops_forward(int64_t n) const {
-  const HostKernel* const own = host_kernel_for(*this);
-  return std::min(min_flops_forward(n), flops_forward(n) / (own ? own->saving : 1));
+  const HostKernel* const custom = host_kernel_for(*this);
+  return std::min(min_flops_forward(n), flops_forward(n) / (custom ? custom->flop_reduction : 1));
 }
 
 struct HostPlan::State {
   Problem problem;
   bool has_bias, relu;
-  const HostKernel* own = nullptr;               // hand-written version, or null for oneDNN
-  AlignedVector<float> own_filter, own_rotated;  // its filter for the forward pass and for the input gradient
-  bool own_filter_current = false, own_rotated_current = false;
-  std::list<LaidOutFilter> filters;  // one for each layout that a plan has chosen
+  const HostKernel* custom = nullptr;                  // hand-written version, or null for oneDNN
+  AlignedVector<float> custom_filter, custom_rotated;  // its filter for the forward pass and for the input gradient
+  bool custom_filter_current = false, custom_rotated_current = false;
+  std::list<PackedFilter> filters;  // one for each layout that a plan has chosen
   std::map<int64_t, FilterReader> forward_plans, backward_input_plans;
   std::map<int64_t, FilterGradient> backward_filter_plans;
   AlignedVector<float> filter_gradient;  // in oneDNN's layout
@@ -133,14 +133,14 @@ struct HostPlan::State {
                                                any_filter(), bias_vector(), y(n), strides(), pads(), pads());
   }
 
-  LaidOutFilter& filter_in(const desc& layout);
+  PackedFilter& filter_in(const desc& layout);
   FilterReader& forward_plan(int64_t n);
   FilterReader& backward_input_plan(int64_t n);
   FilterGradient& backward_filter_plan(int64_t n);
 };
 
-LaidOutFilter& HostPlan::State::filter_in(const desc& layout) {
-  for (LaidOutFilter& filter : filters)
+PackedFilter& HostPlan::State::filter_in(const desc& layout) {
+  for (PackedFilter& filter : filters)
     if (filter.layout == layout) return filter;
   return filters.emplace_back(layout, krsc());
 }
@@ -189,7 +189,7 @@ FilterGradient& HostPlan::State::backward_filter_plan(int64_t n) {
     result.plan.bind(DNNL_ARG_DIFF_DST, y(n));
     result.plan.bind(DNNL_ARG_DIFF_WEIGHTS, layout);
     if (has_bias) result.plan.bind(DNNL_ARG_DIFF_BIAS, bias_vector());
-    if (!result.plain) result.relayout = Relayout(layout, krsc());
+    if (!result.plain) result.filter_reorder = FilterReorder(layout, krsc());
     backward_filter_plans[n] = std::move(result);
     return backward_filter_plans[n];
   });
@@ -200,23 +200,23 @@ HostPlan::HostPlan(const Problem& problem, bool has_bias, bool relu) : state(std
   state->problem = problem;
   state->has_bias = has_bias;
   state->relu = relu;
-  state->own = host_kernel_for(problem);
+  state->custom = host_kernel_for(problem);
 }
 HostPlan::~HostPlan() = default;
 
 void HostPlan::parameters_changed() {
-  for (LaidOutFilter& filter : state->filters) filter.current = false;
-  state->own_filter_current = false;
-  state->own_rotated_current = false;
+  for (PackedFilter& filter : state->filters) filter.current = false;
+  state->custom_filter_current = false;
+  state->custom_rotated_current = false;
 }
 
 HostPlan::KernelNames HostPlan::kernel_names(int64_t n) {
-  const HostKernel* const own = state->own;
-  if (!own)
+  const HostKernel* const custom = state->custom;
+  if (!custom)
     return {state->forward_plan(n).plan.kernel_name(), state->backward_input_plan(n).plan.kernel_name(),
             state->backward_filter_plan(n).plan.kernel_name()};
-  if (own->backward_input || own->rotates_filter) return {own->name, own->name, own->name};
-  return {own->name, state->backward_input_plan(n).plan.kernel_name(), own->name};
+  if (custom->backward_input || custom->rotates_filter) return {custom->name, custom->name, custom->name};
+  return {custom->name, state->backward_input_plan(n).plan.kernel_name(), custom->name};
 }
 
 template <class Arguments>
@@ -235,14 +235,14 @@ void run_host(const Forward& a) {
   if (!a.plan) return run_with_temporary_plan(a, a.bias, a.relu);
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.bias) && state.relu == a.relu);
-  if (state.own) {
-    if (!state.own->lay_out_filter)
-      return state.own->forward(state.problem, a.n, a.x, a.filter, a.bias, state.relu, a.y);
-    if (!state.own_filter_current) {
-      state.own->lay_out_filter(state.problem, a.filter, state.own_filter);
-      state.own_filter_current = true;
+  if (state.custom) {
+    if (!state.custom->pack_filter)
+      return state.custom->forward(state.problem, a.n, a.x, a.filter, a.bias, state.relu, a.y);
+    if (!state.custom_filter_current) {
+      state.custom->pack_filter(state.problem, a.filter, state.custom_filter);
+      state.custom_filter_current = true;
     }
-    return state.own->forward(state.problem, a.n, a.x, state.own_filter.data(), a.bias, state.relu, a.y);
+    return state.custom->forward(state.problem, a.n, a.x, state.custom_filter.data(), a.bias, state.relu, a.y);
   }
   auto& [plan, filter] = state.forward_plan(a.n);
   plan.set(0, a.x);
@@ -257,14 +257,14 @@ void run_host(const BackwardInput& a) {
   if (!a.plan) return run_with_temporary_plan(a, false, false);
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem);
-  if (state.own && state.own->backward_input)
-    return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
-  if (state.own && state.own->rotates_filter) {
-    const Problem turned = rotated_problem(state.problem);
-    if (!state.own_rotated_current)
-      state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter), state.own_rotated);
-    state.own_rotated_current = true;
-    return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
+  if (state.custom && state.custom->backward_input)
+    return state.custom->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
+  if (state.custom && state.custom->rotates_filter) {
+    const Problem rotated = rotated_problem(state.problem);
+    if (!state.custom_rotated_current)
+      state.custom->pack_filter(rotated, rotate_filter(state.problem, a.filter), state.custom_rotated);
+    state.custom_rotated_current = true;
+    return state.custom->forward(rotated, a.n, a.dy, state.custom_rotated.data(), nullptr, false, a.dx);
   }
   auto& [plan, filter] = state.backward_input_plan(a.n);
   plan.set(0, a.dy);
@@ -277,7 +277,7 @@ void run_host(const BackwardFilter& a) {
   if (!a.plan) return run_with_temporary_plan(a, a.dbias, false);
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.dbias));
-  if (state.own) return state.own->backward_filter(state.problem, a.n, a.x, a.dy, a.dfilter, a.dbias);
+  if (state.custom) return state.custom->backward_filter(state.problem, a.n, a.x, a.dy, a.dfilter, a.dbias);
   FilterGradient& gradient = state.backward_filter_plan(a.n);
   if (!gradient.plain) state.filter_gradient.resize(gradient.floats);
   gradient.plan.set(0, a.x);
@@ -285,7 +285,7 @@ void run_host(const BackwardFilter& a) {
   gradient.plan.set(2, gradient.plain ? a.dfilter : state.filter_gradient.data());
   if (state.has_bias) gradient.plan.set(3, a.dbias);
   gradient.plan.execute("a convolution's filter gradient");
-  if (!gradient.plain) gradient.relayout(state.filter_gradient.data(), a.dfilter);
+  if (!gradient.plain) gradient.filter_reorder(state.filter_gradient.data(), a.dfilter);
 }
 
 }  // namespace skewbench::conv2d

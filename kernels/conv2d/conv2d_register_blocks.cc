@@ -25,13 +25,13 @@ constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 // Measured on an AMD EPYC 7003 with AVX2 (README.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to
 // 29 % for the filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1,
 // which has little work per stored output. It was not measured with AVX-512, and is not used there.
-bool takes(const Problem& problem) {
+bool supports(const Problem& problem) {
   if (!lanes::kHasAvx2 || lanes::kHasAvx512) return false;
   return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 &&
          problem.p() * problem.q() >= kTile;
 }
 
-void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& blocks) {
+void pack_filter(const Problem& problem, const float* filter, AlignedVector<float>& blocks) {
   blocks.resize(std::size_t(problem.filter_size()));
   block_filter(problem, kBlock, filter, blocks.data());
 }
@@ -65,16 +65,16 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
     image.fill(x + i * problem.x_size(1));
     for (int64_t p = 0; p < p_extent; p += strip) {
       const int64_t rows = std::min(strip, p_extent - p);
-      const float* slopes = dy + p * row_size;
+      const float* output_gradient = dy + p * row_size;
       for (int64_t k = 0; k < problem.k; k += kBlock)
         for (int64_t r = 0; r < problem.r; ++r)
           for (int64_t tile = 0; tile < row_taps; tile += kTile) {
             const int64_t first = std::min(tile, row_taps - kTile);  // the last tile skips taps that are already summed
             gradient_block(problem, rows, image.data() + (p * problem.stride + r) * image.pitch() + first,
-                           image.pitch(), slopes + k, tile - first,
+                           image.pitch(), output_gradient + k, tile - first,
                            gradient.data() + (k * problem.r + r * kBlock) * row_taps + first * kBlock);
           }
-      if (dbias) add_bias_gradient(rows * problem.q(), problem.k, slopes, bias_gradient.data());
+      if (dbias) add_bias_gradient(rows * problem.q(), problem.k, output_gradient, bias_gradient.data());
     }
   }
   store_sums(problem, kBlock, gradient.data(), bias_gradient.data(), dfilter, dbias);
@@ -82,6 +82,6 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const HostKernel register_blocks = {"register_blocks", takes, lay_out_filter, forward, backward_filter};
+const HostKernel register_blocks = {"register_blocks", supports, pack_filter, forward, backward_filter};
 
 }  // namespace skewbench::conv2d

@@ -111,61 +111,64 @@ template <class B, class Emit>
 void add_to(float* total, Samples value) { store(total, load<Samples>(total) + value); }
 
 // Shapes similar to LeNet-5. Sixteen output channels with up to four input channels fill registers without a transpose.
-bool takes(const Problem& problem) {
+bool supports(const Problem& problem) {
   return lanes::kHasAvx2 && problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
 }
 
 void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu,
              float* y) {
-  Operands of(problem);
-  const int64_t taps = std::ssize(of.taps), k = problem.k;
+  Operands operands(problem);
+  const int64_t taps = std::ssize(operands.taps), k = problem.k;
   const auto weight = [=](int64_t channel, int64_t tap) { return broadcast<Samples>(filter[channel * taps + tap]); };
-  const auto keep = [=, out = of.y.data()](int64_t pixel, int64_t channel, Samples sum) {
+  const auto store_output = [=, out = operands.y.data()](int64_t pixel, int64_t channel, Samples sum) {
     if (bias) sum += bias[channel];
     store(out + (pixel * k + channel) * kSamples, relu ? (sum <= 0.0f ? Samples{} : sum) : sum);  // NaN propagates
   };
   for (int64_t first = 0; first < n; first += kSamples) {
-    of.x.read(x, first, n);
-    multiply(of.x.data(), of.pixels, of.taps, k, weight, keep);
-    of.y.write(y, first, n);
+    operands.x.read(x, first, n);
+    multiply(operands.x.data(), operands.pixels, operands.taps, k, weight, store_output);
+    operands.y.write(y, first, n);
   }
 }
 
 void backward_input(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) {
-  Operands of(problem);
-  const int64_t taps = std::ssize(of.taps);
-  const Offsets outputs = of.y.grid(1, 0, std::ssize(of.pixels), problem.k), channels = of.y.grid(1, 0, problem.k, 1);
+  Operands operands(problem);
+  const int64_t taps = std::ssize(operands.taps);
+  const Offsets outputs = operands.y.grid(1, 0, std::ssize(operands.pixels), problem.k),
+                channels = operands.y.grid(1, 0, problem.k, 1);
   const auto weight = [=](int64_t tap, int64_t channel) { return broadcast<Samples>(filter[channel * taps + tap]); };
-  const auto scatter = [out = of.x.data(), pixels = of.pixels.data(), under = of.taps.data()](
-                           int64_t pixel, int64_t tap, Samples sum) { add_to(out + pixels[pixel] + under[tap], sum); };
+  const auto scatter = [out = operands.x.data(), pixels = operands.pixels.data(), tap_offsets = operands.taps.data()](
+                           int64_t pixel, int64_t tap, Samples sum) {
+    add_to(out + pixels[pixel] + tap_offsets[tap], sum);
+  };
   for (int64_t first = 0; first < n; first += kSamples) {
-    of.y.read(dy, first, n);
-    of.x.clear();
-    multiply(of.y.data(), outputs, channels, taps, weight, scatter);
-    of.x.write(dx, first, n);
+    operands.y.read(dy, first, n);
+    operands.x.clear();
+    multiply(operands.y.data(), outputs, channels, taps, weight, scatter);
+    operands.x.write(dx, first, n);
   }
 }
 
 void backward_filter(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
   constexpr int64_t kStrip = 100;  // pixels whose x and dy stay in the cache for all taps
-  Operands of(problem);
-  const int64_t taps = std::ssize(of.taps), pixels = std::ssize(of.pixels), k = problem.k;
+  Operands operands(problem);
+  const int64_t taps = std::ssize(operands.taps), pixels = std::ssize(operands.pixels), k = problem.k;
   AlignedVector<float> sums(std::size_t((k * taps + k) * kSamples));  // filter gradient, then bias gradient
   const auto add = [=, out = sums.data()](int64_t tap, int64_t channel, Samples sum) {
     add_to(out + (channel * taps + tap) * kSamples, sum);
   };
   for (int64_t first = 0; first < n; first += kSamples) {
-    of.x.read(x, first, n);
-    of.y.read(dy, first, n);
+    operands.x.read(x, first, n);
+    operands.y.read(dy, first, n);
     for (int64_t begin = 0; begin < pixels; begin += kStrip) {
       const int64_t count = std::min(kStrip, pixels - begin);
-      const auto slope = [k, strip = of.y.data() + begin * k * kSamples](int64_t channel, int64_t pixel) {
+      const auto load_dy = [k, strip = operands.y.data() + begin * k * kSamples](int64_t channel, int64_t pixel) {
         return load<Samples>(strip + (pixel * k + channel) * kSamples);
       };
-      multiply(of.x.data(), of.taps, {of.pixels.data() + begin, std::size_t(count)}, k, slope, add);
+      multiply(operands.x.data(), operands.taps, {operands.pixels.data() + begin, std::size_t(count)}, k, load_dy, add);
       for (int64_t channel = 0; dbias && channel < k; ++channel) {
         Samples sum{};
-        for (int64_t pixel = 0; pixel < count; ++pixel) sum += slope(channel, pixel);
+        for (int64_t pixel = 0; pixel < count; ++pixel) sum += load_dy(channel, pixel);
         add_to(sums.data() + (k * taps + channel) * kSamples, sum);
       }
     }
@@ -181,8 +184,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 }  // namespace
 
 const HostKernel sample_lanes = {.name = "sample_lanes",
-                                 .takes = takes,
-                                 .lay_out_filter = nullptr,
+                                 .supports = supports,
+                                 .pack_filter = nullptr,
                                  .forward = forward,
                                  .backward_filter = backward_filter,
                                  .backward_input = backward_input};

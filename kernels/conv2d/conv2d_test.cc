@@ -171,7 +171,7 @@ const Case kCases[] = {
     {13, {9, 11, 3, 7, 5, 5, 2, 1}},
     {8, {2, 3, 1, 1, 5, 5, 1, 2}},
     {1, {12, 12, 7, 15, 5, 5, 1, 4}},
-    // batches, and inner layers of the networks
+    // batches, and inner layers of the models
     {8, {14, 14, 8, 8, 3, 3, 1, 1}},
     {32, {4, 4, 16, 16, 3, 3, 1, 1}},
     {1, {14, 14, 32, 32, 5, 5, 1, 2}},
@@ -282,7 +282,7 @@ TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const Outputs want = reference_outputs(problem, n, in);
   Outputs magnitude = reference_outputs(problem, n, absolute);
   const HostKernel* const own = host_kernel_for(problem);
-  if (own && own->saving > 1 && problem.r == 3) share_among_taps(problem, magnitude.dfilter.data());
+  if (own && own->flop_reduction > 1 && problem.r == 3) share_among_taps(problem, magnitude.dfilter.data());
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias}) {
     EXPECT_TRUE(within((got.*member).span(), (want.*member).span(), (magnitude.*member).span(), error_of(problem)));
     EXPECT_TRUE(same_bits((again.*member).span(), (got.*member).span()));
@@ -397,7 +397,7 @@ TEST(Conv2dHostUse, PropagatesNan) {
 
 // --- invalid arguments ---------------------------------------------------------------------------------------------
 
-TEST(Conv2dRefusals, MessagesGiveTheReason) {
+TEST(Conv2dErrors, MessagesGiveTheReason) {
   auto make = [](Problem problem) { return refusal([&] { HostPlan(problem, true, false); }); };
   EXPECT_EQ(make({0, 5, 1, 1, 3, 3, 1, 1}),
             "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");

@@ -52,10 +52,10 @@ void launch_tile(const FilterProduct& product, unsigned blocks, device::Stream s
 }  // namespace
 
 template <class Arguments>
-void launch_aligned_tf32(const Arguments& a, const gemm::Plan& cut, void* workspace, device::Stream stream) {
-  const auto product = product_of(a, cut.grid(workspace, stream));
-  const unsigned blocks = static_cast<unsigned>(cut.blocks());
-  const int64_t channels = min(cut.tile.rows, cut.tile.columns);
+void launch_aligned_tf32(const Arguments& a, const gemm::Plan& tiling, void* workspace, device::Stream stream) {
+  const auto product = make_product(a, tiling.grid(workspace, stream));
+  const unsigned blocks = static_cast<unsigned>(tiling.blocks());
+  const int64_t channels = min(tiling.tile.rows, tiling.tile.columns);
   if (channels == 16)
     launch_tile<16, 64>(product, blocks, stream);
   else if (channels == 32)
@@ -64,7 +64,7 @@ void launch_aligned_tf32(const Arguments& a, const gemm::Plan& cut, void* worksp
     launch_tile<64, 64>(product, blocks, stream);
   else
     launch_tile<128, 128>(product, blocks, stream);
-  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
+  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, tiling.workspace_bytes(), stream);
 }
 
 template void launch_aligned_tf32(const Forward&, const gemm::Plan&, void*, device::Stream);

@@ -65,7 +65,7 @@ __global__ void __launch_bounds__((Loop<version, channels, 64>::kThreads), (Loop
 }
 
 template <int version, int channels, class Arguments>
-auto kernel_of(const Arguments& a) {
+auto select_kernel(const Arguments& a) {
   if constexpr (requires { a.y; })
     return conv2d_forward_tiles_kernel<version, channels>;
   else if constexpr (requires { a.dx; })
@@ -76,17 +76,17 @@ auto kernel_of(const Arguments& a) {
 
 template <int version, class Arguments>
 void run(const Arguments& a, void* workspace, device::Stream stream) {
-  const gemm::Plan cut = plan_of<version>(a);
-  if (version == 5 && has_aligned_operands(a)) return launch_aligned_tf32(a, cut, workspace, stream);
-  auto kernel = kernel_of<version, 64>(a);
+  const gemm::Plan tiling = plan_of<version>(a);
+  if (version == 5 && has_aligned_operands(a)) return launch_aligned_tf32(a, tiling, workspace, stream);
+  auto kernel = select_kernel<version, 64>(a);
   if constexpr (version >= 4) {
-    if (cut.tile.rows == 32 || cut.tile.columns == 32) kernel = kernel_of<version, 32>(a);
-    if (cut.tile.rows == 16 || cut.tile.columns == 16) kernel = kernel_of<version, 16>(a);
+    if (tiling.tile.rows == 32 || tiling.tile.columns == 32) kernel = select_kernel<version, 32>(a);
+    if (tiling.tile.rows == 16 || tiling.tile.columns == 16) kernel = select_kernel<version, 16>(a);
   }
-  const auto product = product_of(a, cut.grid(workspace, stream));
-  kernel<<<static_cast<unsigned>(cut.blocks()), static_cast<unsigned>(cut.tile.threads), 0, stream>>>(product);
+  const auto product = make_product(a, tiling.grid(workspace, stream));
+  kernel<<<static_cast<unsigned>(tiling.blocks()), static_cast<unsigned>(tiling.tile.threads), 0, stream>>>(product);
   CUDA_LAUNCHED(kernel);
-  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
+  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, tiling.workspace_bytes(), stream);
 }
 
 }  // namespace

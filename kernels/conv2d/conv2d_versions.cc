@@ -25,27 +25,29 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
   return device::why_not_floats(arrays);
 }
 
-std::string direct(const Forward& a) { return check(a.problem, a.n, {{"x", a.x}, {"filter", a.filter}, {"y", a.y}}); }
-std::string direct(const BackwardInput& a) {
+std::string why_not_direct(const Forward& a) {
+  return check(a.problem, a.n, {{"x", a.x}, {"filter", a.filter}, {"y", a.y}});
+}
+std::string why_not_direct(const BackwardInput& a) {
   return check(a.problem, a.n, {{"dy", a.dy}, {"filter", a.filter}, {"dx", a.dx}});
 }
-std::string direct(const BackwardFilter& a) {
+std::string why_not_direct(const BackwardFilter& a) {
   return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dfilter", a.dfilter}});
 }
 
 template <int version, class Arguments>
-std::string tiled(const Arguments& a) {
-  const std::string reason = direct(a);
+std::string why_not_tiled(const Arguments& a) {
+  const std::string reason = why_not_direct(a);
   if (!reason.empty()) return reason;
-  const gemm::Plan cut = plan_of<version>(a);  // below 2^60 blocks: check() bounds the arrays and the stride
-  if (cut.blocks() <= cut.max_blocks()) return "";
+  const gemm::Plan tiling = plan_of<version>(a);  // below 2^60 blocks: check() bounds the arrays and the stride
+  if (tiling.blocks() <= tiling.max_blocks()) return "";
   return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w,
-                     a.problem.c, a.problem.k, cut.blocks(), cut.max_blocks());
+                     a.problem.c, a.problem.k, tiling.blocks(), tiling.max_blocks());
 }
 
 template <int version, class Arguments>
-std::string on_tensor_cores(const Arguments& a) {
-  return device::first_of(device::why_no_tf32(), tiled<version>(a));
+std::string why_not_tensor_cores(const Arguments& a) {
+  return device::first_error(device::why_no_tf32(), why_not_tiled<version>(a));
 }
 
 // Scratch memory for the bias gradient's column sums.
@@ -55,15 +57,18 @@ int64_t bias_bytes(const BackwardFilter& a) {
   return a.dbias ? device::column_sums_bytes(a.n * a.problem.p() * a.problem.q(), a.problem.k) : 0;
 }
 template <int version, class Arguments>
-int64_t parts(const Arguments& a) {
+int64_t tiled_workspace_bytes(const Arguments& a) {
   return plan_of<version>(a).workspace_bytes() + bias_bytes(a);
 }
 
 template <class Arguments>
 const device::Version<Arguments> kVersions[] = {
-    {1, "direct", direct, bias_bytes, launch<1>},         {2, "shared_tiles", tiled<2>, parts<2>, launch<2>},
-    {3, "register_tiles", tiled<3>, parts<3>, launch<3>}, {4, "async_copies", tiled<4>, parts<4>, launch<4>},
-    {5, "tf32", on_tensor_cores<5>, parts<5>, launch<5>}, {6, "3xtf32", on_tensor_cores<6>, parts<6>, launch<6>},
+    {1, "direct", why_not_direct, bias_bytes, launch<1>},
+    {2, "shared_tiles", why_not_tiled<2>, tiled_workspace_bytes<2>, launch<2>},
+    {3, "register_tiles", why_not_tiled<3>, tiled_workspace_bytes<3>, launch<3>},
+    {4, "async_copies", why_not_tiled<4>, tiled_workspace_bytes<4>, launch<4>},
+    {5, "tf32", why_not_tensor_cores<5>, tiled_workspace_bytes<5>, launch<5>},
+    {6, "3xtf32", why_not_tensor_cores<6>, tiled_workspace_bytes<6>, launch<6>},
 };
 // The mapping to cuDNN.
 template <class Arguments>
@@ -71,10 +76,10 @@ device::ConvolutionShape shape(const Arguments& a) {
   const auto [h, w, c, k, r, s, stride, pad] = a.problem;
   return {a.n, h, w, c, k, r, s, stride, pad};
 }
-device::CudnnConvolution by_cudnn(const Forward& a) {
+device::CudnnConvolution to_cudnn(const Forward& a) {
   return {device::CudnnConvolution::Direction::forward, shape(a), a.x, a.filter, a.y, a.bias, nullptr, a.relu};
 }
-device::CudnnConvolution by_cudnn(const BackwardInput& a) {
+device::CudnnConvolution to_cudnn(const BackwardInput& a) {
   return {device::CudnnConvolution::Direction::input_gradient,
           shape(a),
           a.dy,
@@ -85,7 +90,7 @@ device::CudnnConvolution by_cudnn(const BackwardInput& a) {
           false,
           a.accumulate};
 }
-device::CudnnConvolution by_cudnn(const BackwardFilter& a) {
+device::CudnnConvolution to_cudnn(const BackwardFilter& a) {
   return {device::CudnnConvolution::Direction::filter_gradient, shape(a), a.x, a.dy, a.dfilter, nullptr, a.dbias};
 }
 
@@ -95,31 +100,31 @@ constexpr device::Preferred kPreferred{{"async_copies", "direct"}};
 }  // namespace
 
 device::Versions<Forward> forward_versions() {
-  return {"conv2d_forward", kVersions<Forward>, kPreferred, device::cudnn_version<Forward, direct, by_cudnn>()};
+  return {"conv2d_forward", kVersions<Forward>, kPreferred, device::cudnn_version<Forward, why_not_direct, to_cudnn>()};
 }
 device::Versions<BackwardInput> backward_input_versions() {
   return {"conv2d_backward_input", kVersions<BackwardInput>, kPreferred,
-          device::cudnn_version<BackwardInput, direct, by_cudnn>()};
+          device::cudnn_version<BackwardInput, why_not_direct, to_cudnn>()};
 }
 device::Versions<BackwardFilter> backward_filter_versions() {
   return {"conv2d_backward_filter", kVersions<BackwardFilter>, kPreferred,
-          device::cudnn_version<BackwardFilter, direct, by_cudnn>()};
+          device::cudnn_version<BackwardFilter, why_not_direct, to_cudnn>()};
 }
 
 const device::Version<Forward>* tf32_vendor_of(const Forward&) {
-  return device::cudnn_version<Forward, direct, by_cudnn, true>();
+  return device::cudnn_version<Forward, why_not_direct, to_cudnn, true>();
 }
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
-  return device::cudnn_version<BackwardInput, direct, by_cudnn, true>();
+  return device::cudnn_version<BackwardInput, why_not_direct, to_cudnn, true>();
 }
 const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&) {
-  return device::cudnn_version<BackwardFilter, direct, by_cudnn, true>();
+  return device::cudnn_version<BackwardFilter, why_not_direct, to_cudnn, true>();
 }
 
 template <class Arguments>
 const device::Version<Arguments>* fastest_vendor_of(const Arguments&, bool allows_tf32) {
-  if (allows_tf32) return device::cudnn_version<Arguments, direct, by_cudnn, true, /*is_timed=*/true>();
-  return device::cudnn_version<Arguments, direct, by_cudnn, false, /*is_timed=*/true>();
+  if (allows_tf32) return device::cudnn_version<Arguments, why_not_direct, to_cudnn, true, /*is_timed=*/true>();
+  return device::cudnn_version<Arguments, why_not_direct, to_cudnn, false, /*is_timed=*/true>();
 }
 template const device::Version<Forward>* fastest_vendor_of(const Forward&, bool);
 template const device::Version<BackwardInput>* fastest_vendor_of(const BackwardInput&, bool);

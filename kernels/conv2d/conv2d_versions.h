@@ -35,16 +35,20 @@ struct Shape {
   /// Filter columns per part: floor(s / stride), plus one in the first s % stride parts.
   Divisor by_few_taps, by_more_taps;
 
-  explicit Shape(const Problem& of)
-      : h(int(of.h)), w(int(of.w)), c(int(of.c)), k(int(of.k)), r(int(of.r)), s(int(of.s)), stride(int(of.stride)),
-        pad(int(of.pad)), p(int(of.p())), q(int(of.q())), by_c(unsigned(c)), by_s(unsigned(s)), by_k(unsigned(k)),
-        by_q(unsigned(q)), by_pq(unsigned(p * q)), by_few_taps(unsigned(s < stride ? 1 : s / stride)),
-        by_more_taps(unsigned(s / stride + 1)) {}
+  explicit Shape(const Problem& problem)
+      : h(int(problem.h)), w(int(problem.w)), c(int(problem.c)), k(int(problem.k)), r(int(problem.r)),
+        s(int(problem.s)), stride(int(problem.stride)), pad(int(problem.pad)), p(int(problem.p())), q(int(problem.q())),
+        by_c(unsigned(c)), by_s(unsigned(s)), by_k(unsigned(k)), by_q(unsigned(q)), by_pq(unsigned(p * q)),
+        by_few_taps(unsigned(s < stride ? 1 : s / stride)), by_more_taps(unsigned(s / stride + 1)) {}
 };
 
 /// Upper bounds for one part of the input gradient: pixels per image, and taps.
-inline int64_t part_pixels(const Problem& of) { return ceil_div(of.h, of.stride) * ceil_div(of.w, of.stride); }
-inline int64_t part_taps(const Problem& of) { return ceil_div(of.r, of.stride) * ceil_div(of.s, of.stride) * of.k; }
+inline int64_t part_pixels(const Problem& problem) {
+  return ceil_div(problem.h, problem.stride) * ceil_div(problem.w, problem.stride);
+}
+inline int64_t part_taps(const Problem& problem) {
+  return ceil_div(problem.r, problem.stride) * ceil_div(problem.s, problem.stride) * problem.k;
+}
 
 inline gemm::Plan plan(const Forward& a, gemm::TileSize tile) {
   return gemm::plan(tile, a.n * a.problem.p() * a.problem.q(), a.problem.k, a.problem.r * a.problem.s * a.problem.c);
@@ -85,9 +89,9 @@ gemm::Plan aligned_tf32_plan(const Arguments& a) {
   return is_wide && large.split_depth > kShortDepth ? large : fitting;
 }
 
-/// Launches v5 in any direction, given has_aligned_operands(a). `cut` has a fitting tile or the large one.
+/// Launches v5 in any direction, given has_aligned_operands(a). `tiling` has a fitting tile or the large one.
 template <class Arguments>
-void launch_aligned_tf32(const Arguments& a, const gemm::Plan& cut, void* workspace, device::Stream stream);
+void launch_aligned_tf32(const Arguments& a, const gemm::Plan& tiling, void* workspace, device::Stream stream);
 
 /// The plan of a tiled version, v2 to v6.
 template <int version, class Arguments>

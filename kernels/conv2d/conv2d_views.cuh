@@ -28,7 +28,7 @@ class Patches {
     bool is_inside;
   };
   __device__ Patches(const Shape& shape, const float* x, int64_t first_pixel, int64_t pixels, int first_tap, int taps)
-      : shape_(shape), first_tap_(first_tap), taps_(taps), pixels_(gemm::left_from(first_pixel, pixels)) {
+      : shape_(shape), first_tap_(first_tap), taps_(taps), pixels_(gemm::remaining_extent(first_pixel, pixels)) {
     const int64_t image = first_pixel / (shape.p * shape.q);
     first_pixel_ = static_cast<int>(first_pixel - image * (shape.p * shape.q));
     x_ = x + image * image_size();
@@ -134,7 +134,7 @@ class PartPixels {
   };
   __device__ PartPixels(const Part& part, int64_t first, int64_t images)
       : columns_(part.columns), per_image_(part.rows * part.columns),
-        pixels_(gemm::left_from(first, images * per_image_)) {
+        pixels_(gemm::remaining_extent(first, images * per_image_)) {
     image_ = first / per_image_;
     first_ = static_cast<int>(first - image_ * per_image_);
   }

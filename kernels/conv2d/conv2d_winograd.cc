@@ -31,10 +31,11 @@ template <class Form>
 class Strips {
  public:
   Strips(const Problem& problem, int64_t n)
-      : problem_(problem), image_(problem), columns_(problem.q() / kOutputs), rows_of_image_(problem.p() / kOutputs),
-        rows_(n * rows_of_image_), height_(std::clamp<int64_t>(Form::kPatches / columns_, 1, rows_)),
-        points_(at_least(scratch().patches, kPoints<Form> * apart(most(), problem.c) + kTile * problem.c)) {}
-  int64_t most() const { return height_ * columns_; }  ///< maximum patches per strip
+      : problem_(problem), image_(problem), columns_(problem.q() / kOutputs), rows_per_image_(problem.p() / kOutputs),
+        rows_(n * rows_per_image_), height_(std::clamp<int64_t>(Form::kPatches / columns_, 1, rows_)),
+        points_(ensure_size(scratch().patches,
+                            kPoints<Form> * matrix_stride(max_patches(), problem.c) + kTile * problem.c)) {}
+  int64_t max_patches() const { return height_ * columns_; }  ///< maximum patches per strip
 
   /// Calls visit(points [kPoints][count][c], count, offset) for each strip.
   /// offset(patch) locates the patch's first output in y.
@@ -44,15 +45,15 @@ class Strips {
     for (int64_t first_row = 0; first_row < rows_; first_row += height_) {
       const int64_t rows = std::min(height_, rows_ - first_row), count = rows * columns_;
       for (int64_t i = 0; i < rows; ++i) {
-        const int64_t row = (first_row + i) % rows_of_image_;
-        if (row == 0) image_.fill(x + (first_row + i) / rows_of_image_ * problem_.x_size(1));
+        const int64_t row = (first_row + i) % rows_per_image_;
+        if (row == 0) image_.fill(x + (first_row + i) / rows_per_image_ * problem_.x_size(1));
         for (int64_t j = 0; j < columns_; ++j)
           for (int64_t lane = 0; lane < c; lane += kLanes) {
             const float* from = image_.data() + kOutputs * (row * pitch + j * c) + lane;
             float* to = points_ + (i * columns_ + j) * c + lane;
             transform<kSide<Form>, kSide<Form>, Form::inputs>(
                 [=](int64_t down, int64_t right) { return load<Lanes>(from + down * pitch + right * c); },
-                [=, step = apart(count, c)](int64_t down, int64_t right, Lanes value) {
+                [=, step = matrix_stride(count, c)](int64_t down, int64_t right, Lanes value) {
                   store(to + (down * kSide<Form> + right) * step, value);
                 });
           }
@@ -67,7 +68,7 @@ class Strips {
   static constexpr int64_t kOutputs = Form::kOutputs;
   Problem problem_;
   PaddedImage image_;
-  int64_t columns_, rows_of_image_, rows_, height_;
+  int64_t columns_, rows_per_image_, rows_, height_;
   float* points_;
 };
 
@@ -76,17 +77,17 @@ class Strips {
 // 1.6 times as fast. FourByFive is 2 to 4 times as fast as oneDNN in the forward pass of LeNet on CIFAR-10.
 // With AVX-512, on an EPYC 9004, it trains that LeNet 1.8 times as fast.
 template <class Form>
-bool takes(const Problem& problem) {
+bool supports(const Problem& problem) {
   return lanes::kHasAvx2 && fits<Form>(problem) && problem.c % kBlock == 0 && problem.k % kBlock == 0;
 }
 
 /// [kPoints][k / kBlock][c][kBlock]
 template <class Form>
-void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& points) {
+void pack_filter(const Problem& problem, const float* filter, AlignedVector<float>& points) {
   constexpr int64_t r = Form::kTaps;
-  const int64_t c = problem.c, matrix = apart(c, problem.k);
+  const int64_t c = problem.c, matrix = matrix_stride(c, problem.k);
   points.resize(std::size_t(kPoints<Form> * matrix));
-  float* const blocks = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
+  float* const blocks = ensure_size(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
   block_filter(problem, kBlock, filter, blocks);
   for (int64_t first_k = 0; first_k < problem.k; first_k += kBlock)
     for (int64_t at = 0; at < c * kBlock; at += kLanes) {
@@ -103,8 +104,9 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
              float* y) {
   const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
   Strips<Form> strips(problem, n);
-  const Problem product{1, strips.most(), c, k, 1, 1};
-  float* const products = at_least(scratch().products, kPoints<Form> * apart(strips.most(), k) + kTile * k);
+  const Problem product{1, strips.max_patches(), c, k, 1, 1};
+  float* const products =
+      ensure_size(scratch().products, kPoints<Form> * matrix_stride(strips.max_patches(), k) + kTile * k);
   std::vector<int64_t> offsets;
   for (int64_t i = 0; i < kTile; ++i) offsets.push_back(i * c);
   strips.for_each(x, [&](const float* patches, int64_t count, auto offset) {
@@ -114,9 +116,9 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
           // The last block overlaps. A strip shorter than a block spills into the next matrix,
           // which is overwritten later.
           const int64_t first = std::max<int64_t>(0, std::min(tile, count - kTile));
-          forward_block(product, patches + point * apart(count, c) + first * c, offsets.data(), 0,
-                        filter + point * apart(c, k) + first_k * c, nullptr, false,
-                        products + point * apart(count, k) + first * k + first_k);
+          forward_block(product, patches + point * matrix_stride(count, c) + first * c, offsets.data(), 0,
+                        filter + point * matrix_stride(c, k) + first_k * c, nullptr, false,
+                        products + point * matrix_stride(count, k) + first * k + first_k);
         }
     for (int64_t patch = 0; patch < count; ++patch)
       for (int64_t lane = 0; lane < k; lane += kLanes) {
@@ -124,7 +126,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
         float* to = y + offset(patch) + lane;
         const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
         transform<kSide<Form>, Form::kOutputs, Form::outputs>(
-            [=, step = apart(count, k)](int64_t i, int64_t j) {
+            [=, step = matrix_stride(count, k)](int64_t i, int64_t j) {
               return load<Lanes>(from + (i * kSide<Form> + j) * step);
             },
             [=](int64_t i, int64_t j, Lanes value) {
@@ -140,17 +142,19 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
   constexpr int64_t r = Form::kTaps;
   const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
   Strips<Form> strips(problem, n);
-  float* const slopes = at_least(scratch().products, kPoints<Form> * apart(strips.most(), k));
-  float* const sums = at_least(scratch().sums, kPoints<Form> * apart(c, k));  // [kPoints][k / kBlock][c][kBlock]
-  std::fill_n(sums, kPoints<Form> * apart(c, k), 0.0f);
+  float* const output_gradient =
+      ensure_size(scratch().products, kPoints<Form> * matrix_stride(strips.max_patches(), k));
+  float* const sums =
+      ensure_size(scratch().sums, kPoints<Form> * matrix_stride(c, k));  // [kPoints][k / kBlock][c][kBlock]
+  std::fill_n(sums, kPoints<Form> * matrix_stride(c, k), 0.0f);
   strips.for_each(x, [&](const float* patches, int64_t count, auto offset) {
     for (int64_t patch = 0; patch < count; ++patch)
       for (int64_t lane = 0; lane < k; lane += kLanes) {
         const float* from = dy + offset(patch) + lane;
-        float* to = slopes + patch * k + lane;
-        transform<Form::kOutputs, kSide<Form>, Form::slopes>(
+        float* to = output_gradient + patch * k + lane;
+        transform<Form::kOutputs, kSide<Form>, Form::output_gradient>(
             [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); },
-            [=, step = apart(count, k)](int64_t i, int64_t j, Lanes value) {
+            [=, step = matrix_stride(count, k)](int64_t i, int64_t j, Lanes value) {
               store(to + (i * kSide<Form> + j) * step, value);
             });
       }
@@ -159,20 +163,22 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
       for (int64_t first_k = 0; first_k < k; first_k += kBlock)
         for (int64_t tile = 0; tile < c; tile += kTile) {
           const int64_t first = std::min(tile, c - kTile);  // the last tile skips channels that are already summed
-          gradient_block(product, 1, patches + point * apart(count, c) + first, 0,
-                         slopes + point * apart(count, k) + first_k, tile - first,
-                         sums + point * apart(c, k) + first_k * c + first * kBlock);
+          gradient_block(product, 1, patches + point * matrix_stride(count, c) + first, 0,
+                         output_gradient + point * matrix_stride(count, k) + first_k, tile - first,
+                         sums + point * matrix_stride(c, k) + first_k * c + first * kBlock);
         }
   });
   AlignedVector<float> bias_gradient(static_cast<std::size_t>(k));
   if (dbias) add_bias_gradient(n * problem.p() * problem.q(), k, dy, bias_gradient.data());
-  float* const gradient = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
+  float* const gradient = ensure_size(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
   for (int64_t first_k = 0; first_k < k; first_k += kBlock)
     for (int64_t at = 0; at < c * kBlock; at += kLanes) {
       const float* from = sums + first_k * c + at;
       float* to = gradient + first_k * r * r * c + at;
       transform<kSide<Form>, r, Form::gradient>(
-          [=, step = apart(c, k)](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); },
+          [=, step = matrix_stride(c, k)](int64_t i, int64_t j) {
+            return load<Lanes>(from + (i * kSide<Form> + j) * step);
+          },
           [=](int64_t i, int64_t j, Lanes value) { store(to + (r * i + j) * c * kBlock, value); });
     }
   store_sums(problem, kBlock, gradient, bias_gradient.data(), dfilter, dbias);
@@ -180,8 +186,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 template <class Form>
 constexpr HostKernel kernel(const char* name) {
-  return {name, takes<Form>,  lay_out_filter<Form>, forward<Form>, backward_filter<Form>,
-          true, Form::kError, kSaving<Form>};
+  return {name, supports<Form>, pack_filter<Form>,   forward<Form>, backward_filter<Form>,
+          true, Form::kError,   kFlopReduction<Form>};
 }
 
 }  // namespace

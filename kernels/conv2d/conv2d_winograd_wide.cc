@@ -1,6 +1,6 @@
 // Winograd's convolution for many channels and small images, as in the later layers of VGG-11.
 //
-// conv2d_winograd.cc keeps the transformed filter, and passes strips of patches by it.
+// conv2d_winograd.cc keeps the transformed filter, and multiplies it with strips of patches.
 // With 512 channels that filter has 38 MB, and the time goes into reading and writing it. Here the roles are swapped.
 // The transformed patches of the whole batch are kept, and the filter is transformed in blocks of 32 x 32 channels,
 // each of which is used while it is in the cache.
@@ -17,17 +17,17 @@ namespace {
 
 using namespace winograd;
 
-constexpr int64_t kChannels = 32;                 // of a block, and the columns of every matrix in this file
-constexpr int kRows = lanes::kHasAvx512 ? 8 : 4;  // of a tile in registers; divides kChannels
+constexpr int64_t kChannels = 32;                 // channels per block; the width of every matrix in this file
+constexpr int kRows = lanes::kHasAvx512 ? 8 : 4;  // rows per register tile; divides kChannels
 
-/// For each block of channels and each point, a matrix [rows][kChannels]. Spare rows fill its last tile.
+/// For each block of channels and each point, a matrix [rows][kChannels]. Padding rows fill its last tile.
 template <class Form>
 class Matrices {
  public:
   Matrices(AlignedVector<float>& buffer, int64_t blocks, int64_t rows)
-      : step_(apart(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)),
-        values_(at_least(buffer, blocks * kPoints<Form> * step_)) {}
-  float* of(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
+      : step_(matrix_stride(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)),
+        values_(ensure_size(buffer, blocks * kPoints<Form> * step_)) {}
+  float* matrix(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
 
   /// The arguments of transform() that read and write the points of one row, at a register of channels.
   auto reader(int64_t row, int64_t channel) const {
@@ -43,7 +43,7 @@ class Matrices {
 
  private:
   float* at(int64_t row, int64_t channel) const {
-    return of(channel / kChannels, 0) + row * kChannels + channel % kChannels;
+    return matrix(channel / kChannels, 0) + row * kChannels + channel % kChannels;
   }
   int64_t step_;
   float* values_;
@@ -106,12 +106,12 @@ template <class Form>
   return patches;
 }
 
-/// Prefetches one point's share of a block of a KRSC filter.
-/// Its 288 short rows are too scattered for the processor to foresee.
+/// Prefetches one point's part of a block of a KRSC filter.
+/// Its 288 short rows are too scattered for the hardware prefetcher.
 template <class Form>
 void prefetch(const float* block, int64_t c, int64_t point) {
-  constexpr int64_t kShare = kChannels * Form::kTaps * Form::kTaps / kPoints<Form>;
-  for (int64_t row = point * kShare; row < (point + 1) * kShare; ++row)
+  constexpr int64_t kRowsPerPoint = kChannels * Form::kTaps * Form::kTaps / kPoints<Form>;
+  for (int64_t row = point * kRowsPerPoint; row < (point + 1) * kRowsPerPoint; ++row)
     for (int64_t channel = 0; channel < kChannels; channel += kLine)
       __builtin_prefetch(block + row * c + channel, 0, 2);
 }
@@ -120,18 +120,18 @@ void prefetch(const float* block, int64_t c, int64_t point) {
 /// The rows of the result are c, or k if the filter is kRotated for dx.
 template <class Form, bool kRotated>
 [[gnu::flatten]] Matrices<Form> transform_filter(const float* block, int64_t c) {
-  constexpr int64_t r = Form::kTaps, kTaps = r * r, kApart = apart(kChannels, kChannels);
-  float* const transposed = at_least(scratch().gradient, kTaps * kApart);
+  constexpr int64_t r = Form::kTaps, kTaps = r * r, kMatrixStride = matrix_stride(kChannels, kChannels);
+  float* const transposed = ensure_size(scratch().gradient, kTaps * kMatrixStride);
   if (!kRotated)
     for (int64_t tap = 0; tap < kTaps; ++tap)
-      transpose(kChannels, kChannels, block + tap * c, kTaps * c, transposed + tap * kApart, kChannels);
+      transpose(kChannels, kChannels, block + tap * c, kTaps * c, transposed + tap * kMatrixStride, kChannels);
   const Matrices<Form> points(scratch().sums, 1, kChannels);
   for (int64_t row = 0; row < kChannels; ++row)
     for (int64_t lane = 0; lane < kChannels; lane += kLanes) {
       const auto weight = [=](int64_t i, int64_t j) {
         const int64_t tap = r * i + j;
         if (kRotated) return load<Lanes>(block + (row * kTaps + kTaps - 1 - tap) * c + lane);
-        return load<Lanes>(transposed + tap * kApart + row * kChannels + lane);
+        return load<Lanes>(transposed + tap * kMatrixStride + row * kChannels + lane);
       };
       transform<r, kSide<Form>, Form::filter>(weight, points.writer(row, lane));
     }
@@ -161,7 +161,7 @@ void convolve(const Problem& layer, int64_t n, const float* x, const float* filt
               float* y) {
   const Problem problem = kRotated ? rotated_problem(layer) : layer;
   const int64_t count = count_patches<Form>(problem, n), row_size = layer.r * layer.s * layer.c;
-  // From channel to channel in the filter.
+  // Strides of the input and output channels in the filter.
   const int64_t in_step = kRotated ? row_size : 1, out_step = kRotated ? 1 : row_size;
   const Matrices<Form> patches = transform_patches<Form>(problem, n, x), products(scratch().products, 1, count);
   for (int64_t out = 0; out < problem.k; out += kChannels) {
@@ -170,8 +170,8 @@ void convolve(const Problem& layer, int64_t n, const float* x, const float* filt
       const Matrices<Form> weights = transform_filter<Form, kRotated>(block, layer.c);
       for (int64_t point = 0; point < kPoints<Form>; ++point) {
         if (in + kChannels < problem.c) prefetch<Form>(block + kChannels * in_step, layer.c, point);
-        multiply<false>(count, kChannels, patches.of(in / kChannels, point), weights.of(0, point), in > 0,
-                        products.of(0, point));
+        multiply<false>(count, kChannels, patches.matrix(in / kChannels, point), weights.matrix(0, point), in > 0,
+                        products.matrix(0, point));
       }
     }
     store_outputs(problem, count, products, bias ? bias + out : nullptr, relu, y + out);
@@ -185,16 +185,16 @@ void backward_input(const Problem& problem, int64_t n, const float* dy, const fl
 
 /// A dy A' for one block of output channels. `dy` points to its first channel.
 template <class Form>
-[[gnu::flatten]] Matrices<Form> transform_slopes(const Problem& problem, int64_t count, const float* dy) {
+[[gnu::flatten]] Matrices<Form> transform_output_gradient(const Problem& problem, int64_t count, const float* dy) {
   const int64_t k = problem.k, pitch = problem.q() * k;
-  const Matrices<Form> slopes(scratch().products, 1, count);
+  const Matrices<Form> output_gradient(scratch().products, 1, count);
   for (int64_t patch = 0; patch < count; ++patch)
     for (int64_t lane = 0; lane < kChannels; lane += kLanes) {
       const float* from = dy + output_offset<Form>(problem, patch) + lane;
-      const auto slope = [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); };
-      transform<Form::kOutputs, kSide<Form>, Form::slopes>(slope, slopes.writer(patch, lane));
+      const auto load_dy = [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); };
+      transform<Form::kOutputs, kSide<Form>, Form::output_gradient>(load_dy, output_gradient.writer(patch, lane));
     }
-  return slopes;
+  return output_gradient;
 }
 
 /// G' sums G, into a block of a KRSC gradient with c channels.
@@ -215,13 +215,13 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
   const int64_t count = count_patches<Form>(problem, n), row_size = problem.r * problem.s * problem.c;
   const Matrices<Form> patches = transform_patches<Form>(problem, n, x), sums(scratch().sums, 1, kChannels);
   for (int64_t out = 0; out < problem.k; out += kChannels) {
-    const Matrices<Form> slopes = transform_slopes<Form>(problem, count, dy + out);
+    const Matrices<Form> output_gradient = transform_output_gradient<Form>(problem, count, dy + out);
     for (int64_t in = 0; in < problem.c; in += kChannels) {
       float* block = dfilter + out * row_size + in;
       for (int64_t point = 0; point < kPoints<Form>; ++point) {
         prefetch<Form>(block, problem.c, point);
-        multiply<true>(kChannels, count, slopes.of(0, point), patches.of(in / kChannels, point), false,
-                       sums.of(0, point));
+        multiply<true>(kChannels, count, output_gradient.matrix(0, point), patches.matrix(in / kChannels, point), false,
+                       sums.matrix(0, point));
       }
       store_gradient(sums, problem.c, block);
     }
@@ -234,7 +234,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 // From 128 channels on, the transformed filter exceeds a second-level cache.
 // Up to 8x8 pixels, a batch's patches take a few megabytes.
 template <class Form>
-bool takes(const Problem& problem) {
+bool supports(const Problem& problem) {
   if (!lanes::kHasAvx2 || !fits<Form>(problem) || problem.h * problem.w > 64) return false;
   return std::min(problem.c, problem.k) >= 128 && problem.c % kChannels == 0 && problem.k % kChannels == 0;
 }
@@ -242,12 +242,12 @@ bool takes(const Problem& problem) {
 template <class Form>
 constexpr HostKernel kernel(const char* name) {
   return {.name = name,
-          .takes = takes<Form>,
-          .lay_out_filter = nullptr,
+          .supports = supports<Form>,
+          .pack_filter = nullptr,
           .forward = convolve<Form, false>,
           .backward_filter = backward_filter<Form>,
           .error = Form::kError,
-          .saving = kSaving<Form>,
+          .flop_reduction = kFlopReduction<Form>,
           .backward_input = backward_input<Form>};
 }
 

@@ -15,7 +15,7 @@ namespace {
 int64_t page_bytes() { return getpagesize(); }
 
 /// Allocation size. Large allocations take whole pages so that they can be returned to the system.
-int64_t size_of(int64_t bytes) {
+int64_t allocation_bytes(int64_t bytes) {
   return round_up(bytes, bytes >= 16 * page_bytes() ? page_bytes() : static_cast<int64_t>(kAlignment));
 }
 
@@ -31,9 +31,9 @@ Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, page_bytes())) {
     begin_ = static_cast<std::byte*>(begin);
     return;
   }
-  const int why = errno;
+  const int saved_errno = errno;
   close(file_);
-  fail("cannot reserve {} bytes of address space for shared memory: {}", bytes_, std::strerror(why));
+  fail("cannot reserve {} bytes of address space for shared memory: {}", bytes_, std::strerror(saved_errno));
 }
 
 Arena::~Arena() {
@@ -42,11 +42,11 @@ Arena::~Arena() {
 }
 
 void* Arena::allocate(int64_t bytes) {
-  const int64_t size = size_of(bytes);
+  const int64_t size = allocation_bytes(bytes);
   if (const auto at = released_.find(size); at != released_.end() && !at->second.empty()) {
-    void* const piece = at->second.back();
+    void* const allocation = at->second.back();
     at->second.pop_back();
-    return piece;
+    return allocation;
   }
   const int64_t begin = size % page_bytes() == 0 ? round_up(used_, page_bytes()) : used_;
   if (size > bytes_ - begin) return nullptr;
@@ -54,12 +54,12 @@ void* Arena::allocate(int64_t bytes) {
   return begin_ + begin;
 }
 
-void Arena::release(void* piece, int64_t bytes) {
-  const int64_t size = size_of(bytes);
+void Arena::release(void* allocation, int64_t bytes) {
+  const int64_t size = allocation_bytes(bytes);
   // Whole pages are returned to the system and read as zeros afterwards.
-  if (size % page_bytes() != 0 || madvise(piece, static_cast<std::size_t>(size), MADV_REMOVE) != 0)
-    std::memset(piece, 0, static_cast<std::size_t>(size));
-  released_[size].push_back(piece);
+  if (size % page_bytes() != 0 || madvise(allocation, static_cast<std::size_t>(size), MADV_REMOVE) != 0)
+    std::memset(allocation, 0, static_cast<std::size_t>(size));
+  released_[size].push_back(allocation);
 }
 
 }  // namespace skewbench

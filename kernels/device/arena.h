@@ -22,7 +22,7 @@ class Arena {
 
   /// Returns zeroed memory aligned to a cache line (to a page if large), or null if the arena is full.
   void* allocate(int64_t bytes);
-  void release(void* piece, int64_t bytes);
+  void release(void* allocation, int64_t bytes);
 
   bool holds(const void* pointer) const { return pointer >= begin_ && pointer < begin_ + bytes_; }
   int64_t offset_of(const void* pointer) const { return static_cast<const std::byte*>(pointer) - begin_; }

@@ -16,7 +16,7 @@ namespace skewbench::device {
 /// Returns the first non-empty reason. Each argument is a string, or a callable that is evaluated only if all earlier
 /// ones are empty.
 template <class... Reasons>
-std::string first_of(const Reasons&... reasons) {
+std::string first_error(const Reasons&... reasons) {
   std::string reason;
   const auto evaluate = [&](const auto& candidate) {
     if constexpr (std::is_invocable_v<decltype(candidate)>)
@@ -61,13 +61,13 @@ inline std::string why_not_floats(std::initializer_list<Named> arrays) {
 
 /// Finds a version by name. If there is none, throws an Error that lists the known versions.
 template <class Arguments>
-const Version<Arguments>& find_version(const Versions<Arguments>& versions, std::string_view idea) {
+const Version<Arguments>& find_version(const Versions<Arguments>& versions, std::string_view variant_name) {
   for (const auto& version : versions)
-    if (version.idea == idea) return version;
+    if (version.name == variant_name) return version;
   std::string known;
   for (const auto& version : versions)
-    known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
-  fail("{} has no version '{}'. Known: {}", versions.name(), idea, known);
+    known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.name);
+  fail("{} has no version '{}'. Known: {}", versions.name(), variant_name, known);
 }
 
 /// Returns the default: the first preferred version that supports the problem.
@@ -75,9 +75,9 @@ const Version<Arguments>& find_version(const Versions<Arguments>& versions, std:
 template <class Arguments>
 const Version<Arguments>& preferred_version(const Versions<Arguments>& versions, const Arguments& arguments) {
   const Version<Arguments>* last = nullptr;
-  for (const char* idea : versions.preferred().ideas) {
-    if (!idea) break;
-    last = &find_version(versions, idea);
+  for (const char* variant_name : versions.preferred().names) {
+    if (!variant_name) break;
+    last = &find_version(versions, variant_name);
     if (last->why_not(arguments).empty()) break;
   }
   return *last;
@@ -95,7 +95,7 @@ template <class Arguments>
 void require_supported(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
   const std::string reason = version.why_not(arguments);
   if (!reason.empty())
-    throw UnsupportedProblem(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
+    throw UnsupportedProblem(fmt::format("{} v{} {}: {}", operation, version.number, version.name, reason));
 }
 
 /// Checks that the version supports the problem, then launches it.
@@ -107,7 +107,7 @@ void launch(const Version<Arguments>& version, const char* operation, const Argu
 }
 
 struct OperationSummary {
-  std::vector<std::string> ideas;  ///< the names of its CUDA versions, in order
+  std::vector<std::string> names;  ///< the names of its CUDA versions, in order
   bool has_vendor = false;
 };
 
@@ -124,7 +124,7 @@ struct Registered {
     const auto add = [](const auto& table) {
       OperationSummary& summary = operations()[table.name()];
       summary.has_vendor = table.vendor() != nullptr;
-      for (const auto& version : table) summary.ideas.push_back(version.idea);
+      for (const auto& version : table) summary.names.push_back(version.name);
     };
     (add(tables), ...);
   }

@@ -37,7 +37,7 @@ OwnedStream::~OwnedStream() = default;
 Event::Event() { fail_without_cuda(); }
 Event::~Event() = default;
 void Event::record(Stream) { fail_without_cuda(); }
-void Event::hold(Stream) { fail_without_cuda(); }
+void Event::make_stream_wait(Stream) { fail_without_cuda(); }
 void Event::wait() { fail_without_cuda(); }
 bool Event::has_completed() { fail_without_cuda(); }
 double Event::seconds_since(Event&) { fail_without_cuda(); }

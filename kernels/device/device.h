@@ -81,10 +81,10 @@ class Event {
   Event(const Event&) = delete;
   Event& operator=(const Event&) = delete;
   void record(Stream stream);
-  void hold(Stream stream);            ///< makes `stream` wait for this event
-  void wait();                         ///< blocks the host
-  bool has_completed();                ///< never blocks
-  double seconds_since(Event& start);  ///< both events must have completed
+  void make_stream_wait(Stream stream);  ///< makes `stream` wait for this event
+  void wait();                           ///< blocks the host
+  bool has_completed();                  ///< never blocks
+  double seconds_since(Event& start);    ///< both events must have completed
 
  private:
   CUevent_st* event_ = nullptr;

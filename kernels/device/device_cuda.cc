@@ -37,12 +37,12 @@ Allocations& allocations() {
 
 struct StreamCounters {
   std::mutex mutex;
-  std::map<Stream, Array<unsigned>> of;
+  std::map<Stream, Array<unsigned>> by_stream;
 
   void add(Stream stream) {
     Array<unsigned> zeros(kCounters);
     fill_bytes(zeros.data(), 0, zeros.bytes(), stream);
-    of[stream] = std::move(zeros);
+    by_stream[stream] = std::move(zeros);
   }
 };
 
@@ -229,16 +229,16 @@ OwnedStream::OwnedStream() {
 }
 OwnedStream::~OwnedStream() {
   const std::lock_guard lock(stream_counters().mutex);
-  stream_counters().of.erase(stream_);
+  stream_counters().by_stream.erase(stream_);
   (void)cudaStreamDestroy(stream_);
 }
 
 unsigned* counters(Stream stream) {
   StreamCounters& all = stream_counters();
   const std::lock_guard lock(all.mutex);
-  if (!stream && !all.of.contains(stream)) all.add(stream);
-  const auto found = all.of.find(stream);
-  REQUIRE(found != all.of.end(), "stream {} is neither an OwnedStream nor the default stream",
+  if (!stream && !all.by_stream.contains(stream)) all.add(stream);
+  const auto found = all.by_stream.find(stream);
+  REQUIRE(found != all.by_stream.end(), "stream {} is neither an OwnedStream nor the default stream",
           static_cast<void*>(stream));
   return found->second.data();
 }
@@ -246,7 +246,7 @@ unsigned* counters(Stream stream) {
 Event::Event() { CUDA_CALL(cudaEventCreate(&event_)); }
 Event::~Event() { (void)cudaEventDestroy(event_); }
 void Event::record(Stream stream) { CUDA_CALL(cudaEventRecord(event_, stream)); }
-void Event::hold(Stream stream) { CUDA_CALL(cudaStreamWaitEvent(stream, event_, 0)); }
+void Event::make_stream_wait(Stream stream) { CUDA_CALL(cudaStreamWaitEvent(stream, event_, 0)); }
 void Event::wait() {
   const HostWait waiting;
   CUDA_CALL(cudaEventSynchronize(event_));
@@ -282,7 +282,7 @@ void Graph::capture(Stream stream, const std::function<void()>& work) {
   }
   CUDA_CALL(cudaStreamEndCapture(stream, &graph));
   const std::unique_ptr<CUgraph_st, cudaError_t (*)(cudaGraph_t)> owner(graph, cudaGraphDestroy);
-  if (executable_) {  // an update avoids a second instantiation, but CUDA may refuse it
+  if (executable_) {  // an update avoids a second instantiation, but CUDA may reject it
     cudaGraphExecUpdateResultInfo info{};
     if (cudaGraphExecUpdate(executable_, graph, &info) == cudaSuccess) return;
     (void)cudaGetLastError();

@@ -55,9 +55,10 @@ cudnnHandle_t cudnn_on(Stream stream) {
 }
 
 TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c) {
-  constexpr int64_t kMax = std::numeric_limits<int>::max();
+  constexpr int64_t kMaxExtent = std::numeric_limits<int>::max();
   // Strides are ints too, and the largest is that of an image.
-  REQUIRE(n <= kMax && h <= kMax && w <= kMax && c <= kMax && double(h) * double(w) * double(c) <= double(kMax),
+  REQUIRE(n <= kMaxExtent && h <= kMaxExtent && w <= kMaxExtent && c <= kMaxExtent &&
+              double(h) * double(w) * double(c) <= double(kMaxExtent),
           "cuDNN does not support the tensor n={} h={} w={} c={}: extents and strides must be below 2^31", n, h, w, c);
   TensorDescriptor result;
   CUDNN_CALL(cudnnSetTensor4dDescriptor(result.get(), CUDNN_TENSOR_NHWC, CUDNN_DATA_FLOAT, static_cast<int>(n),

@@ -3,7 +3,7 @@
 //
 //   parts[blockIdx.x] = ...;
 //   if (!is_last_block(counter, gridDim.x)) return;
-//   for (i = 0; i < gridDim.x; ++i) sum += load_part(parts + i).of[0];
+//   for (i = 0; i < gridDim.x; ++i) sum += load_part(parts + i).values[0];
 //
 // Scheduling decides which block is last, but not the order of the sum, so the result is deterministic.
 // No block waits for another, so the grid need not be resident at once. See "Memory Fence Functions" in the CUDA C++
@@ -37,11 +37,11 @@ __device__ inline Pack<N> load_part(const float* from) {
   Pack<N> value;
   if constexpr (N == 4)
     asm volatile("ld.global.cg.v4.f32 {%0, %1, %2, %3}, [%4];"
-                 : "=f"(value.of[0]), "=f"(value.of[1]), "=f"(value.of[2]), "=f"(value.of[3])
+                 : "=f"(value.values[0]), "=f"(value.values[1]), "=f"(value.values[2]), "=f"(value.values[3])
                  : "l"(__cvta_generic_to_global(from))
                  : "memory");
   else
-    asm volatile("ld.global.cg.f32 %0, [%1];" : "=f"(value.of[0]) : "l"(__cvta_generic_to_global(from)) : "memory");
+    asm volatile("ld.global.cg.f32 %0, [%1];" : "=f"(value.values[0]) : "l"(__cvta_generic_to_global(from)) : "memory");
   return value;
 }
 
@@ -58,10 +58,10 @@ __device__ inline void sum_over_samples(unsigned* counter, const float* parts, i
     Pack<N> sum{};
 #pragma unroll 4  // lets the loads overlap
     for (int64_t sample = 0; sample < n; ++sample)
-      sum = each([](float a, float b) { return a + b; }, sum, load_part<N>(from + sample * c));
+      sum = map_elements([](float a, float b) { return a + b; }, sum, load_part<N>(from + sample * c));
     float* const to = i < c ? first + i : second + (i - c);
 #pragma unroll
-    for (int j = 0; j < N; ++j) to[j] = sum.of[j];
+    for (int j = 0; j < N; ++j) to[j] = sum.values[j];
   }
 }
 

@@ -119,18 +119,18 @@ TEST(QueueCuda, ChoosesTheVersion) {
   EXPECT_EQ(written({}, 4), 2) << "the first preferred version";
   EXPECT_EQ(written({}, 5), 1) << "the first version that supports it";
   EXPECT_EQ(written({}, 4, {"number", kVersions, {{"any"}}}), 1) << "other versions in the table are ignored";
-  EXPECT_EQ(written({.ideas = {{"number", "any"}}}, 4), 1);
-  EXPECT_EQ(written({.ideas = {{"other", "any"}}}, 4), 2);
+  EXPECT_EQ(written({.names = {{"number", "any"}}}, 4), 1);
+  EXPECT_EQ(written({.names = {{"other", "any"}}}, 4), 2);
   EXPECT_EQ(written({.vendor = true}, 4), 2) << "there is no vendor version";
   EXPECT_EQ(written({.vendor = true}, 4, numbers("number", &kVendor)), 3);
   EXPECT_EQ(written({.vendor = true}, 5, numbers("number", &kEvenVendor)), 1)
       << "falls back if the vendor version rejects it";
-  EXPECT_EQ(written({.vendor = true, .ideas = {{"number", "even"}}}, 4, numbers("number", &kVendor)), 2);
+  EXPECT_EQ(written({.vendor = true, .names = {{"number", "even"}}}, 4, numbers("number", &kVendor)), 2);
 }
 
 TEST(QueueCuda, RecordsFallbacksToHandWrittenVersions) {
   NEEDS_DEVICE();
-  device::Queue queue({.vendor = true, .ideas = {}});
+  device::Queue queue({.vendor = true, .names = {}});
   Buffer<int32_t> out{Memory(queue), 1};
   for (const auto& versions : {numbers("taken", &kVendor), numbers("refused", &kEvenVendor), numbers("own")})
     queue.launch(versions, {5, out.data()});
@@ -139,9 +139,9 @@ TEST(QueueCuda, RecordsFallbacksToHandWrittenVersions) {
 
 TEST(QueueCuda, AVersionThatWasNamedDoesNotFallBack) {
   NEEDS_DEVICE();
-  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "even"}}}, 5); }), "number v2 even: an odd number");
-  EXPECT_THROW(written({.ideas = {{"number", "even"}}}, 5), device::UnsupportedProblem);
-  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }),
+  EXPECT_EQ(refusal([] { written({.names = {{"number", "even"}}}, 5); }), "number v2 even: an odd number");
+  EXPECT_THROW(written({.names = {{"number", "even"}}}, 5), device::UnsupportedProblem);
+  EXPECT_EQ(refusal([] { written({.names = {{"number", "odd"}}}, 5); }),
             "number has no version 'odd'. Known: v1 any, v2 even");
 }
 
@@ -170,7 +170,7 @@ TEST(RoutinesCuda, RunWithoutAGraphBeyondTheLimit) {
   EXPECT_EQ(queue.counts().captures, kGraphs);
 }
 
-TEST(RoutinesCuda, RecoverFromAFailedCaptureAndARefusedUpdate) {
+TEST(RoutinesCuda, RecoverFromAFailedCaptureAndARejectedUpdate) {
   NEEDS_DEVICE();
   device::Queue queue;
   device::Routines routines;

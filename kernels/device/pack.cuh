@@ -6,7 +6,7 @@ namespace skewbench::device {
 
 template <int N>
 struct Pack {
-  float of[N];
+  float values[N];
 };
 
 template <int N>
@@ -24,19 +24,19 @@ __device__ inline Pack<N> load(const float* from) {
 template <int N>
 __device__ inline void store(float* to, const Pack<N>& value) {
   if constexpr (N == 4)
-    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(__cvta_generic_to_global(to)), "f"(value.of[0]),
-                 "f"(value.of[1]), "f"(value.of[2]), "f"(value.of[3])
+    asm volatile("st.global.v4.f32 [%0], {%1, %2, %3, %4};" ::"l"(__cvta_generic_to_global(to)), "f"(value.values[0]),
+                 "f"(value.values[1]), "f"(value.values[2]), "f"(value.values[3])
                  : "memory");
   else
-    *to = value.of[0];
+    *to = value.values[0];
 }
 
 /// Applies `compute` elementwise to the packs.
 template <int N, class Compute, class... Packs>
-__device__ inline Pack<N> each(Compute compute, const Pack<N>& first, const Packs&... others) {
+__device__ inline Pack<N> map_elements(Compute compute, const Pack<N>& first, const Packs&... others) {
   Pack<N> result;
 #pragma unroll
-  for (int i = 0; i < N; ++i) result.of[i] = compute(first.of[i], others.of[i]...);
+  for (int i = 0; i < N; ++i) result.values[i] = compute(first.values[i], others.values[i]...);
   return result;
 }
 

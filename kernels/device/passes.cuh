@@ -10,15 +10,15 @@ namespace skewbench::device {
 
 constexpr int kPassThreads = 256;
 
-// `residual` may be null. `least` is 0 with a ReLU and -inf without.
+// `residual` may be null. `lower_bound` is 0 with a ReLU and -inf without.
 static __global__ void __launch_bounds__(kPassThreads)
-    add_relu_kernel(int64_t count, float* y, const float* residual, float least) {
+    add_relu_kernel(int64_t count, float* y, const float* residual, float lower_bound) {
 #pragma unroll 1
   for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count;
        i += int64_t{gridDim.x} * kPassThreads) {
     float value = y[i];
     if (residual) value += residual[i];
-    y[i] = value < least ? least : value;  // not fmaxf, which would drop a NaN
+    y[i] = value < lower_bound ? lower_bound : value;  // not fmaxf, which would drop a NaN
   }
 }
 
@@ -33,8 +33,9 @@ static __global__ void __launch_bounds__(kPassThreads)
 /// Adds `residual` to y unless it is null, then applies the ReLU if `relu` is set.
 inline void add_and_relu(int64_t count, float* y, const float* residual, bool relu, Stream stream) {
   if (!residual && !relu) return;
-  const float least = relu ? 0 : -std::numeric_limits<float>::infinity();
-  add_relu_kernel<<<grid_stride_blocks(count, kPassThreads), kPassThreads, 0, stream>>>(count, y, residual, least);
+  const float lower_bound = relu ? 0 : -std::numeric_limits<float>::infinity();
+  add_relu_kernel<<<grid_stride_blocks(count, kPassThreads), kPassThreads, 0, stream>>>(count, y, residual,
+                                                                                        lower_bound);
   CUDA_LAUNCHED(add_relu_kernel);
 }
 

@@ -15,25 +15,25 @@ std::byte* PinnedBuffer::at_least(int64_t bytes) {
 }
 
 void Queue::run_on_streams(int first, int last, const std::function<void(int)>& action) {
-  if (takes_turns_ || streams() == 1) return device::run_on_streams(Memory(), first, last, action);
-  streams_[0].reached.record(stream());
-  for (std::size_t k = 1; k < streams(); ++k) streams_[0].reached.hold(streams_[k].stream.get());
-  takes_turns_ = true;
+  if (is_forked_ || streams() == 1) return device::run_on_streams(Memory(), first, last, action);
+  streams_[0].sync_event.record(stream());
+  for (std::size_t k = 1; k < streams(); ++k) streams_[0].sync_event.make_stream_wait(streams_[k].stream.get());
+  is_forked_ = true;
   try {
     for (int i = first; i < last; ++i) {
-      turn_ = static_cast<std::size_t>(i) % streams();
+      stream_index_ = static_cast<std::size_t>(i) % streams();
       action(i);
     }
   } catch (...) {
-    takes_turns_ = false;
-    turn_ = 0;
+    is_forked_ = false;
+    stream_index_ = 0;
     throw;
   }
-  takes_turns_ = false;
-  turn_ = 0;
+  is_forked_ = false;
+  stream_index_ = 0;
   for (std::size_t k = 1; k < streams(); ++k) {
-    streams_[k].reached.record(streams_[k].stream.get());
-    streams_[k].reached.hold(stream());
+    streams_[k].sync_event.record(streams_[k].stream.get());
+    streams_[k].sync_event.make_stream_wait(stream());
   }
 }
 
@@ -42,14 +42,14 @@ void run_on_streams(Memory memory, int first, int last, const std::function<void
   for (int i = first; i < last; ++i) action(i);
 }
 
-const void* Queue::recall(const void* table, const char* operation) {
+const void* Queue::cached_version(const void* table, const char* operation) {
   if (!routine_ || launched_ == routine_->size()) return nullptr;
   const Selected& next = (*routine_)[launched_++];
   REQUIRE(next.table == table, "operation {} of a routine is {}, unlike in its first run", launched_, operation);
   return next.version;
 }
 
-void Queue::remember(Selected selected) {
+void Queue::cache_version(Selected selected) {
   ++counts_.choices;
   if (routine_) {
     routine_->push_back(selected);
@@ -61,10 +61,10 @@ void Queue::upload(void* to, const void* host, int64_t bytes) {
   if (bytes == 0) return;
   REQUIRE(!is_capturing_, "an upload of {} bytes cannot be part of a graph, because its staging buffer is reused",
           bytes);
-  PerStream& own = streams_[turn_];
-  Upload& upload = own.uploads[own.uploaded % kUploads];
-  if (own.uploaded >= kUploads) upload.done.wait();
-  ++own.uploaded;
+  PerStream& current = streams_[stream_index_];
+  Upload& upload = current.uploads[current.uploaded % kUploads];
+  if (current.uploaded >= kUploads) upload.done.wait();
+  ++current.uploaded;
   std::byte* const staged = upload.memory.at_least(bytes);
   std::memcpy(staged, host, static_cast<std::size_t>(bytes));
   copy_to_device(to, staged, bytes, stream());
@@ -77,7 +77,7 @@ void Queue::synchronise() {
 }
 
 void* Queue::scratch(int64_t bytes) {
-  Array<std::byte>& memory = streams_[turn_].scratch;
+  Array<std::byte>& memory = streams_[stream_index_].scratch;
   if (memory.bytes() < bytes) {
     wait(stream());  // a kernel may still be using the old buffer
     memory = Array<std::byte>();

@@ -35,7 +35,7 @@ class PinnedBuffer {
 /// Selects the version of each operation.
 struct Choice {
   bool vendor = false;  ///< use the vendor library where possible; fallbacks() lists the exceptions
-  std::map<std::string, std::string> ideas{};  ///< forced version, by operation name
+  std::map<std::string, std::string> names{};  ///< forced version, by operation name
   std::string precision = "fp32";  ///< "3xtf32" or "tf32" selects the version of that name in operations that have one
 };
 
@@ -43,14 +43,15 @@ class Queue {
  public:
   explicit Queue(Choice choice = {}) : choice_(std::move(choice)), streams_(1) {}
 
-  Stream stream() const { return streams_[turn_].stream.get(); }  ///< the stream that receives work now
-  std::size_t turn() const { return turn_; }  ///< its index, by which callers select their own scratch memory
+  Stream stream() const { return streams_[stream_index_].stream.get(); }  ///< the stream that receives work now
+  /// The index of stream(), by which callers select their own scratch memory.
+  std::size_t stream_index() const { return stream_index_; }
   std::size_t streams() const { return streams_.size(); }
   void add_stream() { streams_.emplace_back(); }
 
   /// Calls action(i) for i in [first, last), with its work on stream i % streams(). That work follows everything
   /// enqueued before this call and precedes everything after it. Actions may overlap on the device, so none may write
-  /// memory that another one uses, except scratch memory selected by turn(). A nested call stays on its stream.
+  /// memory that another one uses, except scratch memory selected by stream_index(). A nested call stays on its stream.
   void run_on_streams(int first, int last, const std::function<void(int)>& action);
 
   void use_graphs(bool uses) { uses_graphs_ = uses; }  ///< for Routines::replay(); on by default
@@ -65,29 +66,29 @@ class Queue {
   /// Launches the chosen version, or the default. Throws with the reason if that version rejects the arguments.
   template <class Arguments>
   void launch(const Versions<Arguments>& versions, const std::type_identity_t<Arguments>& arguments) {
-    auto version = static_cast<const Version<Arguments>*>(recall(versions.begin(), versions.name()));
+    auto version = static_cast<const Version<Arguments>*>(cached_version(versions.begin(), versions.name()));
     if (!version) {
       version = &choose(versions, arguments);
       require_supported(*version, versions.name(), arguments);
-      remember({versions.begin(), version});
+      cache_version({versions.begin(), version});
     }
     version->launch(arguments, scratch(version->workspace_bytes(arguments)), stream());
   }
 
   template <class Arguments>
   const Version<Arguments>& choose(const Versions<Arguments>& versions, const Arguments& arguments) const {
-    const auto chosen = choice_.ideas.find(versions.name());
-    if (chosen != choice_.ideas.end()) return find_version(versions, chosen->second);
+    const auto chosen = choice_.names.find(versions.name());
+    if (chosen != choice_.names.end()) return find_version(versions, chosen->second);
     if (choice_.vendor && versions.vendor()) {
       const Version<Arguments>* vendor = versions.vendor();
       if constexpr (requires { tf32_vendor_of(arguments); })
         if (choice_.precision == "tf32") vendor = tf32_vendor_of(arguments);
-      const std::string refusal = vendor->why_not(arguments);
-      if (refusal.empty()) return *vendor;
-      fallbacks_.try_emplace(versions.name(), refusal);
+      const std::string reason = vendor->why_not(arguments);
+      if (reason.empty()) return *vendor;
+      fallbacks_.try_emplace(versions.name(), reason);
     }
     for (const auto& version : versions)
-      if (version.idea == choice_.precision) return version;
+      if (version.name == choice_.precision) return version;
     return preferred_version(versions, arguments);
   }
 
@@ -110,8 +111,8 @@ class Queue {
     const void *table, *version;
   };
   // The running routine's next version, or null if it has none yet.
-  const void* recall(const void* table, const char* operation);
-  void remember(Selected selected);
+  const void* cached_version(const void* table, const char* operation);
+  void cache_version(Selected selected);
   void* scratch(int64_t bytes);
 
   static constexpr std::size_t kUploads = 8;
@@ -121,7 +122,7 @@ class Queue {
   };
   struct PerStream {
     OwnedStream stream;
-    Event reached;  // the start of run_on_streams() on stream 0, and its end on the others
+    Event sync_event;  // the start of run_on_streams() on stream 0, and its end on the others
     Array<std::byte> scratch;
     std::array<Upload, kUploads> uploads;
     std::size_t uploaded = 0;  // uploads started so far
@@ -129,8 +130,8 @@ class Queue {
   Choice choice_;
   mutable std::map<std::string, std::string> fallbacks_;
   std::deque<PerStream> streams_;
-  std::size_t turn_ = 0;
-  bool takes_turns_ = false, uses_graphs_ = true, is_capturing_ = false;
+  std::size_t stream_index_ = 0;
+  bool is_forked_ = false, uses_graphs_ = true, is_capturing_ = false;
   std::vector<Selected>* routine_ = nullptr;  // the versions of the running routine, in launch order
   std::size_t launched_ = 0;                  // its launches so far
   Counts counts_;

@@ -9,20 +9,20 @@
 
 namespace skewbench::device {
 
-__device__ inline float lane_above(float value, int offset) { return __shfl_down_sync(0xffffffffu, value, offset); }
+__device__ inline float shuffle_down(float value, int offset) { return __shfl_down_sync(0xffffffffu, value, offset); }
 
 /// N sums.
 template <int N>
 struct Sums {
-  float of[N];
+  float values[N];
   __device__ void merge(const Sums& other) {
 #pragma unroll
-    for (int i = 0; i < N; ++i) of[i] += other.of[i];
+    for (int i = 0; i < N; ++i) values[i] += other.values[i];
   }
   __device__ Sums down(int offset) const {
     Sums result{};
 #pragma unroll
-    for (int i = 0; i < N; ++i) result.of[i] = lane_above(of[i], offset);
+    for (int i = 0; i < N; ++i) result.values[i] = shuffle_down(values[i], offset);
     return result;
   }
 };
@@ -41,12 +41,12 @@ struct Moments {
     if (other.count == 0) return;  // also avoids 0 / 0 when both are empty
     const float before = count, delta = other.mean - mean;
     count += other.count;
-    const float share = other.count / count;
-    mean = fmaf(delta, share, mean);
-    squares += fmaf(delta * delta, before * share, other.squares);
+    const float weight = other.count / count;
+    mean = fmaf(delta, weight, mean);
+    squares += fmaf(delta * delta, before * weight, other.squares);
   }
   __device__ Moments down(int offset) const {
-    return {lane_above(count, offset), lane_above(mean, offset), lane_above(squares, offset)};
+    return {shuffle_down(count, offset), shuffle_down(mean, offset), shuffle_down(squares, offset)};
   }
 };
 
@@ -73,7 +73,7 @@ __device__ inline void reduce_block(T& value, T* slots) {
   }
 }
 
-/// The same for a block of exactly kMaxWarps warps.
+/// Like reduce_block(), for a block of exactly kMaxWarps warps.
 template <class T>
 __device__ inline void reduce_whole_block(T& value, T* slots) {
   reduce_lanes(value);
@@ -108,7 +108,7 @@ __device__ inline void reduce_block_classes(T& value, int classes, T* slots) {
   reduce_warps(value, classes, blockDim.x / kWarp, slots);
 }
 
-/// The same for at most kMaxClasses (below 32) classes, and a block of exactly kMaxWarps warps.
+/// Like reduce_block_classes(), for at most kMaxClasses (below 32) classes and exactly kMaxWarps warps.
 template <int kMaxClasses, class T>
 __device__ inline void reduce_whole_block_classes(T& value, int classes, T* slots) {
   reduce_lanes<kWarp, kMaxClasses>(value);

@@ -4,10 +4,10 @@ namespace skewbench::device {
 
 Routines::Routine& Routines::find(const Queue& queue, const RoutineKey& key) {
   constexpr std::size_t kWidestAccess = 16;
-  std::vector<std::size_t> place{queue.turn()};  // a graph contains its stream's scratch memory
+  std::vector<std::size_t> stream_and_alignments{queue.stream_index()};  // a graph contains its stream's scratch memory
   for (const void* array : key.arrays)
-    place.push_back(array ? reinterpret_cast<uintptr_t>(array) % kWidestAccess : kWidestAccess);
-  return routines_[{key.sizes, std::move(place)}];
+    stream_and_alignments.push_back(array ? reinterpret_cast<uintptr_t>(array) % kWidestAccess : kWidestAccess);
+  return routines_[{key.sizes, std::move(stream_and_alignments)}];
 }
 
 void Routines::call(Queue& queue, Routine& routine, const std::function<void()>& work, bool is_captured) {

@@ -1,4 +1,4 @@
-// Routines are sequences of operations that recur, such as a network's gradient.
+// Routines are sequences of operations that recur, such as a model's forward and backward pass.
 // Only a routine's first run chooses kernel versions. That run also grows the buffers,
 // loads the kernels and makes cuDNN's plans, so later runs can be captured as a CUDA graph.
 #pragma once
@@ -29,7 +29,7 @@ class Routines {
   /// Calls work(), whose operations reuse the versions of the first run with these sizes and equally aligned arrays.
   void run(Queue& queue, const RoutineKey& key, const std::function<void()>& work);
 
-  /// The same, but every run after the first is one graph launch. work() is called only to capture the graph,
+  /// Like run(), but every run after the first is one graph launch. work() is called only to capture the graph,
   /// so it must do nothing but enqueue work. Any release of device memory leads to a new capture, because a buffer may
   /// have moved. Page-locked memory must be covered by the key. Returns whether it launched a graph.
   bool replay(Queue& queue, const RoutineKey& key, const std::function<void()>& work);

@@ -53,7 +53,7 @@ namespace skewbench::device {
 template <class Arguments>
 struct Version {
   int number;        ///< printed as v3; 0 is the vendor's
-  const char* idea;  ///< the name that selects it, such as "register_tiles"
+  const char* name;  ///< the variant name that --kernels accepts, such as "register_tiles"
   /// Returns why this version rejects the arguments, or "" if it supports them.
   /// There is no silent fallback to another version.
   std::string (*why_not)(const Arguments&);
@@ -65,7 +65,7 @@ struct Version {
 
 /// Version names in order of preference. The default is the first that supports the arguments.
 struct Preferred {
-  const char* ideas[3];
+  const char* names[3];
 };
 
 /// An operation's name, CUDA versions, default versions and optional vendor version. `table` must have static lifetime.

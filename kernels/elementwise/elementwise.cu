@@ -31,10 +31,10 @@ __device__ void apply(int64_t count, float* out, Compute compute, const Pointers
   } else {
     const int64_t quads = count / 4;
     for (int64_t i = thread; i < quads; i += step) {
-      const auto of = [&](auto... v) {
+      const auto compute_four = [&](auto... v) {
         return float4{compute(v.x...), compute(v.y...), compute(v.z...), compute(v.w...)};
       };
-      reinterpret_cast<float4*>(out)[i] = of(reinterpret_cast<const float4*>(in)[i]...);
+      reinterpret_cast<float4*>(out)[i] = compute_four(reinterpret_cast<const float4*>(in)[i]...);
     }
     const int64_t tail = 4 * quads + thread;  // < count for at most three threads
     if (tail < count) out[tail] = compute(in[tail]...);
@@ -48,12 +48,12 @@ __global__ void relu_forward_kernel(int64_t count, const float* x, float* y) {
 
 template <int version>
 __global__ void relu_backward_kernel(int64_t count, const float* y, const float* dy, float* dx) {
-  apply<version>(count, dx, [](float of_y, float of_dy) { return of_y > 0 ? of_dy : 0.0f; }, y, dy);
+  apply<version>(count, dx, [](float y_value, float dy_value) { return y_value > 0 ? dy_value : 0.0f; }, y, dy);
 }
 
 template <int version>
 __global__ void add_kernel(int64_t count, const float* a, const float* b, float* out) {
-  apply<version>(count, out, [](float of_a, float of_b) { return of_a + of_b; }, a, b);
+  apply<version>(count, out, [](float left, float right) { return left + right; }, a, b);
 }
 
 __global__ void image_to_real_v1_kernel(int64_t count, int64_t channels, const uint8_t* images, const float* mean,
@@ -66,7 +66,8 @@ __global__ void image_to_real_v1_kernel(int64_t count, int64_t channels, const u
 }
 
 // Normalises one image byte and advances `c` to the next element's channel.
-__device__ float real(unsigned char value, const float* mean, const float* scale, unsigned& c, unsigned channels) {
+__device__ float normalise_byte(unsigned char value, const float* mean, const float* scale, unsigned& c,
+                                unsigned channels) {
   const float result = (static_cast<float>(value) - mean[c]) * scale[c];
   c = c + 1 == channels ? 0 : c + 1;
   return result;
@@ -80,23 +81,23 @@ __global__ void image_to_real_v2_kernel(int64_t count, unsigned channels, const 
   if (i + 4 <= count) {
     const uchar4 bytes = *reinterpret_cast<const uchar4*>(images + i);
     float4 result;
-    result.x = real(bytes.x, mean, scale, c, channels);
-    result.y = real(bytes.y, mean, scale, c, channels);
-    result.z = real(bytes.z, mean, scale, c, channels);
-    result.w = real(bytes.w, mean, scale, c, channels);
+    result.x = normalise_byte(bytes.x, mean, scale, c, channels);
+    result.y = normalise_byte(bytes.y, mean, scale, c, channels);
+    result.z = normalise_byte(bytes.z, mean, scale, c, channels);
+    result.w = normalise_byte(bytes.w, mean, scale, c, channels);
     *reinterpret_cast<float4*>(out + i) = result;
     return;
   }
 #pragma unroll
   for (int64_t element = i; element < i + 3; ++element)
-    if (element < count) out[element] = real(images[element], mean, scale, c, channels);
+    if (element < count) out[element] = normalise_byte(images[element], mean, scale, c, channels);
 }
 
 __global__ void dropout_kernel(Mask mask, const uint32_t* uploaded_step, const float* x, float* y) {
   if (uploaded_step) mask.draws.step = *uploaded_step;
   const int64_t quad = int64_t{blockIdx.y} * kBlock + threadIdx.x;
   if (4 * quad >= mask.size) return;
-  const PhiloxBlock numbers = mask.of_sample(blockIdx.x).quad(quad);
+  const PhiloxBlock numbers = mask.sample_draws(blockIdx.x).quad(quad);
   const int64_t first = blockIdx.x * mask.size + 4 * quad, left = mask.size - 4 * quad;
   const auto scale = static_cast<float>(mask.scale);
 #pragma unroll

@@ -22,10 +22,10 @@ struct Mask {
       : size(sample_size), scale(1 / (1 - probability)), dropped(static_cast<uint32_t>(probability * 0x1p32)),
         draws(first_draws) {}
 
-  SKEWBENCH_HOST_DEVICE Draws of_sample(int64_t i) const {
-    Draws of = draws;
-    of.step += static_cast<uint32_t>(i);
-    return of;
+  SKEWBENCH_HOST_DEVICE Draws sample_draws(int64_t i) const {
+    Draws result = draws;
+    result.step += static_cast<uint32_t>(i);
+    return result;
   }
   SKEWBENCH_HOST_DEVICE bool drops(uint32_t number) const { return number < dropped; }
 };
@@ -65,7 +65,7 @@ struct BasicAdd {
 };
 SKEWBENCH_OPERATION(Add, add_versions);
 
-/// Converts bytes to network input: out[p, c] = (images[p, c] - mean[c]) * scale[c].
+/// Converts bytes to model input: out[p, c] = (images[p, c] - mean[c]) * scale[c].
 template <class T>
 struct BasicImageToReal {
   int64_t pixels, channels;

@@ -50,7 +50,7 @@ void expect_reference(const device::Versions<Arguments>& versions, Make argument
       const Arguments on_device = arguments(count, in_a.data(), in_b.data(), out.data());
       if (!version.why_not(on_device).empty()) return;
       run_version(version, versions.name(), on_device);
-      EXPECT_TRUE(same_bytes(out.download(), want)) << version.idea << ", " << count;
+      EXPECT_TRUE(same_bytes(out.download(), want)) << version.name << ", " << count;
       EXPECT_TRUE(in_a.intact() && in_b.intact() && out.intact());
     });
 }
@@ -85,7 +85,7 @@ TEST(ElementwiseCuda, ImageToReal) {
     DeviceArray<float> out(count);
     run_version(version, "image_to_real",
                 ImageToReal{pixels, channels, in.data(), in_mean.data(), in_scale.data(), out.data()});
-    EXPECT_TRUE(same_bytes(out.download(), want)) << version.idea << ", " << pixels << " pixels";
+    EXPECT_TRUE(same_bytes(out.download(), want)) << version.name << ", " << pixels << " pixels";
     EXPECT_TRUE(in.intact() && in_mean.intact() && in_scale.intact() && out.intact());
   };
   for (const auto& version : image_to_real_versions()) {
@@ -162,17 +162,18 @@ TEST(ElementwiseCuda, Transpose) {
 TEST(ElementwiseCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> out(8);
-  const auto refused = [](const auto& version, const auto& arguments) {
+  const auto rejection_message = [](const auto& version, const auto& arguments) {
     return refusal([&] { device::launch(version, "add", arguments, nullptr, nullptr); });
   };
-  EXPECT_EQ(refused(add_versions()[0], Add{0, out.data(), out.data(), out.data()}),
+  EXPECT_EQ(rejection_message(add_versions()[0], Add{0, out.data(), out.data(), out.data()}),
             "add v1 grid_stride: 0 elements: there must be at least one");
-  EXPECT_NE(refused(add_versions()[1], Add{4, out.data(), out.data() + 1, out.data()}).find("is not a multiple of 16"),
+  EXPECT_NE(rejection_message(add_versions()[1], Add{4, out.data(), out.data() + 1, out.data()})
+                .find("is not a multiple of 16"),
             std::string::npos);
   DeviceArray<uint8_t> bytes(8);
   const auto images = [&](int64_t channels, int64_t shift) {
-    return refused(image_to_real_versions()[1],
-                   ImageToReal{1, channels, bytes.data() + shift, out.data(), out.data(), out.data()});
+    return rejection_message(image_to_real_versions()[1],
+                             ImageToReal{1, channels, bytes.data() + shift, out.data(), out.data(), out.data()});
   };
   EXPECT_EQ(images(65536, 0), "add v2 four_at_once: 65536 channels: the limit is 65535");
   EXPECT_NE(images(3, 1).find("are not at a multiple of 4"), std::string::npos);

@@ -57,7 +57,7 @@ void run_host(const Dropout& a) {
   float* y = a.y;
   const auto scale = static_cast<float>(mask.scale);
   for (int64_t i = 0; i < a.n; ++i, x += mask.size, y += mask.size) {
-    const Draws draws = mask.of_sample(i);
+    const Draws draws = mask.sample_draws(i);
     for (int64_t first = 0; first < mask.size; first += 4) {
       const PhiloxBlock numbers = draws.quad(first / 4);
       for (int64_t e = first; e < std::min(first + 4, mask.size); ++e)

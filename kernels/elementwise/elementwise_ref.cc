@@ -34,7 +34,7 @@ void run_ref(const BasicDropout<T>& a) {
   for (int64_t i = 0; i < n; ++i)
     for (int64_t e = 0; e < mask.size; ++e)
       y[i * mask.size + e] =
-          x[i * mask.size + e] * (mask.drops(mask.of_sample(i).of(e)) ? T(0) : static_cast<T>(mask.scale));
+          x[i * mask.size + e] * (mask.drops(mask.sample_draws(i).of(e)) ? T(0) : static_cast<T>(mask.scale));
 }
 
 template <class T>

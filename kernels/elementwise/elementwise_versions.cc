@@ -13,20 +13,24 @@ std::string check_count(int64_t count) {
 }
 
 template <class Arguments>
-std::string any(const Arguments& a) {
+std::string why_not_general(const Arguments& a) {
   return check_count(a.count);
 }
-std::string any(const ImageToReal& a) {
+std::string why_not_general(const ImageToReal& a) {
   if (a.channels < 1) return fmt::format("{} channels: there must be at least one", a.channels);
   return check_count(a.pixels);
 }
-std::string aligned(const ReluForward& a) { return any(a) + device::why_not_aligned({a.x, a.y}); }
-std::string aligned(const ReluBackward& a) { return any(a) + device::why_not_aligned({a.y, a.dy, a.dx}); }
-std::string aligned(const Add& a) { return any(a) + device::why_not_aligned({a.a, a.b, a.out}); }
+std::string why_not_vectorised(const ReluForward& a) {
+  return why_not_general(a) + device::why_not_aligned({a.x, a.y});
+}
+std::string why_not_vectorised(const ReluBackward& a) {
+  return why_not_general(a) + device::why_not_aligned({a.y, a.dy, a.dx});
+}
+std::string why_not_vectorised(const Add& a) { return why_not_general(a) + device::why_not_aligned({a.a, a.b, a.out}); }
 
-std::string aligned(const ImageToReal& a) {
+std::string why_not_vectorised(const ImageToReal& a) {
   constexpr int64_t kMaxChannels = 65535, kMaxElements = 1024 * device::kMaxBlocks;
-  if (std::string reason = any(a); !reason.empty()) return reason;
+  if (std::string reason = why_not_general(a); !reason.empty()) return reason;
   if (a.channels > kMaxChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMaxChannels);
   const int64_t count = product({a.pixels, a.channels});
   if (count < 0 || count > kMaxElements)
@@ -36,18 +40,18 @@ std::string aligned(const ImageToReal& a) {
   return device::why_not_aligned({a.out});
 }
 
-std::string whole_samples(const Dropout& a) {
+std::string why_not_dropout(const Dropout& a) {
   if (a.n < 1 || a.mask.size < 1)
     return fmt::format("{} samples of {} elements: there must be at least one", a.n, a.mask.size);
   if (a.n > device::kMaxBlocks || a.mask.size > 1024 * device::kMaxBlocksY)
     return fmt::format("{} samples of {} elements: too many for a grid", a.n, a.mask.size);
-  if (a.mask.draws.first < 0 || a.mask.draws.first % 4 != 0 || a.mask.draws.first + a.mask.size > Draws::kLongest)
+  if (a.mask.draws.first < 0 || a.mask.draws.first % 4 != 0 || a.mask.draws.first + a.mask.size > Draws::kStreamLength)
     return fmt::format("random stream offset {} must be a multiple of 4, and the stream has only {} elements",
-                       a.mask.draws.first, Draws::kLongest);
+                       a.mask.draws.first, Draws::kStreamLength);
   return "";
 }
 
-std::string within_rows(const CopyChannels& a) {
+std::string why_not_copy_channels(const CopyChannels& a) {
   if (a.pixels < 1 || a.channels < 1)
     return fmt::format("{} pixels of {} channels: there must be at least one", a.pixels, a.channels);
   if (a.channels > std::min(a.x_stride, a.y_stride))
@@ -56,7 +60,7 @@ std::string within_rows(const CopyChannels& a) {
   return "";
 }
 
-std::string whole_matrices(const Transpose& a) {
+std::string why_not_transpose(const Transpose& a) {
   if (a.n < 1 || a.rows < 1 || a.columns < 1)
     return fmt::format("{} matrices of {} x {}: all sizes must be at least one", a.n, a.rows, a.columns);
   if (a.n > device::kMaxBlocks || a.rows > std::numeric_limits<int32_t>::max() / a.columns)
@@ -65,14 +69,15 @@ std::string whole_matrices(const Transpose& a) {
 }
 
 const device::Version<Transpose> kTranspose[] = {
-    {1, "block_per_matrix", whole_matrices, device::no_workspace, launch<1>}};
-const device::Version<Dropout> kDropout[] = {{1, "quad_per_thread", whole_samples, device::no_workspace, launch<1>}};
+    {1, "block_per_matrix", why_not_transpose, device::no_workspace, launch<1>}};
+const device::Version<Dropout> kDropout[] = {{1, "quad_per_thread", why_not_dropout, device::no_workspace, launch<1>}};
 const device::Version<CopyChannels> kCopyChannels[] = {
-    {1, "warp_per_pixel", within_rows, device::no_workspace, launch<1>}};
+    {1, "warp_per_pixel", why_not_copy_channels, device::no_workspace, launch<1>}};
 
 template <class Arguments>
-const device::Version<Arguments> kVersions[] = {{1, "grid_stride", any, device::no_workspace, launch<1>},
-                                                {2, "four_at_once", aligned, device::no_workspace, launch<2>}};
+const device::Version<Arguments> kVersions[] = {
+    {1, "grid_stride", why_not_general, device::no_workspace, launch<1>},
+    {2, "four_at_once", why_not_vectorised, device::no_workspace, launch<2>}};
 constexpr device::Preferred kPreferred{{"four_at_once", "grid_stride"}};
 
 }  // namespace

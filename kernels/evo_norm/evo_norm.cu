@@ -42,15 +42,19 @@ __device__ float sigmoid(float x) { return 1.0f / (1.0f + exp2f(x * -1.44269504f
 __device__ float activation(float x) { return x * sigmoid(x); }
 
 // The activation's derivative.
-__device__ float slope_of_activation(float x) {
+__device__ float activation_derivative(float x) {
   const float sigma = sigmoid(x);
   return sigma * fmaf(x, 1.0f - sigma, 1.0f);
 }
 
-__device__ float rstd_of(float squares, float freedom, float eps) { return 1.0f / sqrtf(squares / freedom + eps); }
+__device__ float inverse_std(float squares, float degrees_of_freedom, float eps) {
+  return 1.0f / sqrtf(squares / degrees_of_freedom + eps);
+}
 
 // Coefficient of (x - mean) in dx. `sum` is the sum of dy * gamma * s over the group.
-__device__ float slope_of(float rstd, float freedom, float sum) { return rstd * rstd * rstd / freedom * sum; }
+__device__ float variance_coefficient(float rstd, float degrees_of_freedom, float sum) {
+  return rstd * rstd * rstd / degrees_of_freedom * sum;
+}
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
 
@@ -64,7 +68,7 @@ struct Group {
   __device__ int64_t sample() const { return blockIdx.x / groups; }
   __device__ int64_t channel() const { return int64_t{blockIdx.x % groups} * k; }  // first channel
   __device__ int64_t base() const { return sample() * pixels * c + channel(); }
-  __device__ float freedom() const { return static_cast<float>(size - 1); }
+  __device__ float degrees_of_freedom() const { return static_cast<float>(size - 1); }
 
   // Calls visit(offset, channel) for this thread's elements.
   template <class Visit>
@@ -85,20 +89,20 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_v1_kernel(Forwar
   __shared__ float shared_mean, shared_rstd;
   const float pivot = a.x[group.base()];
   Sums<1> sum{};
-  group.for_elements([&](int64_t at, int64_t) { sum.of[0] += a.x[at] - pivot; });
+  group.for_elements([&](int64_t at, int64_t) { sum.values[0] += a.x[at] - pivot; });
   device::reduce_block(sum, slots);
-  if (threadIdx.x == 0) shared_mean = sum.of[0] / static_cast<float>(group.size);
+  if (threadIdx.x == 0) shared_mean = sum.values[0] / static_cast<float>(group.size);
   __syncthreads();  // the mean is ready and the slots are free
 
   const float mean = shared_mean;
   Sums<1> squares{};
   group.for_elements([&](int64_t at, int64_t) {
     const float deviation = (a.x[at] - pivot) - mean;
-    squares.of[0] = fmaf(deviation, deviation, squares.of[0]);
+    squares.values[0] = fmaf(deviation, deviation, squares.values[0]);
   });
   device::reduce_block(squares, slots);
   if (threadIdx.x == 0) {
-    shared_rstd = rstd_of(squares.of[0], group.freedom(), group.eps);
+    shared_rstd = inverse_std(squares.values[0], group.degrees_of_freedom(), group.eps);
     a.mean[blockIdx.x] = pivot + mean;
     a.rstd[blockIdx.x] = shared_rstd;
   }
@@ -128,22 +132,22 @@ __global__ void __launch_bounds__(kMaxThreads)
     }
     device::reduce_block(sums, slots);
     if (threadIdx.x == 0) {
-      sum = fmaf(a.gamma[channel], sums.of[0], sum);
+      sum = fmaf(a.gamma[channel], sums.values[0], sum);
       if (partial) {
         float* const to = partial + group.sample() * group.c + channel;
-        to[0] = sums.of[0] * rstd;
-        to[a.n * group.c] = sums.of[1];
+        to[0] = sums.values[0] * rstd;
+        to[a.n * group.c] = sums.values[1];
       }
     }
     __syncthreads();  // frees the slots for the next channel
   }
-  if (threadIdx.x == 0) shared_slope = slope_of(rstd, group.freedom(), sum);
+  if (threadIdx.x == 0) shared_slope = variance_coefficient(rstd, group.degrees_of_freedom(), sum);
   __syncthreads();  // the slope is ready
 
   const float slope = shared_slope;
   group.for_elements([&](int64_t at, int64_t channel) {
     const float x = a.x[at];
-    a.dx[at] = fmaf(a.dy[at] * (a.gamma[channel] * rstd), slope_of_activation(x), -((x - mean) * slope));
+    a.dx[at] = fmaf(a.dy[at] * (a.gamma[channel] * rstd), activation_derivative(x), -((x - mean) * slope));
   });
   device::sum_over_samples<1>(counter, partial, a.n, a.problem.c, a.dgamma, a.dbeta);
 }
@@ -161,21 +165,21 @@ struct Slab {
     while (int64_t{4} << log2_quads < k) ++log2_quads;
     items = static_cast<int>(problem.pixels << log2_quads);
     size = static_cast<float>(problem.group_size());
-    freedom = static_cast<float>(problem.group_size() - 1);
+    degrees_of_freedom = static_cast<float>(problem.group_size() - 1);
     slabs = static_cast<unsigned>(problem.c >> (2 + log2_quads));
   }
   int threads() const { return threads_for(items); }
   unsigned blocks(int64_t n) const { return static_cast<unsigned>(n * slabs); }
 
   int64_t c;
-  int log2_k, log2_quads, items;  // items: quads of the slab in all pixels
-  float eps, size, freedom;       // size: elements per group; freedom: size - 1
-  unsigned slabs;                 // per sample
+  int log2_k, log2_quads, items;        // items: quads of the slab in all pixels
+  float eps, size, degrees_of_freedom;  // elements per group, and size - 1
+  unsigned slabs;                       // per sample
 };
 
 // A thread's position. Its items are e = threadIdx.x, e + blockDim.x, ... below slab.items.
-struct Place {
-  __device__ explicit Place(const Slab& slab)
+struct ThreadPosition {
+  __device__ explicit ThreadPosition(const Slab& slab)
       : sample(blockIdx.x / slab.slabs), first_channel(int64_t{blockIdx.x % slab.slabs} << (2 + slab.log2_quads)),
         channel(first_channel + 4 * (threadIdx.x & ((1u << slab.log2_quads) - 1))),
         first(sample * (slab.items >> slab.log2_quads) * slab.c) {}
@@ -196,68 +200,71 @@ __device__ void for_items(const Slab& slab, Visit visit) {
 }
 
 // Broadcasts the value of each group's first channel to the group's other channels.
-__device__ Pack<4> of_group(const Slab& slab, const Pack<4>& v) {
+__device__ Pack<4> broadcast_in_groups(const Slab& slab, const Pack<4>& v) {
   if (slab.log2_k == 0) return v;
-  if (slab.log2_k == 1) return {v.of[0], v.of[0], v.of[2], v.of[2]};
-  return {v.of[0], v.of[0], v.of[0], v.of[0]};
+  if (slab.log2_k == 1) return {v.values[0], v.values[0], v.values[2], v.values[2]};
+  return {v.values[0], v.values[0], v.values[0], v.values[0]};
 }
 
 // Combines four per-channel sums into per-group sums.
-__device__ Pack<4> joined(const Slab& slab, const Sums<4>& s) {
-  const float low = s.of[0] + s.of[1], high = s.of[2] + s.of[3];
-  if (slab.log2_k == 0) return {s.of[0], s.of[1], s.of[2], s.of[3]};
+__device__ Pack<4> group_sums(const Slab& slab, const Sums<4>& s) {
+  const float low = s.values[0] + s.values[1], high = s.values[2] + s.values[3];
+  if (slab.log2_k == 0) return {s.values[0], s.values[1], s.values[2], s.values[3]};
   if (slab.log2_k == 1) return {low, low, high, high};
   return {low + high, low + high, low + high, low + high};
 }
 
-__device__ Sums<4> summands(const Pack<4>& v) { return {v.of[0], v.of[1], v.of[2], v.of[3]}; }
+__device__ Sums<4> summands(const Pack<4>& v) { return {v.values[0], v.values[1], v.values[2], v.values[3]}; }
 
 // Computes y, mean and rstd of a slab. get(e) returns x of item e and is called three times per item.
 template <class Get>
-__device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at, Get get) {
+__device__ void forward_slab(const Forward& a, const Slab& slab, const ThreadPosition& at, Get get) {
   __shared__ Sums<4> slots[kMaxWarps];
   __shared__ Pack<4> shared_mean, shared_rstd;
-  const Pack<4> pivot = of_group(slab, device::load<4>(a.x + at.first + at.first_channel));
+  const Pack<4> pivot = broadcast_in_groups(slab, device::load<4>(a.x + at.first + at.first_channel));
   Sums<4> sum{};
-  for_items(slab,
-            [&](int e) { sum.merge(summands(device::each([](float x, float p) { return x - p; }, get(e), pivot))); });
+  for_items(slab, [&](int e) {
+    sum.merge(summands(device::map_elements([](float x, float p) { return x - p; }, get(e), pivot)));
+  });
   device::reduce_block(sum, slots);
-  if (threadIdx.x == 0) shared_mean = device::each([&](float s) { return s / slab.size; }, joined(slab, sum));
+  if (threadIdx.x == 0)
+    shared_mean = device::map_elements([&](float s) { return s / slab.size; }, group_sums(slab, sum));
   __syncthreads();  // the means are ready and the slots are free
 
   const Pack<4> mean = shared_mean;
   Sums<4> squares{};
   for_items(slab, [&](int e) {
-    const Pack<4> deviation = device::each([](float x, float p, float m) { return (x - p) - m; }, get(e), pivot, mean);
-    squares.merge(summands(device::each([](float d) { return d * d; }, deviation)));
+    const Pack<4> deviation =
+        device::map_elements([](float x, float p, float m) { return (x - p) - m; }, get(e), pivot, mean);
+    squares.merge(summands(device::map_elements([](float d) { return d * d; }, deviation)));
   });
   device::reduce_block(squares, slots);
   if (threadIdx.x == 0) {
-    const Pack<4> rstd =
-        device::each([&](float s) { return rstd_of(s, slab.freedom, slab.eps); }, joined(slab, squares));
+    const Pack<4> rstd = device::map_elements(
+        [&](float s) { return inverse_std(s, slab.degrees_of_freedom, slab.eps); }, group_sums(slab, squares));
 #pragma unroll
     for (int j = 0; j < 4; ++j) {  // channels of one group write the same value
-      a.mean[at.group(slab, j)] = pivot.of[j] + mean.of[j];
-      a.rstd[at.group(slab, j)] = rstd.of[j];
+      a.mean[at.group(slab, j)] = pivot.values[j] + mean.values[j];
+      a.rstd[at.group(slab, j)] = rstd.values[j];
     }
     shared_rstd = rstd;
   }
   __syncthreads();  // rstd is ready
 
-  const Pack<4> scale =
-      device::each([](float gamma, float r) { return gamma * r; }, device::load<4>(a.gamma + at.channel), shared_rstd);
+  const Pack<4> scale = device::map_elements([](float gamma, float r) { return gamma * r; },
+                                             device::load<4>(a.gamma + at.channel), shared_rstd);
   const Pack<4> beta = device::load<4>(a.beta + at.channel);
   for_items(slab, [&](int e) {
     device::store(
         a.y + at.offset(slab, e),
-        device::each([](float x, float f, float b) { return fmaf(activation(x), f, b); }, get(e), scale, beta));
+        device::map_elements([](float x, float f, float b) { return fmaf(activation(x), f, b); }, get(e), scale, beta));
   });
 }
 
 // Computes dx of a slab. Unless `partial` [2, n, c] is null, stores the sample's sums for dgamma and dbeta in it.
 // get_x(e) and get_dy(e) are called twice per item.
 template <class GetX, class GetDy>
-__device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x,
+__device__ void backward_slab(const Backward& a, const Slab& slab, const ThreadPosition& at, float* partial, GetX get_x,
                               GetDy get_dy) {
   __shared__ Sums<8> slots[kMaxThreads];
   __shared__ Pack<4> shared_slope;
@@ -265,46 +272,51 @@ __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& 
   Pack<4> mean, rstd;
 #pragma unroll
   for (int j = 0; j < 4; ++j) {
-    mean.of[j] = a.mean[at.group(slab, j)];
-    rstd.of[j] = a.rstd[at.group(slab, j)];
+    mean.values[j] = a.mean[at.group(slab, j)];
+    rstd.values[j] = a.rstd[at.group(slab, j)];
   }
   const Pack<4> gamma = device::load<4>(a.gamma + at.channel);
   Sums<8> sums{};  // dy * s of four channels, then dy
   for_items(slab, [&](int e) {
-    const Pack<4> dy = get_dy(e), dy_s = device::each([](float g, float x) { return g * activation(x); }, dy, get_x(e));
-    sums.merge(Sums<8>{dy_s.of[0], dy_s.of[1], dy_s.of[2], dy_s.of[3], dy.of[0], dy.of[1], dy.of[2], dy.of[3]});
+    const Pack<4> dy = get_dy(e),
+                  dy_s = device::map_elements([](float g, float x) { return g * activation(x); }, dy, get_x(e));
+    sums.merge(Sums<8>{dy_s.values[0], dy_s.values[1], dy_s.values[2], dy_s.values[3], dy.values[0], dy.values[1],
+                       dy.values[2], dy.values[3]});
   });
   device::reduce_block_classes(sums, quads, slots);
-  Sums<4> of_group{};  // gamma * dy * s
+  Sums<4> weighted_sums{};  // gamma * dy * s
   if (static_cast<int>(threadIdx.x) < quads) {
-    const Pack<4> dy_s{sums.of[0], sums.of[1], sums.of[2], sums.of[3]},
-        dy{sums.of[4], sums.of[5], sums.of[6], sums.of[7]};
-    of_group = summands(device::each([](float g, float s) { return g * s; }, gamma, dy_s));
+    const Pack<4> dy_s{sums.values[0], sums.values[1], sums.values[2], sums.values[3]},
+        dy{sums.values[4], sums.values[5], sums.values[6], sums.values[7]};
+    weighted_sums = summands(device::map_elements([](float g, float s) { return g * s; }, gamma, dy_s));
     if (partial) {
       float* const to = partial + at.sample * slab.c + at.channel;
-      device::store(to, device::each([](float s, float r) { return s * r; }, dy_s, rstd));
+      device::store(to, device::map_elements([](float s, float r) { return s * r; }, dy_s, rstd));
       device::store(to + a.n * slab.c, dy);
     }
   }
-  if (threadIdx.x < kWarp) device::reduce_lanes(of_group);  // all columns are in warp 0; its other lanes hold zeros
+  // All columns are in warp 0; its other lanes hold zeros.
+  if (threadIdx.x < kWarp) device::reduce_lanes(weighted_sums);
   if (threadIdx.x == 0)
     shared_slope =
-        device::each([&](float r, float s) { return slope_of(r, slab.freedom, s); }, rstd, joined(slab, of_group));
+        device::map_elements([&](float r, float s) { return variance_coefficient(r, slab.degrees_of_freedom, s); },
+                             rstd, group_sums(slab, weighted_sums));
   __syncthreads();  // the slopes are ready
 
-  const Pack<4> slope = shared_slope, factor = device::each([](float g, float r) { return g * r; }, gamma, rstd);
+  const Pack<4> slope = shared_slope,
+                factor = device::map_elements([](float g, float r) { return g * r; }, gamma, rstd);
   for_items(slab, [&](int e) {
     const auto gradient = [](float x, float dy, float f, float m, float s) {
-      return fmaf(dy * f, slope_of_activation(x), -((x - m) * s));
+      return fmaf(dy * f, activation_derivative(x), -((x - m) * s));
     };
-    device::store(a.dx + at.offset(slab, e), device::each(gradient, get_x(e), get_dy(e), factor, mean, slope));
+    device::store(a.dx + at.offset(slab, e), device::map_elements(gradient, get_x(e), get_dy(e), factor, mean, slope));
   });
 }
 
 // A thread's items of an array [n, pixels, c]. v2 reads global memory. v3 first copies the items to shared memory.
 template <int version>
 struct Items {
-  __device__ Items(float4* slots_, const float* from_, const Slab& slab_, const Place& at_)
+  __device__ Items(float4* slots_, const float* from_, const Slab& slab_, const ThreadPosition& at_)
       : slots(slots_), from(from_), slab(slab_), at(at_) {
     if constexpr (version == 3)
       for_items(slab, [&](int e) { slots[e] = *reinterpret_cast<const float4*>(from + at.offset(slab, e)); });
@@ -315,13 +327,13 @@ struct Items {
   float4* slots;
   const float* from;
   const Slab& slab;
-  const Place& at;
+  const ThreadPosition& at;
 };
 
 template <int version>
 __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_slab_kernel(Forward a, Slab slab) {
   extern __shared__ float4 slots[];
-  const Place at(slab);
+  const ThreadPosition at(slab);
   forward_slab(a, slab, at, Items<version>(slots, a.x, slab, at));
 }
 
@@ -329,7 +341,7 @@ template <int version>
 __global__ void __launch_bounds__(kMaxThreads)
     evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial, unsigned* counter) {
   extern __shared__ float4 slots[];
-  const Place at(slab);
+  const ThreadPosition at(slab);
   backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at),
                 Items<version>(slots + slab.items, a.dy, slab, at));
   device::sum_over_samples<4>(counter, partial, a.n, a.problem.c, a.dgamma, a.dbeta);

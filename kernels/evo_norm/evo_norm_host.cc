@@ -26,9 +26,9 @@ SKEWBENCH_INLINE Float<N> exponential(Float<N> x) {
   x = x > all(88) ? all(88) : x;
   x = x < all(-87) ? all(-87) : x;
   constexpr float kMagic = 12582912;  // 1.5 * 2^23: adding it leaves the rounded integer in the low bits
-  const Float<N> shifted = x * all(1.44269504f) + all(kMagic), turns = shifted - all(kMagic);
-  Float<N> r = lanes::fma(turns, all(-0.693359375f), x);
-  r = lanes::fma(turns, all(2.12194440e-4f), r);
+  const Float<N> shifted = x * all(1.44269504f) + all(kMagic), power_of_two = shifted - all(kMagic);
+  Float<N> r = lanes::fma(power_of_two, all(-0.693359375f), x);
+  r = lanes::fma(power_of_two, all(2.12194440e-4f), r);
   Float<N> sum = lanes::fma(all(1.0f / 5040), r, all(1.0f / 720));
   sum = lanes::fma(sum, r, all(1.0f / 120));
   sum = lanes::fma(sum, r, all(1.0f / 24));
@@ -66,11 +66,11 @@ struct Scratch {
 
   // Clears the group sums, then calls value(channel, the two sums of its group) for every channel.
   template <class Value>
-  void join(const Problem& problem, Value value) {
+  void reduce_to_groups(const Problem& problem, Value value) {
     std::fill(groups.begin(), groups.end(), 0.0);
     for (int64_t c = 0; c < problem.c; ++c) value(c, &groups[static_cast<std::size_t>(2 * (c / k))]);
   }
-  float* of(AlignedVector<float>& per_channel, int64_t c) { return per_channel.data() + c; }
+  float* channel_pointer(AlignedVector<float>& per_channel, int64_t c) { return per_channel.data() + c; }
   double group(int64_t g, int term) const { return groups[static_cast<std::size_t>(2 * g + term)]; }
 
   int64_t k;
@@ -104,9 +104,9 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
   sum_channels<1>(problem, scratch, [x](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
     sums[0] += load<Float<width>>(x + at);
   });
-  scratch.join(problem, add_sums);
+  scratch.reduce_to_groups(problem, add_sums);
   for (int64_t g = 0; g < problem.groups; ++g) mean[g] = static_cast<float>(scratch.group(g, 0) / size);
-  for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.centre, c) = mean[c / scratch.k];
+  for (int64_t c = 0; c < problem.c; ++c) *scratch.channel_pointer(scratch.centre, c) = mean[c / scratch.k];
 
   sum_channels<2>(problem, scratch,
                   [&, x](auto width, int64_t at, auto* sums, int64_t first) __attribute__((always_inline)) {
@@ -114,7 +114,7 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
                     sums[0] += centred;
                     sums[1] += centred * centred;
                   });
-  scratch.join(problem, add_sums);
+  scratch.reduce_to_groups(problem, add_sums);
   for (int64_t g = 0; g < problem.groups; ++g) {
     const double offset = scratch.group(g, 0) / size,
                  variance = (scratch.group(g, 1) - offset * offset * size) / (size - 1);
@@ -146,7 +146,8 @@ void run_host(const Forward& a) {
   for (int64_t i = 0; i < a.n; ++i, x += problem.pixels * problem.c, y += problem.pixels * problem.c,
                mean += problem.groups, rstd += problem.groups) {
     statistics(problem, scratch, x, mean, rstd);
-    for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.scale, c) = a.gamma[c] * rstd[c / scratch.k];
+    for (int64_t c = 0; c < problem.c; ++c)
+      *scratch.channel_pointer(scratch.scale, c) = a.gamma[c] * rstd[c / scratch.k];
     for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
       const auto value = load<Float<width>>(x + at), scale = load<Float<width>>(scratch.scale.data() + first);
       store(y + at, lanes::fma(value * sigmoid<width>(value), scale, load<Float<width>>(beta + first)));
@@ -178,7 +179,7 @@ void run_host(const Backward& a) {
                       sums[0] += gradient;
                       sums[1] += gradient * (value * sigmoid<width>(value));
                     });
-    scratch.join(problem, [&](int64_t c, double* group) {
+    scratch.reduce_to_groups(problem, [&](int64_t c, double* group) {
       const float dbeta_c = scratch.sums[static_cast<std::size_t>(c)],
                   sum = scratch.sums[static_cast<std::size_t>(problem.c + c)];
       group[0] += static_cast<double>(a.gamma[c]) * sum;
@@ -188,9 +189,10 @@ void run_host(const Backward& a) {
     });
     for (int64_t c = 0; c < problem.c; ++c) {
       const double r = rstd[c / scratch.k];
-      *scratch.of(scratch.centre, c) = mean[c / scratch.k];
-      *scratch.of(scratch.scale, c) = static_cast<float>(a.gamma[c] * r);
-      *scratch.of(scratch.slope, c) = static_cast<float>(r * r * r / (size - 1) * scratch.group(c / scratch.k, 0));
+      *scratch.channel_pointer(scratch.centre, c) = mean[c / scratch.k];
+      *scratch.channel_pointer(scratch.scale, c) = static_cast<float>(a.gamma[c] * r);
+      *scratch.channel_pointer(scratch.slope, c) =
+          static_cast<float>(r * r * r / (size - 1) * scratch.group(c / scratch.k, 0));
     }
     for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
       using Block = Float<width>;

@@ -9,7 +9,7 @@ namespace skewbench::evo_norm {
 namespace {
 
 template <class Arguments>
-std::string any(const Arguments& a) {
+std::string why_not_general(const Arguments& a) {
   const auto& p = a.problem;
   if (std::string reason = device::error_message_of([&] { check(p); }); !reason.empty()) return reason;
   constexpr int64_t kMaxInGroup = 1 << 30;
@@ -25,8 +25,8 @@ std::string any(const Arguments& a) {
 }
 
 template <class Arguments>
-std::string quads(const Arguments& a, std::initializer_list<const void*> arrays) {
-  if (std::string reason = any(a); !reason.empty()) return reason;
+std::string why_not_vectorised(const Arguments& a, std::initializer_list<const void*> arrays) {
+  if (std::string reason = why_not_general(a); !reason.empty()) return reason;
   const int64_t c = a.problem.c, k = c / a.problem.groups;
   if (c % 4 != 0) return fmt::format("{} channels are not a multiple of 4", c);
   if (!std::has_single_bit(static_cast<uint64_t>(k)) || k > 128)
@@ -35,40 +35,42 @@ std::string quads(const Arguments& a, std::initializer_list<const void*> arrays)
 }
 
 // A slab is a group, or four channels where groups are smaller.
-std::string fits(const Problem& p, int64_t arrays) {
+std::string check_shared_memory(const Problem& p, int64_t arrays) {
   const int64_t bytes = product({p.pixels, std::max<int64_t>(p.c / p.groups, 4), arrays, 4});
   if (bytes <= max_shared_bytes()) return "";
   return fmt::format("{} pixels of {} channels take {} bytes of shared memory, more than {}", p.pixels,
                      std::max<int64_t>(p.c / p.groups, 4), bytes, max_shared_bytes());
 }
 
-std::string pairs(const Forward&) { return ""; }
-std::string pairs(const Backward& a) {
+std::string check_parameter_gradients(const Forward&) { return ""; }
+std::string check_parameter_gradients(const Backward& a) {
   return !a.dgamma == !a.dbeta ? "" : "dgamma and dbeta must both be set or both be null";
 }
 
 template <class Arguments>
-std::string two_pass(const Arguments& a) {
-  return device::first_of([&] { return any(a); }, [&] { return pairs(a); });
+std::string why_not_two_pass(const Arguments& a) {
+  return device::first_error([&] { return why_not_general(a); }, [&] { return check_parameter_gradients(a); });
 }
-std::string quads(const Forward& a) { return quads(a, {a.x, a.gamma, a.beta, a.y}); }
-std::string quads(const Backward& a) {
-  return device::first_of([&] { return quads(a, {a.x, a.dy, a.gamma, a.dx}); }, [&] { return pairs(a); });
+std::string why_not_vectorised(const Forward& a) { return why_not_vectorised(a, {a.x, a.gamma, a.beta, a.y}); }
+std::string why_not_vectorised(const Backward& a) {
+  return device::first_error([&] { return why_not_vectorised(a, {a.x, a.dy, a.gamma, a.dx}); },
+                             [&] { return check_parameter_gradients(a); });
 }
-std::string slab(const Forward& a) {
-  return device::first_of([&] { return quads(a); }, [&] { return fits(a.problem, 1); });
+std::string why_not_slab(const Forward& a) {
+  return device::first_error([&] { return why_not_vectorised(a); }, [&] { return check_shared_memory(a.problem, 1); });
 }
-std::string slab(const Backward& a) {
-  return device::first_of([&] { return quads(a); }, [&] { return fits(a.problem, 2); });
+std::string why_not_slab(const Backward& a) {
+  return device::first_error([&] { return why_not_vectorised(a); }, [&] { return check_shared_memory(a.problem, 2); });
 }
 
-int64_t partial_sums(const Forward&) { return 0; }
-int64_t partial_sums(const Backward& a) { return a.dgamma ? 8 * a.n * a.problem.c : 0; }
+int64_t partial_sums_bytes(const Forward&) { return 0; }
+int64_t partial_sums_bytes(const Backward& a) { return a.dgamma ? 8 * a.n * a.problem.c : 0; }
 
 template <class Arguments>
-const device::Version<Arguments> kVersions[] = {{1, "two_pass", two_pass, partial_sums, launch<1>},
-                                                {2, "four_channels", quads, partial_sums, launch<2>},
-                                                {3, "slab_in_shared_memory", slab, partial_sums, launch<3>}};
+const device::Version<Arguments> kVersions[] = {
+    {1, "two_pass", why_not_two_pass, partial_sums_bytes, launch<1>},
+    {2, "four_channels", why_not_vectorised, partial_sums_bytes, launch<2>},
+    {3, "slab_in_shared_memory", why_not_slab, partial_sums_bytes, launch<3>}};
 constexpr device::Preferred kPreferred{{"slab_in_shared_memory", "four_channels", "two_pass"}};
 
 }  // namespace

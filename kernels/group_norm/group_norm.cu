@@ -110,19 +110,19 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v1_kernel(Forw
   const float pivot = a.x[at.base];
   const int64_t group = blockIdx.y * a.problem.groups + blockIdx.x;
 
-  Sums<1> own{};
-  for_elements(shape, at, [&](int64_t i) { own.of[0] += a.x[i] - pivot; });
-  const Sums<1> sum = sum_over_block(own, sums);
-  const float mean = from_thread_0(&shared_mean, [&] { return sum.of[0] / shape.size; });
+  Sums<1> thread_value{};
+  for_elements(shape, at, [&](int64_t i) { thread_value.values[0] += a.x[i] - pivot; });
+  const Sums<1> sum = sum_over_block(thread_value, sums);
+  const float mean = from_thread_0(&shared_mean, [&] { return sum.values[0] / shape.size; });
 
-  own = {};
+  thread_value = {};
   for_elements(shape, at, [&](int64_t i) {
     const float deviation = (a.x[i] - pivot) - mean;
-    own.of[0] = fmaf(deviation, deviation, own.of[0]);
+    thread_value.values[0] = fmaf(deviation, deviation, thread_value.values[0]);
   });
-  const Sums<1> square = sum_over_block(own, squares);
+  const Sums<1> square = sum_over_block(thread_value, squares);
   const Statistics statistics = from_thread_0(&shared_statistics, [&] {
-    const Statistics result = statistics_from(pivot, mean, square.of[0] / shape.size, shape.eps);
+    const Statistics result = statistics_from(pivot, mean, square.values[0] / shape.size, shape.eps);
     a.mean[group] = result.centre;
     a.rstd[group] = result.rstd;
     return result;
@@ -131,7 +131,7 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v1_kernel(Forw
   if (at.row >= at.rows) return;
   for_channels(at, [&](int64_t j) {
     const ScaleShift<1> normalise(statistics, a.gamma, a.beta, at.channel + j);
-    for_pixels(shape, at, j, [&](int64_t i) { a.y[i] = normalise({a.x[i]}).of[0]; });
+    for_pixels(shape, at, j, [&](int64_t i) { a.y[i] = normalise({a.x[i]}).values[0]; });
   });
 }
 
@@ -143,10 +143,10 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
 #pragma unroll 1
   do {
     const int64_t j = first + at.column;
-    Sums<2> own{};
-    if (j < at.k) for_pixels(shape, at, j, [&](int64_t i) { own.merge({g[i], g[i] * (a.x[i] - mean)}); });
+    Sums<2> thread_value{};
+    if (j < at.k) for_pixels(shape, at, j, [&](int64_t i) { thread_value.merge({g[i], g[i] * (a.x[i] - mean)}); });
     // No barrier between iterations: the loop repeats only if there is a single row, and then threads share no data.
-    tree[threadIdx.x] = own;
+    tree[threadIdx.x] = thread_value;
 #pragma unroll
     for (int half = kMaxThreads / 2; half > 0; half /= 2) {
       __syncthreads();  // the rows below 2 * half are complete
@@ -166,25 +166,25 @@ __global__ void __launch_bounds__(kMaxThreads)
   const int64_t group = blockIdx.y * a.problem.groups + blockIdx.x, sample = blockIdx.y * shape.c;
   const float mean = a.mean[group], rstd = a.rstd[group];
 
-  Sums<2> own{};  // over this thread's channels
+  Sums<2> thread_value{};  // over this thread's channels
   for_channel_sums(a, shape, at, g, mean, channels, [&](int64_t j, Sums<2> sums) {
     const int64_t channel = at.channel + j;
-    sums.of[1] *= rstd;
+    sums.values[1] *= rstd;
     if (partial) {
-      partial[sample + channel] = sums.of[0];
-      partial[a.n * shape.c + sample + channel] = sums.of[1];
+      partial[sample + channel] = sums.values[0];
+      partial[a.n * shape.c + sample + channel] = sums.values[1];
     }
     const float scale = a.gamma ? a.gamma[channel] : 1.0f;
-    own.merge({scale * sums.of[0], scale * sums.of[1]});
+    thread_value.merge({scale * sums.values[0], scale * sums.values[1]});
   });
-  const Sums<2> total = sum_over_block(own, groups);
-  const GradientMeans means =
-      from_thread_0(&shared_means, [&] { return GradientMeans{total.of[0] / shape.size, total.of[1] / shape.size}; });
+  const Sums<2> total = sum_over_block(thread_value, groups);
+  const GradientMeans means = from_thread_0(
+      &shared_means, [&] { return GradientMeans{total.values[0] / shape.size, total.values[1] / shape.size}; });
 
   if (at.row < at.rows)
     for_channels(at, [&](int64_t j) {
       const InputGradient<1> gradient(mean, rstd, means, a.gamma, at.channel + j);
-      for_pixels(shape, at, j, [&](int64_t i) { a.dx[i] = gradient({a.x[i]}, {g[i]}).of[0]; });
+      for_pixels(shape, at, j, [&](int64_t i) { a.dx[i] = gradient({a.x[i]}, {g[i]}).values[0]; });
     });
   device::sum_over_samples<1>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
@@ -193,7 +193,7 @@ __global__ void __launch_bounds__(kMaxThreads)
 
 // Saves the statistics for the backward pass.
 template <int N>
-__device__ void keep(const Forward& a, const Place<N>& at, const Statistics& statistics) {
+__device__ void save_statistics(const Forward& a, const ThreadPosition<N>& at, const Statistics& statistics) {
   a.mean[at.group] = statistics.centre;
   a.rstd[at.group] = statistics.rstd;
 }
@@ -206,12 +206,12 @@ struct MomentsScratch {
 
 // Reduces per-thread moments of x - pivot. All threads get the statistics.
 template <int N>
-__device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape, const Place<N>& at, float pivot,
-                                            Moments moments, MomentsScratch& scratch) {
+__device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape, const ThreadPosition<N>& at,
+                                            float pivot, Moments moments, MomentsScratch& scratch) {
   device::reduce_block(moments, scratch.slots);
   if (threadIdx.x == 0) {
     scratch.result = statistics_from(pivot, moments.mean, moments.squares / moments.count, shape.eps);
-    keep(a, at, scratch.result);
+    save_statistics(a, at, scratch.result);
   }
   __syncthreads();  // the statistics are ready; the next group overwrites them only after its first barrier
   return scratch.result;
@@ -219,15 +219,18 @@ __device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape
 
 // Stores y of the group. x(p, q) returns pack q of pixel p.
 template <int N, bool is_fused = false, class X>
-__device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at, const Statistics& statistics, X x) {
+__device__ void store_y(const Forward& a, const Shape& shape, const ThreadPosition<N>& at, const Statistics& statistics,
+                        X x) {
   for (int64_t q = at.column; q < shape.packs; q += shape.columns) {
     const ScaleShift<N> normalise(statistics, a.gamma, a.beta, at.channel + q * N);
     for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
       const int64_t i = at.offset(shape, p, q);
       Pack<N> y = normalise(x(p, q));
       if (is_fused && a.residual)
-        y = device::each([](float of_y, float of_r) { return of_y + of_r; }, y, device::load<N>(a.residual + i));
-      if (is_fused && a.problem.relu) y = device::each([](float of_y) { return of_y < 0 ? 0.0f : of_y; }, y);
+        y = device::map_elements([](float y_value, float residual_value) { return y_value + residual_value; }, y,
+                                 device::load<N>(a.residual + i));
+      if (is_fused && a.problem.relu)
+        y = device::map_elements([](float y_value) { return y_value < 0 ? 0.0f : y_value; }, y);
       device::store(a.y + i, y);
     }
   }
@@ -235,20 +238,20 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
 
 // Stores dx of the group. element(p, q) returns x and the masked gradient.
 template <int N, class Load>
-__device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd,
+__device__ void store_dx(const Backward& a, const Shape& shape, const ThreadPosition<N>& at, float mean, float rstd,
                          const GradientMeans& means, Load element) {
   for (int64_t q = at.column; q < shape.packs; q += shape.columns) {
     const InputGradient<N> gradient(mean, rstd, means, a.gamma, at.channel + q * N);
     for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
-      const Element<N> of_both = element(p, q);
-      device::store(a.dx + at.offset(shape, p, q), gradient(of_both.x, of_both.g));
+      const Element<N> loaded = element(p, q);
+      device::store(a.dx + at.offset(shape, p, q), gradient(loaded.x, loaded.g));
     }
   }
 }
 
 // Backward pass for a group in global memory.
 template <int N>
-__device__ void backward_in_memory(const Backward& a, const Shape& shape, const Place<N>& at, const float* g,
+__device__ void backward_in_memory(const Backward& a, const Shape& shape, const ThreadPosition<N>& at, const float* g,
                                    float* partial, GradientScratch<N>& scratch) {
   const float mean = a.mean[at.group], rstd = a.rstd[at.group];
   const auto load = [&](int64_t p, int64_t q) {
@@ -260,7 +263,7 @@ __device__ void backward_in_memory(const Backward& a, const Shape& shape, const 
 
 __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v2_kernel(Forward a, Shape shape) {
   __shared__ MomentsScratch scratch;
-  const Place<1> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
+  const ThreadPosition<1> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
   const float pivot = a.x[at.base];
   Moments moments{};
   for (int64_t q = at.column; q < shape.packs; q += shape.columns)
@@ -273,12 +276,12 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v2_kernel(Forw
 __global__ void __launch_bounds__(kMaxThreads)
     group_norm_backward_v2_kernel(Backward a, Shape shape, const float* g, float* partial, unsigned* counter) {
   __shared__ GradientScratch<1> scratch;
-  backward_in_memory(a, shape, Place<1>(shape, a.problem.groups, blockIdx.y, blockIdx.x), g, partial, scratch);
+  backward_in_memory(a, shape, ThreadPosition<1>(shape, a.problem.groups, blockIdx.y, blockIdx.x), g, partial, scratch);
   device::sum_over_samples<1>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
 // `item` is a group index in [0, n * groups).
-__device__ Place<4> place(const Shape& shape, const Problem& problem, unsigned item) {
+__device__ ThreadPosition<4> place(const Shape& shape, const Problem& problem, unsigned item) {
   const auto groups = static_cast<unsigned>(problem.groups);
   const unsigned sample = item / groups;
   return {shape, groups, sample, item - sample * groups};
@@ -289,7 +292,7 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v3_kernel(Forw
   const auto items = static_cast<unsigned>(a.n * a.problem.groups);
   unsigned item = blockIdx.x;
   do {
-    const Place<4> at = place(shape, a.problem, item);
+    const ThreadPosition<4> at = place(shape, a.problem, item);
     const float pivot = a.x[at.base];
     const auto x = [&](int64_t p, int64_t q) { return device::load<4>(a.x + at.offset(shape, p, q)); };
     FourMoments four{};
@@ -321,26 +324,26 @@ struct StatisticsScratch {
 
 // Computes the group's mean and rstd in two passes relative to `pivot`. All threads get the result.
 __device__ Statistics statistics_of_slots(const Forward& a, const float4* group, float pivot, const Shape& shape,
-                                          const Place<4>& at, StatisticsScratch& scratch) {
-  const auto sum_of = [&](auto term) {  // result in thread 0
+                                          const ThreadPosition<4>& at, StatisticsScratch& scratch) {
+  const auto block_sum = [&](auto term) {  // result in thread 0
     Sums<1> sum{};
     for (int64_t q = at.column; q < shape.packs; q += shape.columns)
       for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
-        const Pack<4> x = in_slot(group, slot_of(shape, p, q));
+        const Pack<4> x = load_slot(group, slot_index(shape, p, q));
 #pragma unroll
-        for (int i = 0; i < 4; ++i) sum.of[0] += term(x.of[i] - pivot);
+        for (int i = 0; i < 4; ++i) sum.values[0] += term(x.values[i] - pivot);
       }
     device::reduce_block(sum, scratch.slots);
-    return sum.of[0];
+    return sum.values[0];
   };
-  const float sum = sum_of([](float x) { return x; });
+  const float sum = block_sum([](float x) { return x; });
   if (threadIdx.x == 0) scratch.mean = sum / shape.size;
   __syncthreads();  // the mean is ready and the slots are free
   const float mean = scratch.mean;
-  const float squares = sum_of([mean](float x) { return (x - mean) * (x - mean); });
+  const float squares = block_sum([mean](float x) { return (x - mean) * (x - mean); });
   if (threadIdx.x == 0) {
     scratch.result = statistics_from(pivot, mean, squares / shape.size, shape.eps);
-    keep(a, at, scratch.result);
+    save_statistics(a, at, scratch.result);
   }
   __syncthreads();  // the statistics are ready
   return scratch.result;
@@ -350,13 +353,13 @@ template <int version>
 __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_kept_kernel(Forward a, Shape shape) {
   extern __shared__ float4 group[];  // x
   __shared__ StatisticsScratch scratch;
-  const Place<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
+  const ThreadPosition<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
   copy_group(group, a.x, shape, at);
   const float pivot = a.x[at.base];
   wait_for_copies();
   const Statistics statistics = statistics_of_slots(a, group, pivot, shape, at, scratch);
   store_y<4, version == 5>(a, shape, at, statistics,
-                           [&](int64_t p, int64_t q) { return in_slot(group, slot_of(shape, p, q)); });
+                           [&](int64_t p, int64_t q) { return load_slot(group, slot_index(shape, p, q)); });
 }
 
 // v5: g is dy.
@@ -366,29 +369,30 @@ __global__ void __launch_bounds__(kMaxThreads)
   extern __shared__ float4 group[];  // x, then g, which v5 masks in place
   __shared__ GradientScratch<4> scratch;
   float4* const group_g = group + shape.pixels * shape.packs;
-  const Place<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
+  const ThreadPosition<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
   copy_group(group, a.x, shape, at);
   copy_group(group_g, g, shape, at);
   const float mean = a.mean[at.group], rstd = a.rstd[at.group];
   wait_for_copies();
-  const auto kept = [&](int64_t p, int64_t q) {
-    const int slot = slot_of(shape, p, q);
-    return Element<4>{in_slot(group, slot), in_slot(group_g, slot)};
+  const auto cached = [&](int64_t p, int64_t q) {
+    const int slot = slot_index(shape, p, q);
+    return Element<4>{load_slot(group, slot), load_slot(group_g, slot)};
   };
   const auto masked = [&](int64_t p, int64_t q) {
-    Element<4> element = kept(p, q);
+    Element<4> element = cached(p, q);
     if constexpr (version == 5) {
       const int64_t i = at.offset(shape, p, q);
       if (a.y) {
-        element.g =
-            device::each([](float of_g, float y) { return y > 0 ? of_g : 0.0f; }, element.g, device::load<4>(a.y + i));
-        group_g[slot_of(shape, p, q)] = {element.g.of[0], element.g.of[1], element.g.of[2], element.g.of[3]};
+        element.g = device::map_elements([](float masked_dy, float y) { return y > 0 ? masked_dy : 0.0f; }, element.g,
+                                         device::load<4>(a.y + i));
+        group_g[slot_index(shape, p, q)] = {element.g.values[0], element.g.values[1], element.g.values[2],
+                                            element.g.values[3]};
       }
       if (a.dresidual) device::store(a.dresidual + i, element.g);
     }
     return element;
   };
-  store_dx(a, shape, at, mean, rstd, gradient_means(a, shape, at, mean, rstd, partial, scratch, masked), kept);
+  store_dx(a, shape, at, mean, rstd, gradient_means(a, shape, at, mean, rstd, partial, scratch, masked), cached);
   device::sum_over_samples<4>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
@@ -424,7 +428,7 @@ constexpr void (*kBackward[])(Backward, Shape, const float*, float*, unsigned*) 
 template <int version>
 void launch(const Forward& arguments, void*, device::Stream stream) {
   const Forward a = without_unused(arguments);
-  const Shape shape = shape_of(a.problem, version < 3 ? 1 : 4);
+  const Shape shape = make_shape(a.problem, version < 3 ? 1 : 4);
   enqueue<version>(kForward[version - 1], a.problem, a.n, 1, shape, stream, a, shape);
   if (version < 5) add_and_relu(a, stream);
 }
@@ -432,7 +436,7 @@ void launch(const Forward& arguments, void*, device::Stream stream) {
 template <int version>
 void launch(const Backward& arguments, void* workspace, device::Stream stream) {
   const Backward a = without_unused(arguments);
-  const Shape shape = shape_of(a.problem, version < 3 ? 1 : 4);
+  const Shape shape = make_shape(a.problem, version < 3 ? 1 : 4);
   const float* const g = version < 5 ? masked_gradient(a, stream) : a.dy;
   float* const partial = a.dgamma ? static_cast<float*>(workspace) : nullptr;  // the samples' sums, [2, n, c]
   enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial,

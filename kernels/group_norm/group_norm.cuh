@@ -49,7 +49,7 @@ struct Shape {
   float eps, size;  // size: elements of a group
 };
 
-inline Shape shape_of(const Problem& problem, int n) {
+inline Shape make_shape(const Problem& problem, int n) {
   const int64_t k = problem.c / problem.groups;
   Shape shape{problem.pixels, problem.c, k / n, 1, 0, problem.eps, static_cast<float>(problem.pixels * k)};
   while (shape.columns < kWarp && shape.columns < shape.packs) {
@@ -71,22 +71,22 @@ inline int threads_for(const Shape& shape) {
 ///       at.offset(shape, p, q)
 /// A thread with column >= packs or row >= pixels has none; it only takes part in reductions.
 template <int N>
-struct Place {
+struct ThreadPosition {
   int64_t group, channel, base;  // index in [0, n * groups), first channel in [0, c), offset of the first element
-  int64_t channel_of_sample;     // offset of the first channel in [n, c]
+  int64_t sample_channel;        // offset of the first channel in [n, c]
   int column, row, rows;         // column in [0, shape.columns), row in [0, rows)
-  __device__ Place(const Shape& shape, int64_t groups, int64_t sample, int64_t g)
+  __device__ ThreadPosition(const Shape& shape, int64_t groups, int64_t sample, int64_t g)
       : group(sample * groups + g), channel(g * shape.packs * N), base(sample * shape.pixels * shape.c + channel),
-        channel_of_sample(sample * shape.c + channel), column(threadIdx.x & (shape.columns - 1)),
+        sample_channel(sample * shape.c + channel), column(threadIdx.x & (shape.columns - 1)),
         row(threadIdx.x >> shape.log2_columns), rows(blockDim.x >> shape.log2_columns) {}
   __device__ int64_t offset(const Shape& shape, int64_t p, int64_t q) const { return base + p * shape.c + q * N; }
 };
 
 template <int N>
-__device__ inline Pack<N> pack_of(float value) {
+__device__ inline Pack<N> broadcast(float value) {
   Pack<N> result;
 #pragma unroll
-  for (int i = 0; i < N; ++i) result.of[i] = value;
+  for (int i = 0; i < N; ++i) result.values[i] = value;
   return result;
 }
 
@@ -109,22 +109,22 @@ template <int N>
 struct ScaleShift {
   float centre;
   Pack<N> scale, shift;
-  __device__ ScaleShift(const Statistics& of, const float* gamma, const float* beta, int64_t channel)
-      : centre(of.centre), scale(pack_of<N>(1)), shift(pack_of<N>(0)) {
+  __device__ ScaleShift(const Statistics& statistics, const float* gamma, const float* beta, int64_t channel)
+      : centre(statistics.centre), scale(broadcast<N>(1)), shift(broadcast<N>(0)) {
     if (gamma) {
       scale = device::load<N>(gamma + channel);
       shift = device::load<N>(beta + channel);
     }
 #pragma unroll
     for (int i = 0; i < N; ++i) {
-      scale.of[i] *= of.rstd;
-      shift.of[i] = fmaf(-of.low, scale.of[i], shift.of[i]);
+      scale.values[i] *= statistics.rstd;
+      shift.values[i] = fmaf(-statistics.low, scale.values[i], shift.values[i]);
     }
   }
   __device__ Pack<N> operator()(const Pack<N>& x) const {
     Pack<N> y;
 #pragma unroll
-    for (int i = 0; i < N; ++i) y.of[i] = fmaf(x.of[i] - centre, scale.of[i], shift.of[i]);
+    for (int i = 0; i < N; ++i) y.values[i] = fmaf(x.values[i] - centre, scale.values[i], shift.values[i]);
     return y;
   }
 };
@@ -140,15 +140,16 @@ struct InputGradient {
   float mean, slope, shift;
   Pack<N> factor;
   __device__ InputGradient(float mean_, float rstd, const GradientMeans& means, const float* gamma, int64_t channel)
-      : mean(mean_), slope(rstd * rstd * means.gx), shift(rstd * means.g), factor(pack_of<N>(1)) {
+      : mean(mean_), slope(rstd * rstd * means.gx), shift(rstd * means.g), factor(broadcast<N>(1)) {
     if (gamma) factor = device::load<N>(gamma + channel);
 #pragma unroll
-    for (int i = 0; i < N; ++i) factor.of[i] *= rstd;
+    for (int i = 0; i < N; ++i) factor.values[i] *= rstd;
   }
   __device__ Pack<N> operator()(const Pack<N>& x, const Pack<N>& g) const {
     Pack<N> dx;
 #pragma unroll
-    for (int i = 0; i < N; ++i) dx.of[i] = fmaf(g.of[i], factor.of[i], -fmaf(x.of[i] - mean, slope, shift));
+    for (int i = 0; i < N; ++i)
+      dx.values[i] = fmaf(g.values[i], factor.values[i], -fmaf(x.values[i] - mean, slope, shift));
     return dx;
   }
 };
@@ -169,19 +170,19 @@ struct GradientScratch {
 /// Takes pack q's sums of g and g * (x - mean) over all pixels and returns their contribution to the group's sums.
 /// Also stores them in partial [2, n, c], if given, for sum_over_samples().
 template <int N>
-__device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at, int64_t q, const Sums<2 * N>& sums,
-                                          float rstd, float* partial) {
+__device__ inline Sums<2> finish_channels(const Backward& a, const ThreadPosition<N>& at, int64_t q,
+                                          const Sums<2 * N>& sums, float rstd, float* partial) {
   Sums<2> group{};
-  const Pack<N> scale = a.gamma ? device::load<N>(a.gamma + at.channel + q * N) : pack_of<N>(1);
+  const Pack<N> scale = a.gamma ? device::load<N>(a.gamma + at.channel + q * N) : broadcast<N>(1);
   Pack<N> g, gx;
 #pragma unroll
   for (int i = 0; i < N; ++i) {
-    g.of[i] = sums.of[i];
-    gx.of[i] = sums.of[N + i] * rstd;
-    group.merge({scale.of[i] * g.of[i], scale.of[i] * gx.of[i]});
+    g.values[i] = sums.values[i];
+    gx.values[i] = sums.values[N + i] * rstd;
+    group.merge({scale.values[i] * g.values[i], scale.values[i] * gx.values[i]});
   }
   if (partial) {
-    float* const to = partial + at.channel_of_sample + q * N;
+    float* const to = partial + at.sample_channel + q * N;
     device::store(to, g);
     device::store(to + a.n * a.problem.c, gx);
   }
@@ -191,8 +192,9 @@ __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at,
 /// Computes a group's gradient means for all threads. load(p, q) returns the Element of pixel p and pack q and is
 /// called once for each. Thread columns sum over the pixels, `columns` packs at a time, and are then added up.
 template <int N, class Load>
-__device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const Place<N>& at, float mean,
-                                               float rstd, float* partial, GradientScratch<N>& scratch, Load load) {
+__device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const ThreadPosition<N>& at,
+                                               float mean, float rstd, float* partial, GradientScratch<N>& scratch,
+                                               Load load) {
   Sums<2> group{};
   int64_t first = 0;
 #pragma unroll 1
@@ -205,8 +207,8 @@ __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& s
         const Element<N> element = load(p, q);
 #pragma unroll
         for (int i = 0; i < N; ++i) {
-          sums.of[i] += element.g.of[i];
-          sums.of[N + i] = fmaf(element.g.of[i], element.x.of[i] - mean, sums.of[N + i]);
+          sums.values[i] += element.g.values[i];
+          sums.values[N + i] = fmaf(element.g.values[i], element.x.values[i] - mean, sums.values[N + i]);
         }
       }
     device::reduce_block_classes(sums, shape.columns, scratch.slots);
@@ -215,7 +217,7 @@ __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& s
     first += shape.columns;
   } while (first < shape.packs);
   if (threadIdx.x < kWarp) device::reduce_lanes(group);  // all columns are in warp 0; its other lanes hold zeros
-  if (threadIdx.x == 0) scratch.means = {group.of[0] / shape.size, group.of[1] / shape.size};
+  if (threadIdx.x == 0) scratch.means = {group.values[0] / shape.size, group.values[1] / shape.size};
   __syncthreads();  // the means are ready
   return scratch.means;
 }
@@ -226,36 +228,37 @@ struct FourMoments {
   Pack<4> mean, squares;
   __device__ void add(const Pack<4>& x, float pivot) {
     count += 1;
-    const float share = 1.0f / count;
+    const float weight = 1.0f / count;
 #pragma unroll
     for (int i = 0; i < 4; ++i) {
-      const float value = x.of[i] - pivot, delta = value - mean.of[i];
-      mean.of[i] = fmaf(delta, share, mean.of[i]);
-      squares.of[i] = fmaf(delta, value - mean.of[i], squares.of[i]);
+      const float value = x.values[i] - pivot, delta = value - mean.values[i];
+      mean.values[i] = fmaf(delta, weight, mean.values[i]);
+      squares.values[i] = fmaf(delta, value - mean.values[i], squares.values[i]);
     }
   }
   // Merges the four sequences. The count stays in packs, so the squares are divided by four as well.
   __device__ Moments all() const {
-    const float centre = 0.25f * ((mean.of[0] + mean.of[1]) + (mean.of[2] + mean.of[3]));
+    const float centre = 0.25f * ((mean.values[0] + mean.values[1]) + (mean.values[2] + mean.values[3]));
     float sum = 0;
 #pragma unroll
-    for (int i = 0; i < 4; ++i) sum += fmaf(count * (mean.of[i] - centre), mean.of[i] - centre, squares.of[i]);
+    for (int i = 0; i < 4; ++i)
+      sum += fmaf(count * (mean.values[i] - centre), mean.values[i] - centre, squares.values[i]);
     return {count, centre, 0.25f * sum};
   }
 };
 
 /// Index into a group's [pixels, packs] in shared memory, four channels per slot.
 /// Each thread copies and reads the elements of its own Place. Slots are dense, so adjacent threads use adjacent slots.
-__device__ inline int slot_of(const Shape& shape, int64_t p, int64_t q) {
+__device__ inline int slot_index(const Shape& shape, int64_t p, int64_t q) {
   return static_cast<int>(p * shape.packs + q);
 }
-__device__ inline Pack<4> in_slot(const float4* group, int slot) { return device::load<4>(&group[slot].x); }
+__device__ inline Pack<4> load_slot(const float4* group, int slot) { return device::load<4>(&group[slot].x); }
 
 /// Starts copying this thread's elements of the group.
-__device__ inline void copy_group(float4* group, const float* from, const Shape& shape, const Place<4>& at) {
+__device__ inline void copy_group(float4* group, const float* from, const Shape& shape, const ThreadPosition<4>& at) {
   for (int64_t q = at.column; q < shape.packs; q += shape.columns)
     for (int64_t p = at.row; p < shape.pixels; p += at.rows)
-      __pipeline_memcpy_async(&group[slot_of(shape, p, q)], from + at.offset(shape, p, q), sizeof(float4));
+      __pipeline_memcpy_async(&group[slot_index(shape, p, q)], from + at.offset(shape, p, q), sizeof(float4));
 }
 
 /// Waits for this thread's copies.

@@ -1,5 +1,5 @@
 // Group normalisation (Wu and He, "Group Normalization", ECCV 2018), optionally with the residual addition and the ReLU
-// that follow it in a network.
+// that follow it in a model.
 //
 //   y = [relu]( gamma[c] * (x - mean[n,g]) * rstd[n,g] + beta[c] [+ residual] )
 //

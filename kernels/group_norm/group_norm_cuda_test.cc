@@ -257,7 +257,7 @@ TEST(GroupNormCuda, TheLargestGroupThatFitsIntoSharedMemory) {
   EXPECT_TRUE(expect_backward(backward_versions()[4], {problem(max_shared_bytes() / 32, 4, 1)}));
 }
 
-TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
+TEST(GroupNormCudaErrors, MessagesGiveTheReason) {
   const auto forward = [](int version, const Problem& p, int64_t n = 2) {
     return forward_versions()[static_cast<std::size_t>(version - 1)].why_not({p, n, {}, {}, {}, {}, {}, {}, {}});
   };

@@ -181,23 +181,24 @@ void normalise(const Rows& rows, const Scratch& scratch, const float* x, const f
 
 // Returns dy masked by the ReLU.
 template <bool kRelu>
-Lanes passed(const float* y, const float* dy, int64_t at) {
+Lanes masked_dy(const float* y, const float* dy, int64_t at) {
   const Lanes gradient = load<Lanes>(dy + at);
   if constexpr (!kRelu) return gradient;
   return load<Lanes>(y + at) > Lanes{} ? gradient : Lanes{};
 }
 template <bool kRelu>
-float passed_one(const float* y, const float* dy, int64_t at) {
+float masked_dy_scalar(const float* y, const float* dy, int64_t at) {
   return kRelu && !(y[at] > 0) ? 0 : dy[at];
 }
 
 // First backward pass: per-lane sums of g and g * (x - mean). Also stores g if requested.
 template <bool kRelu, bool kStore>
-void sum_gradients(const Rows& rows, Scratch& scratch, const float* x, const float* y, const float* dy, float* kept) {
+void sum_gradients(const Rows& rows, Scratch& scratch, const float* x, const float* y, const float* dy,
+                   float* dresidual) {
   for_blocks(rows, [&](auto k, int64_t first) {
     auto term = [=, mean = load_blocks<k>(scratch.mean, first)](int64_t at, std::size_t b, Lanes* sums) {
-      const Lanes g = passed<kRelu>(y, dy, at);
-      if constexpr (kStore) store(kept + at, g);
+      const Lanes g = masked_dy<kRelu>(y, dy, at);
+      if constexpr (kStore) store(dresidual + at, g);
       sums[0] += g;
       sums[1] += g * (load<Lanes>(x + at) - mean[b]);
     };
@@ -205,8 +206,8 @@ void sum_gradients(const Rows& rows, Scratch& scratch, const float* x, const flo
   });
   for (int64_t i = rows.tail(); i < rows.elements; ++i) {
     const auto lane = static_cast<std::size_t>(i - rows.tail());
-    const float g = passed_one<kRelu>(y, dy, i);
-    if constexpr (kStore) kept[i] = g;
+    const float g = masked_dy_scalar<kRelu>(y, dy, i);
+    if constexpr (kStore) dresidual[i] = g;
     scratch.sums[lane] += g;
     scratch.sums[static_cast<std::size_t>(rows.width) + lane] += g * (x[i] - scratch.mean[lane]);
   }
@@ -220,13 +221,13 @@ void input_gradient(const Rows& rows, const Scratch& scratch, const float* x, co
     const auto mean = load_blocks<k>(scratch.mean, first), factor = load_blocks<k>(scratch.factor, first);
     const auto slope = load_blocks<k>(scratch.slope, first), shift = load_blocks<k>(scratch.shift, first);
     for_rows<k>(rows, first, [=](int64_t at, std::size_t b) {
-      store(dx + at, passed<kRelu>(y, dy, at) * factor[b] - (load<Lanes>(x + at) - mean[b]) * slope[b] - shift[b]);
+      store(dx + at, masked_dy<kRelu>(y, dy, at) * factor[b] - (load<Lanes>(x + at) - mean[b]) * slope[b] - shift[b]);
     });
   });
   for (int64_t i = rows.tail(); i < rows.elements; ++i) {
     const auto lane = static_cast<std::size_t>(i - rows.tail());
-    dx[i] = passed_one<kRelu>(y, dy, i) * scratch.factor[lane] - (x[i] - scratch.mean[lane]) * scratch.slope[lane] -
-            scratch.shift[lane];
+    dx[i] = masked_dy_scalar<kRelu>(y, dy, i) * scratch.factor[lane] -
+            (x[i] - scratch.mean[lane]) * scratch.slope[lane] - scratch.shift[lane];
   }
 }
 
@@ -257,12 +258,13 @@ void run_host(const Backward& a) {
   check(problem);
   const Rows rows(problem);
   Scratch scratch(rows, problem.groups);
-  const bool wants_affine = problem.affine && a.dgamma, keeps = problem.add && a.dresidual;
+  const bool wants_affine = problem.affine && a.dgamma, stores_residual = problem.add && a.dresidual;
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
-  auto* const first_pass = problem.relu ? (keeps ? &sum_gradients<true, true> : &sum_gradients<true, false>)
-                                        : (keeps ? &sum_gradients<false, true> : &sum_gradients<false, false>);
+  auto* const first_pass = problem.relu
+                               ? (stores_residual ? &sum_gradients<true, true> : &sum_gradients<true, false>)
+                               : (stores_residual ? &sum_gradients<false, true> : &sum_gradients<false, false>);
   // If dresidual is stored, the second pass reads it and needs no mask.
-  auto* const second_pass = problem.relu && !keeps ? &input_gradient<true> : &input_gradient<false>;
+  auto* const second_pass = problem.relu && !stores_residual ? &input_gradient<true> : &input_gradient<false>;
   if (wants_affine) {
     std::fill(a.dgamma, a.dgamma + problem.c, 0.0f);
     std::fill(a.dbeta, a.dbeta + problem.c, 0.0f);
@@ -273,9 +275,9 @@ void run_host(const Backward& a) {
     const float* const m = a.mean + i * problem.groups;
     const float* const r = a.rstd + i * problem.groups;
     const float* const y_i = problem.relu ? a.y + at : nullptr;
-    float* const kept = keeps ? a.dresidual + at : nullptr;
+    float* const dresidual = stores_residual ? a.dresidual + at : nullptr;
     fill_lanes(rows, scratch.mean, [&](int64_t lane) { return m[rows.group(lane)]; });
-    first_pass(rows, scratch, a.x + at, y_i, a.dy + at, kept);
+    first_pass(rows, scratch, a.x + at, y_i, a.dy + at, dresidual);
 
     double* const sums = scratch.group_sums.data();
     std::fill(sums, sums + 2 * problem.groups, 0.0);
@@ -298,7 +300,7 @@ void run_host(const Backward& a) {
       const int64_t g = rows.group(lane);
       return static_cast<float>(static_cast<double>(r[g]) * r[g] * sums[problem.groups + g]);
     });
-    second_pass(rows, scratch, a.x + at, y_i, keeps ? kept : a.dy + at, a.dx + at);
+    second_pass(rows, scratch, a.x + at, y_i, stores_residual ? dresidual : a.dy + at, a.dx + at);
   }
 }
 

@@ -70,9 +70,9 @@ void run_ref(const BasicBackward<T>& a) {
         double dbeta_k = 0, dgamma_k = 0;
         for (int64_t p = 0; p < problem.pixels; ++p) {
           const int64_t at = begin + p * problem.c + k;
-          const double passed = problem.relu && !(y[at] > 0) ? 0 : dy[at];
-          dbeta_k += passed;
-          dgamma_k += passed * (x[at] - m) * r;
+          const double masked_dy = problem.relu && !(y[at] > 0) ? 0 : dy[at];
+          dbeta_k += masked_dy;
+          dgamma_k += masked_dy * (x[at] - m) * r;
         }
         const double scale = problem.affine ? static_cast<double>(gamma[channel]) : 1;
         sum += scale * dbeta_k;
@@ -85,11 +85,11 @@ void run_ref(const BasicBackward<T>& a) {
       for (int64_t p = 0; p < problem.pixels; ++p)
         for (int64_t k = 0; k < c_per_group; ++k) {
           const int64_t at = begin + p * problem.c + k;
-          const double passed = problem.relu && !(y[at] > 0) ? 0 : dy[at];
+          const double masked_dy = problem.relu && !(y[at] > 0) ? 0 : dy[at];
           const double scale = problem.affine ? static_cast<double>(gamma[g * c_per_group + k]) : 1;
           const double xhat = (x[at] - m) * r;
-          if (problem.add && dresidual) dresidual[at] = static_cast<T>(passed);
-          dx[at] = static_cast<T>(r * (scale * passed - sum / size - xhat * sum_xhat / size));
+          if (problem.add && dresidual) dresidual[at] = static_cast<T>(masked_dy);
+          dx[at] = static_cast<T>(r * (scale * masked_dy - sum / size - xhat * sum_xhat / size));
         }
     }
 }

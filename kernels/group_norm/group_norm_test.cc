@@ -131,7 +131,7 @@ TEST(GroupNorm, OutputsMayOverwriteInputs) {
   }
 }
 
-TEST(GroupNorm, SameInputSameBits) {
+TEST(GroupNorm, IsDeterministic) {
   const Case at{problem(49, 64, 2, 7), 3};
   const Expected e(at);
   const OnHost a(at, e), b(at, e);

@@ -71,10 +71,10 @@ std::string check_use(const Backward& a, bool) {
 template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   const Problem& p = a.problem;
-  return device::first_of([&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? "" : check_blocks(p, a.n); },
-                          [&] { return check_items(p, a.n); }, [&] { return version >= 3 ? check_quads(a) : ""; },
-                          [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; },
-                          [&] { return check_use(a, version == 5); });
+  return device::first_error(
+      [&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? "" : check_blocks(p, a.n); },
+      [&] { return check_items(p, a.n); }, [&] { return version >= 3 ? check_quads(a) : ""; },
+      [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; }, [&] { return check_use(a, version == 5); });
 }
 
 // Scratch memory for the per-sample sums of dgamma and dbeta.

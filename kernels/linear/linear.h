@@ -63,7 +63,7 @@ struct BasicBackwardWeights {
 };
 SKEWBENCH_OPERATION(BackwardWeights, backward_weights_versions);
 
-/// Returns cuDNN with TF32 allowed, or null without cuDNN. The tables' vendor() is held to float32.
+/// Returns cuDNN with TF32 allowed, or null without cuDNN. The tables' vendor() is restricted to float32.
 const device::Version<Forward>* tf32_vendor_of(const Forward&);
 const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&);
 const device::Version<BackwardWeights>* tf32_vendor_of(const BackwardWeights&);

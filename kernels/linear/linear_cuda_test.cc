@@ -44,23 +44,23 @@ const bool kAdded[] = {
 TEST(LinearCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
-  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{64, 10}, 8, &x, &x, nullptr, &y}).idea,
+  EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{64, 10}, 8, &x, &x, nullptr, &y}).name,
                "async_copies");
-  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{{64, 10}, 8, &x, &x, &y}).idea,
+  EXPECT_STREQ(device::preferred_version(backward_input_versions(), BackwardInput{{64, 10}, 8, &x, &x, &y}).name,
                "async_copies");
   EXPECT_STREQ(
-      device::preferred_version(backward_weights_versions(), BackwardWeights{{64, 10}, 8, &x, &x, &y, nullptr}).idea,
+      device::preferred_version(backward_weights_versions(), BackwardWeights{{64, 10}, 8, &x, &x, &y, nullptr}).name,
       "async_copies");
   EXPECT_STREQ(
-      device::preferred_version(forward_versions(), Forward{{1, 1}, int64_t{1} << 40, &x, &x, nullptr, &y}).idea,
+      device::preferred_version(forward_versions(), Forward{{1, 1}, int64_t{1} << 40, &x, &x, nullptr, &y}).name,
       "direct");
 }
 
 TEST(LinearCuda, RejectsInvalidArguments) {
   const float x = 0;
   float y = 0;
-  const auto why_not = [&](const Problem& problem, int64_t n, const char* idea = "async_copies") {
-    return device::find_version(forward_versions(), idea).why_not(Forward{problem, n, &x, &x, nullptr, &y});
+  const auto why_not = [&](const Problem& problem, int64_t n, const char* variant_name = "async_copies") {
+    return device::find_version(forward_versions(), variant_name).why_not(Forward{problem, n, &x, &x, nullptr, &y});
   };
   EXPECT_EQ(why_not({64, 10}, 1), "");
   EXPECT_EQ(why_not({0, 3}, 1), "linear: c=0 and k=3 must be positive and below 2^31");

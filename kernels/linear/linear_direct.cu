@@ -1,6 +1,6 @@
 // Fully connected layer with one output per thread.
 //
-// Idea       Each thread evaluates the defining sum of its output.
+// Method     Each thread evaluates the defining sum of its output.
 // Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive outputs of a row.
 // Traffic    Both operands are loaded for every product: 2 n c k floats instead of n c + c k + n k.
 //            Caches are expected to absorb most of this.
@@ -19,7 +19,7 @@ constexpr int kBlock = 256;
 
 // Calls visit(row, column, i) for this thread's elements i of a non-empty matrix [rows, columns].
 template <class Visit>
-__device__ void outputs_of_thread(int64_t count, int64_t columns, Visit visit) {
+__device__ void for_thread_outputs(int64_t count, int64_t columns, Visit visit) {
 #pragma unroll 1  // this baseline version unrolls no loops
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += int64_t{gridDim.x} * kBlock) {
     const int64_t row = i / columns;
@@ -29,7 +29,7 @@ __device__ void outputs_of_thread(int64_t count, int64_t columns, Visit visit) {
 
 __global__ void linear_forward_v1_kernel(Forward a) {
   const auto [c, k] = a.problem;
-  outputs_of_thread(a.n * k, k, [&](int64_t row, int64_t column, int64_t i) {
+  for_thread_outputs(a.n * k, k, [&](int64_t row, int64_t column, int64_t i) {
     float sum = 0;
     int64_t j = 0;
 #pragma unroll 1
@@ -43,7 +43,7 @@ __global__ void linear_forward_v1_kernel(Forward a) {
 
 __global__ void linear_backward_input_v1_kernel(BackwardInput a) {
   const auto [c, k] = a.problem;
-  outputs_of_thread(a.n * c, c, [&](int64_t row, int64_t column, int64_t i) {
+  for_thread_outputs(a.n * c, c, [&](int64_t row, int64_t column, int64_t i) {
     float sum = 0;
     int64_t j = 0;
 #pragma unroll 1
@@ -56,7 +56,7 @@ __global__ void linear_backward_input_v1_kernel(BackwardInput a) {
 
 __global__ void linear_backward_weights_v1_kernel(BackwardWeights a) {
   const auto [c, k] = a.problem;
-  outputs_of_thread(k * c, c, [&](int64_t row, int64_t column, int64_t i) {
+  for_thread_outputs(k * c, c, [&](int64_t row, int64_t column, int64_t i) {
     float sum = 0;
     int64_t j = 0;
 #pragma unroll 1

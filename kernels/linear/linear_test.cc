@@ -128,7 +128,7 @@ TEST(LinearHostUse, PropagatesNan) {
   EXPECT_TRUE(std::isnan(y[0]) && std::isnan(y[1]));
 }
 
-TEST(LinearRefusals, MessagesGiveTheReason) {
+TEST(LinearErrors, MessagesGiveTheReason) {
   float values[4] = {};
   EXPECT_EQ(refusal([&] { run_host(Forward{{0, 3}, 1, values, values, values, values}); }),
             "linear: c=0 and k=3 must be positive and below 2^31");

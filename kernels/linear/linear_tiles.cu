@@ -40,19 +40,19 @@ template <>
 struct Loop<5> : gemm::AsyncCopies<gemm::Tf32Tile> {};
 
 /// The forward pass and the two gradients differ only in operand layout and epilogue.
-template <int version, class A, class B, class Finish>
+template <int version, class A, class B, class Epilogue>
 __global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks)
-    linear_tiles_kernel(Product<Finish> product, gemm::Grid grid) {
+    linear_tiles_kernel(Product<Epilogue> product, gemm::Grid grid) {
   on_block<A, B>(product, grid, Loop<version>::kSize, Loop<version>());
 }
 
 template <int version, class A, class B, class Arguments>
 void run(const Arguments& a, void* workspace, device::Stream stream) {
-  const gemm::Plan cut = plan(a);
-  linear_tiles_kernel<version, A, B><<<static_cast<unsigned>(cut.blocks()), Loop<version>::kThreads, 0, stream>>>(
-      product_of(a), cut.grid(workspace, stream));
+  const gemm::Plan tiling = plan(a);
+  linear_tiles_kernel<version, A, B><<<static_cast<unsigned>(tiling.blocks()), Loop<version>::kThreads, 0, stream>>>(
+      make_product(a), tiling.grid(workspace, stream));
   CUDA_LAUNCHED(linear_tiles_kernel);
-  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
+  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, tiling.workspace_bytes(), stream);
 }
 
 }  // namespace

@@ -150,24 +150,26 @@ TEST_P(ResponseNormCudaBackward, EqualsTheReference) {
 TEST(ResponseNormCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
-  const auto refused = [&](std::size_t version, const Problem& p, int64_t n, const float* x) {
+  const auto rejection_message = [&](std::size_t version, const Problem& p, int64_t n, const float* x) {
     return refusal([&] {
       device::launch(forward_versions()[version], "norm", Forward{p, n, x, a.data(), a.data()}, nullptr, nullptr);
     });
   };
-  EXPECT_EQ(refused(0, {2, 2, 4, 2}, 1, a.data()),
+  EXPECT_EQ(rejection_message(0, {2, 2, 4, 2}, 1, a.data()),
             "norm v1 output_per_thread: local response norm over 2: the size must be odd and positive");
-  EXPECT_EQ(refused(0, {2, 2, 4, 3}, 0, a.data()), "norm v1 output_per_thread: batch size 0: it must be positive");
-  EXPECT_EQ(refused(0, {2, 1 << 20, 16, 3}, 1, a.data()),
+  EXPECT_EQ(rejection_message(0, {2, 2, 4, 3}, 0, a.data()),
+            "norm v1 output_per_thread: batch size 0: it must be positive");
+  EXPECT_EQ(rejection_message(0, {2, 1 << 20, 16, 3}, 1, a.data()),
             "norm v1 output_per_thread: rows of 1048576 x 16 floats: the limit is 8388480 per row");
-  EXPECT_EQ(refused(0, {2, 2, 4, 3}, int64_t{1} << 30, a.data()),
+  EXPECT_EQ(rejection_message(0, {2, 2, 4, 3}, int64_t{1} << 30, a.data()),
             "norm v1 output_per_thread: 1073741824 images of 2 rows of 8 floats: too many for a grid");
-  EXPECT_EQ(refused(0, {2, 2, 4, (1 << 21) + 1}, 1, a.data()),
+  EXPECT_EQ(rejection_message(0, {2, 2, 4, (1 << 21) + 1}, 1, a.data()),
             "norm v1 output_per_thread: a window of 2097153: it may be at most 1048576");
-  EXPECT_EQ(refused(1, {2, 2, 6, 3}, 1, a.data()), "norm v2 four_channels: 6 channels are not a multiple of 4");
-  EXPECT_EQ(refused(1, {2, 2, 4, 7}, 1, a.data()),
+  EXPECT_EQ(rejection_message(1, {2, 2, 6, 3}, 1, a.data()),
+            "norm v2 four_channels: 6 channels are not a multiple of 4");
+  EXPECT_EQ(rejection_message(1, {2, 2, 4, 7}, 1, a.data()),
             "norm v2 four_channels: a window of 7 channels: this version supports 3 and 5");
-  EXPECT_NE(refused(1, {2, 2, 4, 3}, 1, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
+  EXPECT_NE(rejection_message(1, {2, 2, 4, 3}, 1, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 
 }  // namespace skewbench::local_response_norm::local_response_norm_cuda_test

@@ -31,12 +31,12 @@ class WindowSums {
         padded_(static_cast<std::size_t>(row_ + (problem.size - 1) * step_)) {}
 
   void operator()(const float* values, float* sums) {
-    const int64_t reach = (problem_.size - 1) / 2;
-    float* const middle = padded_.data() + reach * step_;  // the padding on both sides stays zero
+    const int64_t radius = (problem_.size - 1) / 2;
+    float* const middle = padded_.data() + radius * step_;  // the padding on both sides stays zero
     const int64_t count = within_ ? problem_.h : problem_.h * problem_.w;
     for (int64_t row = 0; row < count; ++row) {
-      const int64_t first = within_ ? std::max<int64_t>(row - reach, 0) : row;
-      const int64_t last = within_ ? std::min(row + reach, count - 1) : row;
+      const int64_t first = within_ ? std::max<int64_t>(row - radius, 0) : row;
+      const int64_t last = within_ ? std::min(row + radius, count - 1) : row;
       std::copy_n(values + first * row_, row_, middle);
       for (int64_t r = first + 1; r <= last; ++r)
 #pragma omp simd

@@ -18,15 +18,16 @@ namespace {
 // Sums value(element) over the window around (row, column, channel). `element` is an index within the sample.
 template <class Value>
 double window_sum(const Problem& problem, int64_t row, int64_t column, int64_t channel, Value value) {
-  const int64_t reach = (problem.size - 1) / 2;
+  const int64_t radius = (problem.size - 1) / 2;
   const bool within = problem.form == Form::within_channel;
-  const int64_t row_reach = within ? reach : 0, column_reach = within ? reach : 0, channel_reach = within ? 0 : reach;
+  const int64_t row_radius = within ? radius : 0, column_radius = within ? radius : 0,
+                channel_radius = within ? 0 : radius;
   double sum = 0;
-  for (int64_t h = std::max<int64_t>(row - row_reach, 0); h <= std::min(row + row_reach, problem.h - 1); ++h)
-    for (int64_t w = std::max<int64_t>(column - column_reach, 0); w <= std::min(column + column_reach, problem.w - 1);
+  for (int64_t h = std::max<int64_t>(row - row_radius, 0); h <= std::min(row + row_radius, problem.h - 1); ++h)
+    for (int64_t w = std::max<int64_t>(column - column_radius, 0); w <= std::min(column + column_radius, problem.w - 1);
          ++w)
-      for (int64_t c = std::max<int64_t>(channel - channel_reach, 0);
-           c <= std::min(channel + channel_reach, problem.c - 1); ++c)
+      for (int64_t c = std::max<int64_t>(channel - channel_radius, 0);
+           c <= std::min(channel + channel_radius, problem.c - 1); ++c)
         sum += value((h * problem.w + w) * problem.c + c);
   return sum;
 }

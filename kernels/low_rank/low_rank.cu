@@ -1,7 +1,7 @@
 // The product and Gram-Schmidt of a power iteration.
 //
-// Idea       Both keep the reference's order of operations, so a device trains with the bits of the host.
-// Mapping    blockIdx.x selects the problem of a group. Each product gets the blocks that the mean one needs.
+// Method     Both keep the reference's order of operations, so training on a device is bit-identical to the host.
+// Mapping    blockIdx.x selects the problem of a group. Each product gets enough blocks for the mean output size.
 //            Product: one output per thread, in a grid-stride loop. Gram-Schmidt: one block. A thread owns
 //            every 256th element of all vectors, so only the partial sums of a dot product pass between threads.
 // Traffic    The product reads both operands for every output, through the cache. A transposed b is not coalesced.
@@ -49,12 +49,12 @@ __device__ bool block_orthonormalise(float* vectors, int64_t k, int64_t length, 
   for (int pass = 0; pass < 2; ++pass)
 #pragma unroll 1
     for (const float* earlier = vectors; earlier != v; earlier += length) {
-      const double along = block_dot(earlier, v, length, sums);
+      const double projection = block_dot(earlier, v, length, sums);
 #pragma unroll 1
-      for (int64_t i = threadIdx.x; i < length; i += kBlock) v[i] = static_cast<float>(v[i] - along * earlier[i]);
+      for (int64_t i = threadIdx.x; i < length; i += kBlock) v[i] = static_cast<float>(v[i] - projection * earlier[i]);
     }
-  const double left = block_dot(v, v, length, sums), norm = sqrt(left);
-  const bool is_dependent = before == 0 || left < kDependent<float> * before;
+  const double residual = block_dot(v, v, length, sums), norm = sqrt(residual);
+  const bool is_dependent = before == 0 || residual < kDependent<float> * before;
 #pragma unroll 1
   for (int64_t i = threadIdx.x; i < length; i += kBlock) v[i] = is_dependent ? 0 : static_cast<float>(v[i] / norm);
   return !is_dependent;
@@ -65,9 +65,10 @@ __global__ void low_rank_orthonormalise_v1_kernel(const Orthonormalise* problems
   __shared__ double sums[kBlock];
 #pragma unroll 1
   for (int64_t k = 0; k < a.count; ++k) {
-    if (block_orthonormalise(a.vectors, k, a.length, sums) || !a.spares) continue;
+    if (block_orthonormalise(a.vectors, k, a.length, sums) || !a.fallbacks) continue;
 #pragma unroll 1
-    for (int64_t i = threadIdx.x; i < a.length; i += kBlock) a.vectors[k * a.length + i] = a.spares[k * a.length + i];
+    for (int64_t i = threadIdx.x; i < a.length; i += kBlock)
+      a.vectors[k * a.length + i] = a.fallbacks[k * a.length + i];
     block_orthonormalise(a.vectors, k, a.length, sums);
   }
 }

@@ -1,5 +1,5 @@
 // The two operations of a power iteration: a matrix product in which one extent is the small rank, and Gram-Schmidt.
-// This header fixes the order of all sums, so every version gives the same bits, unlike those of kernels/linear.
+// This header fixes the order of all sums, so all versions are bit-identical, unlike those of kernels/linear.
 #pragma once
 
 #include "kernels/device/versions.h"
@@ -37,23 +37,23 @@ template <class T>
 void run_ref(const BasicProduct<T>&);
 void run_host(const Product&);
 
-/// A vector depends on the earlier ones if less than this share of its squared length is left without them.
-/// That is a length of 16 epsilon, and so mostly rounding error.
+/// A vector counts as linearly dependent if orthogonalisation leaves less than this fraction of its squared norm.
+/// That is a relative norm of 16 epsilon, and so mostly rounding error.
 template <class T>
 inline constexpr double kDependent = sizeof(T) == sizeof(float) ? 0x1p-38 : 0x1p-96;
 
-/// Modified Gram-Schmidt in place. Each vector in turn loses its parts along the earlier ones, and gets length 1.
-/// It loses them twice, because one pass leaves nearly parallel vectors far from orthogonal.
+/// Modified Gram-Schmidt in place. Each vector is orthogonalised against the earlier ones, then normalised.
+/// Orthogonalisation runs twice, because one pass leaves nearly parallel vectors far from orthogonal.
 ///
-/// A vector that is zero or dependent is replaced by its spare. It becomes zero if there is none, or if the spare
+/// A vector that is zero or dependent is replaced by its fallback. It becomes zero if there is none, or if that
 /// is dependent too. Finite input gives finite output, and a vector that is not finite stays so.
 ///
 /// Arithmetic is in double. A dot product adds term i to partial sum i % kBlock, and then these in ascending order.
 template <class T>
 struct BasicOrthonormalise {
   int64_t count, length;
-  T* vectors;       ///< [count, length]
-  const T* spares;  ///< [count, length] or null
+  T* vectors;          ///< [count, length]
+  const T* fallbacks;  ///< [count, length] or null
   int64_t bytes_read() const { return 4 * count * length; }
   int64_t bytes_written() const { return 4 * count * length; }
 };
@@ -67,7 +67,7 @@ template <class Problem>
 struct Group {
   const Problem* problems;  ///< [count], in the same memory as their arrays
   int64_t count;
-  int64_t outputs;  ///< elements that they write in all; it only sizes the grid
+  int64_t outputs;  ///< total output elements; it only sizes the grid
 };
 SKEWBENCH_CUDA_VERSIONS(Group<Product>, product_versions);
 SKEWBENCH_CUDA_VERSIONS(Group<Orthonormalise>, orthonormalise_versions);

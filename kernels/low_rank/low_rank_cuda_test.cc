@@ -32,7 +32,7 @@ void expect_product(int64_t rows, int64_t terms, int64_t columns, bool transpose
     const ExactInput<float> in_a(a), in_b(b);
     DeviceArray<float> out(rows * columns);
     run_alone(version, product(in_a.data(), in_b.data(), out.data()));
-    EXPECT_EQ(out.download(), want) << version.idea << ", " << rows << "x" << terms << "x" << columns;
+    EXPECT_EQ(out.download(), want) << version.name << ", " << rows << "x" << terms << "x" << columns;
     EXPECT_TRUE(out.intact() && in_a.intact() && in_b.intact());
   }
 }
@@ -49,10 +49,10 @@ TEST(LowRankCuda, ProductsHaveTheBitsOfTheReference) {
 }
 
 Floats on_device(const device::Version<Group<Orthonormalise>>& version, const Floats& given, int64_t count,
-                 const float* spares) {
+                 const float* fallbacks) {
   DeviceArray<float> vectors(std::ssize(given));
   test_arrays::to_device(vectors.data(), given);
-  run_alone(version, Orthonormalise{count, vectors.size() / count, vectors.data(), spares});
+  run_alone(version, Orthonormalise{count, vectors.size() / count, vectors.data(), fallbacks});
   EXPECT_TRUE(vectors.intact());
   return vectors.download();
 }
@@ -63,13 +63,13 @@ TEST(LowRankCuda, GramSchmidtHasTheBitsOfTheReference) {
   for (const auto& version : orthonormalise_versions())
     for (const int64_t length : {1, 33, 256, 600})
       for (const bool has_spares : {false, true}) {
-        const auto random = normals<float>(kCount * length, 3), spares = normals<float>(kCount * length, 4);
+        const auto random = normals<float>(kCount * length, 3), fallbacks = normals<float>(kCount * length, 4);
         Floats given(random.begin(), random.end());
         std::fill_n(given.begin() + length, length, 0.f);                // the second is zero
         std::copy_n(given.begin(), length, given.begin() + 2 * length);  // the third repeats the first
         Floats want = given;
-        run_ref(Orthonormalise{kCount, length, want.data(), has_spares ? spares.data() : nullptr});
-        const ExactInput<float> in_spares(spares);
+        run_ref(Orthonormalise{kCount, length, want.data(), has_spares ? fallbacks.data() : nullptr});
+        const ExactInput<float> in_spares(fallbacks);
         EXPECT_EQ(on_device(version, given, kCount, has_spares ? in_spares.data() : nullptr), want) << length;
         EXPECT_TRUE(in_spares.intact());
       }

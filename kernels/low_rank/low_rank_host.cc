@@ -7,7 +7,7 @@
 namespace skewbench::low_rank {
 namespace {
 
-constexpr int64_t kTogether = 8;  // independent sums, which hide the latency of an fma
+constexpr int64_t kAccumulators = 8;  // independent sums, which hide the latency of an fma
 
 /// Row i of the product as a weighted sum of b's rows, which must be contiguous.
 void sum_rows(const Product& p, int64_t i) {
@@ -41,12 +41,12 @@ void run_host(const Product& p) {
       continue;
     }
     int64_t j = 0;
-    for (; j + kTogether <= p.columns; j += kTogether) sum_columns<kTogether>(p, i, j);
+    for (; j + kAccumulators <= p.columns; j += kAccumulators) sum_columns<kAccumulators>(p, i, j);
     for (; j < p.columns; ++j) sum_columns<1>(p, i, j);
   }
 }
 
-// It reads only the thin factors, and once for all workers of a rank.
+// The reference is fast enough: it reads only the thin factors, once per rank.
 void run_host(const Orthonormalise& a) { run_ref(a); }
 
 }  // namespace skewbench::low_rank

@@ -22,11 +22,11 @@ bool orthonormalise_one(T* vectors, int64_t k, int64_t length) {
   const double before = dot(v, v, length);
   for (int pass = 0; pass < 2; ++pass)
     for (const T* earlier = vectors; earlier != v; earlier += length) {
-      const double along = dot(earlier, v, length);
-      for (int64_t i = 0; i < length; ++i) v[i] = static_cast<T>(v[i] - along * earlier[i]);
+      const double projection = dot(earlier, v, length);
+      for (int64_t i = 0; i < length; ++i) v[i] = static_cast<T>(v[i] - projection * earlier[i]);
     }
-  const double left = dot(v, v, length), norm = std::sqrt(left);
-  const bool is_dependent = before == 0 || left < kDependent<T> * before;
+  const double residual = dot(v, v, length), norm = std::sqrt(residual);
+  const bool is_dependent = before == 0 || residual < kDependent<T> * before;
   for (int64_t i = 0; i < length; ++i) v[i] = is_dependent ? 0 : static_cast<T>(v[i] / norm);
   return !is_dependent;
 }
@@ -48,10 +48,10 @@ void run_ref(const BasicProduct<T>& arguments) {
 
 template <class T>
 void run_ref(const BasicOrthonormalise<T>& arguments) {
-  const auto [count, length, vectors, spares] = arguments;
+  const auto [count, length, vectors, fallbacks] = arguments;
   for (int64_t k = 0; k < count; ++k) {
-    if (orthonormalise_one(vectors, k, length) || !spares) continue;
-    std::copy_n(spares + k * length, length, vectors + k * length);
+    if (orthonormalise_one(vectors, k, length) || !fallbacks) continue;
+    std::copy_n(fallbacks + k * length, length, vectors + k * length);
     orthonormalise_one(vectors, k, length);
   }
 }

@@ -13,8 +13,8 @@ namespace skewbench::low_rank::low_rank_test {
 
 using Floats = std::vector<float>;
 
-Floats orthonormalised(Floats vectors, int64_t count, const float* spares = nullptr) {
-  run_host(Orthonormalise{count, std::ssize(vectors) / count, vectors.data(), spares});
+Floats orthonormalised(Floats vectors, int64_t count, const float* fallbacks = nullptr) {
+  run_host(Orthonormalise{count, std::ssize(vectors) / count, vectors.data(), fallbacks});
   return vectors;
 }
 
@@ -60,15 +60,15 @@ TEST(LowRank, NearlyParallelVectorsBecomeOrthogonal) {
 TEST(LowRank, DependentVectorsBecomeTheirSparesOrZero) {
   EXPECT_EQ(orthonormalised({0, 0, 0, 2}, 2), (Floats{0, 0, 0, 1}));
   EXPECT_EQ(orthonormalised({3, 4, 0.3f, 0.4f}, 2), (Floats{0.6f, 0.8f, 0, 0})) << "only rounding error is left";
-  const Floats spares = {0, 2, 3, 3};
-  EXPECT_EQ(orthonormalised({0, 0, 0, 0}, 2, spares.data()), (Floats{0, 1, 1, 0}));
-  EXPECT_EQ(orthonormalised({7, 0, 5, 0}, 2, spares.data()), (Floats{1, 0, 0, 1}));
-  EXPECT_EQ(orthonormalised({1, 1, 2, 2}, 2, spares.data()).back(), 0) << "the spare is dependent too";
+  const Floats fallbacks = {0, 2, 3, 3};
+  EXPECT_EQ(orthonormalised({0, 0, 0, 0}, 2, fallbacks.data()), (Floats{0, 1, 1, 0}));
+  EXPECT_EQ(orthonormalised({7, 0, 5, 0}, 2, fallbacks.data()), (Floats{1, 0, 0, 1}));
+  EXPECT_EQ(orthonormalised({1, 1, 2, 2}, 2, fallbacks.data()).back(), 0) << "the spare is dependent too";
 }
 
 TEST(LowRank, GramSchmidtHidesNoDivergence) {
-  const Floats spares = {1, 0};
-  for (const float bad : {NAN, INFINITY}) EXPECT_TRUE(std::isnan(orthonormalised({bad, 1}, 1, spares.data())[0]));
+  const Floats fallbacks = {1, 0};
+  for (const float bad : {NAN, INFINITY}) EXPECT_TRUE(std::isnan(orthonormalised({bad, 1}, 1, fallbacks.data())[0]));
 }
 
 }  // namespace skewbench::low_rank::low_rank_test

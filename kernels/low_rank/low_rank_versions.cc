@@ -5,15 +5,15 @@ namespace skewbench::low_rank {
 namespace {
 
 template <class Problem>
-std::string any_group(const Group<Problem>& group) {
+std::string why_not_group(const Group<Problem>& group) {
   if (group.count > 0 && group.outputs > 0) return "";
   return fmt::format("{} problems with {} outputs: both must be positive", group.count, group.outputs);
 }
 
 const device::Version<Group<Product>> kProduct[] = {
-    {1, "output_per_thread", any_group, device::no_workspace, launch<1>}};
+    {1, "output_per_thread", why_not_group, device::no_workspace, launch<1>}};
 const device::Version<Group<Orthonormalise>> kOrthonormalise[] = {
-    {1, "one_block", any_group, device::no_workspace, launch<1>}};
+    {1, "one_block", why_not_group, device::no_workspace, launch<1>}};
 
 }  // namespace
 

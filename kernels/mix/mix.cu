@@ -23,8 +23,8 @@ constexpr double kInitialSum = -0.0;  // initial sum: fma(w, x, -0) is exactly w
 template <class T>
 struct Group {
   Input<T> inputs[kInputsPerLaunch];
-  int input_count;  // at least one
-  const T* so_far;  // sum of the earlier groups, stride 1; null for the first group
+  int input_count;       // at least one
+  const T* partial_sum;  // sum of the earlier groups, stride 1; null for the first group
   T* out;
   int64_t out_stride;
   int64_t count;
@@ -40,7 +40,7 @@ __global__ void mix_v1_kernel(const __grid_constant__ Group<T> g) {
   const auto x = [&](int k) { return g.inputs[k].data[i * g.inputs[k].stride]; };
   const int input_count = g.input_count;
   __builtin_assume(input_count > 0);  // removes the loop's entry check
-  T sum = g.so_far ? g.so_far[i] : T(kInitialSum);
+  T sum = g.partial_sum ? g.partial_sum[i] : T(kInitialSum);
   for (int k = 0; k < input_count; ++k) sum = fused(g.inputs[k].weight, x(k), sum);
   g.out[i * g.out_stride] = sum;
 }
@@ -69,22 +69,22 @@ struct Pack<double> {
   double2 v;
 };
 template <class T>
-struct One {
-  __device__ static One all(T value) { return {value}; }
-  __device__ static One load(const T* from) { return {*from}; }
+struct Scalar {
+  __device__ static Scalar all(T value) { return {value}; }
+  __device__ static Scalar load(const T* from) { return {*from}; }
   __device__ void store(T* to) const { *to = v; }
-  __device__ void add(T w, One x) { v = fma(w, x.v, v); }
+  __device__ void add(T w, Scalar x) { v = fma(w, x.v, v); }
   T v;
 };
 
-// Mixes one `Of` (a scalar or a pack), starting at element i.
-template <class Of, class T>
+// Mixes one Element (a scalar or a pack), starting at element i.
+template <class Element, class T>
 __device__ void mix_at(const Group<T>& g, int64_t i) {
   const int input_count = g.input_count;
   __builtin_assume(input_count > 0);  // removes the loop's entry check
-  Of sum = g.so_far ? Of::load(g.so_far + i) : Of::all(kInitialSum);
+  Element sum = g.partial_sum ? Element::load(g.partial_sum + i) : Element::all(kInitialSum);
 #pragma unroll 1
-  for (int k = 0; k < input_count; ++k) sum.add(g.inputs[k].weight, Of::load(g.inputs[k].data + i));
+  for (int k = 0; k < input_count; ++k) sum.add(g.inputs[k].weight, Element::load(g.inputs[k].data + i));
   sum.store(g.out + i);
 }
 
@@ -95,18 +95,18 @@ __global__ void mix_v2_kernel(const __grid_constant__ Group<T> g) {
   if (pack < g.count / kSize) {
     mix_at<Pack<T>>(g, i);
   } else if constexpr (kSize == 2) {
-    if (i < g.count) mix_at<One<T>>(g, i);
+    if (i < g.count) mix_at<Scalar<T>>(g, i);
   } else {
 #pragma unroll 1
-    for (int64_t element = i; element < g.count; ++element) mix_at<One<T>>(g, element);
+    for (int64_t element = i; element < g.count; ++element) mix_at<Scalar<T>>(g, element);
   }
 }
 
 // Launches once per group of inputs. `workspace` holds the intermediate sum.
 template <class T>
-void run(void (*kernel)(Group<T>), int elements_of_thread, const Mix<T>& a, void* workspace, device::Stream stream) {
+void run(void (*kernel)(Group<T>), int elements_per_thread, const Mix<T>& a, void* workspace, device::Stream stream) {
   if (a.count == 0) return;  // an empty grid is an error
-  const auto blocks = static_cast<unsigned>(ceil_div(a.count, kBlock * elements_of_thread));
+  const auto blocks = static_cast<unsigned>(ceil_div(a.count, kBlock * elements_per_thread));
   T* const sum = static_cast<T*>(workspace);
   const int64_t inputs = static_cast<int64_t>(a.inputs.size());
   for (int64_t first = 0; first < inputs; first += kInputsPerLaunch) {

@@ -1,6 +1,6 @@
 // The weighted sum of several vectors in one pass. A worker uses it to average its neighbours' parameters.
 //
-// The order of operations is part of the contract, so that every device and every rank count gives the same bits:
+// The order of operations is part of the contract, so that results are bit-identical on any device and rank count:
 //   acc = w_0 * x_0[i];  acc = fma(w_k, x_k[i], acc) for k = 1, 2, ... in the given order;  out[i] = acc
 // All arithmetic is in T, which is float or double. The reference uses no wider accumulator,
 // so it is bit-identical too.
@@ -66,14 +66,14 @@ class Sums {
  public:
   explicit Sums(Memory memory) : memory_(memory) {}
 
-  /// Copies the list of inputs. The output is written by form() at the latest. mix_host() says which sums may overlap.
+  /// Copies the list of inputs. The output is written by flush() at the latest. mix_host() says which sums may overlap.
   void add(const Mix<T>& sum, bool is_read_again = false) {
     if (memory_.on_device()) return mix<T>(memory_, sum.inputs, sum.count, sum.out, sum.out_stride);
     inputs_.insert(inputs_.end(), sum.inputs.begin(), sum.inputs.end());
-    sums_.push_back({sum, is_read_again});  // form() points the span into inputs_, which may still reallocate
-    if (inputs_.size() > kMaxInputs) form();
+    sums_.push_back({sum, is_read_again});  // flush() points the span into inputs_, which may still reallocate
+    if (inputs_.size() > kMaxInputs) flush();
   }
-  void form() {
+  void flush() {
     const Input<T>* first = inputs_.data();
     for (Sum<T>& sum : sums_) {
       sum.mix.inputs = {first, sum.mix.inputs.size()};
@@ -93,7 +93,7 @@ class Sums {
   std::vector<Sum<T>> sums_;
 };
 
-/// Longer lists take several launches, with acc kept in scratch memory as T, so the bits equal those of a single pass.
+/// Longer lists take several launches, with acc kept in scratch memory as T, and are bit-identical to a single pass.
 /// 64 covers every neighbourhood except in a complete graph.
 inline constexpr int64_t kInputsPerLaunch = 64;
 

@@ -113,24 +113,26 @@ TEST(MixCudaCalls, AcceptsEmptyVectors) {
 TEST(MixCudaCalls, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
-  const auto refused = [&](std::size_t version, std::vector<Input<float>> inputs, int64_t count, float* out,
-                           int64_t out_stride) {
+  const auto rejection_message = [&](std::size_t version, std::vector<Input<float>> inputs, int64_t count, float* out,
+                                     int64_t out_stride) {
     return refusal([&] {
       device::launch(mix_versions<float>()[version], "mix", Mix<float>{inputs, count, out, out_stride}, nullptr,
                      nullptr);
     });
   };
   const Input<float> good{a.data(), 1, 1};
-  EXPECT_EQ(refused(0, {}, 4, a.data(), 1), "mix v1 strided: mix needs at least one input");
-  EXPECT_EQ(refused(0, {good}, -1, a.data(), 1), "mix v1 strided: mix of -1 elements: the count must not be negative");
-  EXPECT_EQ(refused(0, {{a.data(), 0, 1}}, 4, a.data(), 1),
+  EXPECT_EQ(rejection_message(0, {}, 4, a.data(), 1), "mix v1 strided: mix needs at least one input");
+  EXPECT_EQ(rejection_message(0, {good}, -1, a.data(), 1),
+            "mix v1 strided: mix of -1 elements: the count must not be negative");
+  EXPECT_EQ(rejection_message(0, {{a.data(), 0, 1}}, 4, a.data(), 1),
             "mix v1 strided: mix with an input stride of 0: it must be at least 1");
-  EXPECT_EQ(refused(0, {good}, int64_t{1} << 40, a.data(), 1),
+  EXPECT_EQ(rejection_message(0, {good}, int64_t{1} << 40, a.data(), 1),
             "mix v1 strided: 1099511627776 elements with a stride of 1: too many for a grid");
-  EXPECT_EQ(refused(1, {good, {a.data(), 2, 1}}, 4, a.data(), 1),
+  EXPECT_EQ(rejection_message(1, {good, {a.data(), 2, 1}}, 4, a.data(), 1),
             "mix v2 sixteen_bytes: a stride of 2: 16-byte accesses need 1");
-  EXPECT_EQ(refused(1, {good}, 4, a.data(), 3), "mix v2 sixteen_bytes: a stride of 3: 16-byte accesses need 1");
-  EXPECT_NE(refused(1, {good}, 4, a.data() + 1, 1).find("is not a multiple of 16"), std::string::npos);
+  EXPECT_EQ(rejection_message(1, {good}, 4, a.data(), 3),
+            "mix v2 sixteen_bytes: a stride of 3: 16-byte accesses need 1");
+  EXPECT_NE(rejection_message(1, {good}, 4, a.data() + 1, 1).find("is not a multiple of 16"), std::string::npos);
 }
 
 }  // namespace skewbench::mix::mix_cuda_test

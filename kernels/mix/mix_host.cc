@@ -29,7 +29,7 @@ constexpr int64_t kLine = kAlignment / sizeof(T);
 /// The stride of a buffer that holds only the current block (BufferedSums).
 constexpr int64_t kOneBlock = 0;
 
-/// Where a block of a sum goes.
+/// The destination of one block of a sum.
 template <class T>
 struct Target {
   T* out;
@@ -37,7 +37,7 @@ struct Target {
   T* copy = nullptr;          // only with non_temporal: a buffer that receives the same values
 };
 
-/// Requests the cache line that lies `bytes` after `at`. That address need not exist.
+/// Prefetches the cache line that lies `bytes` after `at`. That address need not exist.
 void prefetch(const void* at, std::uintptr_t bytes) {
   __builtin_prefetch(reinterpret_cast<const void*>(reinterpret_cast<std::uintptr_t>(at) + bytes), /*write=*/0,
                      /*second level=*/2);
@@ -56,7 +56,7 @@ void stream_line(const T* line, T* to) {
 }
 
 /// Writes the weighted sum of the first N inputs. Sums with a copy are the first to read their inputs,
-/// so they request the next block.
+/// so they prefetch the next block.
 template <std::size_t N, class T>
 void add(const T* const* inputs, const T* weights, int64_t count, Target<T> target) {
   T* const sum = target.out;
@@ -114,7 +114,7 @@ void interleave(const T* __restrict even, const T* __restrict odd, int64_t count
   if (count % 2 == 1) out[count - 1] = even[pair];
 }
 
-/// to[i] = from[i * stride] for i in [0, count). Returns `to`. With `prefetches`, it requests the next block meanwhile.
+/// to[i] = from[i * stride] for i in [0, count). Returns `to`. With `prefetches`, it also prefetches the next block.
 template <class T>
 const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __restrict to,
                 [[maybe_unused]] bool prefetches = false) {
@@ -180,10 +180,10 @@ bool are_halves(const Mix<T>& even, const Mix<T>& odd) {
 
 template <class T>
 void mix_halves(const Mix<T>& even, const Mix<T>& odd, int64_t begin, bool non_temporal) {
-  alignas(64) T of_even[kBlock<T>], of_odd[kBlock<T>];
-  const int64_t evens = sum_block(even, begin, {of_even});
-  const int64_t odds = sum_block(odd, begin, {of_odd});
-  interleave(of_even, of_odd, evens + odds, even.out + 2 * begin, non_temporal);
+  alignas(64) T even_sums[kBlock<T>], odd_sums[kBlock<T>];
+  const int64_t evens = sum_block(even, begin, {even_sums});
+  const int64_t odds = sum_block(odd, begin, {odd_sums});
+  interleave(even_sums, odd_sums, evens + odds, even.out + 2 * begin, non_temporal);
 }
 
 /// Whether a large output can gain by bypassing the caches. One that is updated in place is in them already.
@@ -284,23 +284,23 @@ template <class T>
 
 template <class T>
 void mix_host(std::span<const Sum<T>> sums) {
-  int64_t longest = 0, final_bytes = 0, passed_bytes = 0;
-  bool has_lanes = false;
+  int64_t longest = 0, final_bytes = 0, intermediate_bytes = 0;
+  bool has_strided_output = false;
   for (const Sum<T>& sum : sums) {
     check(sum.mix.inputs, sum.mix.count, sum.mix.out_stride);
     REQUIRE(!sum.is_read_again || sum.mix.out_stride == 1,
             "a sum that is read again needs an output stride of 1, not {}", sum.mix.out_stride);
     longest = std::max(longest, sum.mix.count);
     if (sum.is_read_again)
-      passed_bytes += sum.mix.bytes_written();
+      intermediate_bytes += sum.mix.bytes_written();
     else
       final_bytes += sum.mix.bytes_written();
-    has_lanes = has_lanes || sum.mix.out_stride > 1;
+    has_strided_output = has_strided_output || sum.mix.out_stride > 1;
   }
-  // Bytes that are passed on gain more from the cache than final ones.
-  const bool exceeds_cache = final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;
-  const bool repays_rewriting = sums.size() > 1 && longest > 4 * kBlock<T>;
-  if (repays_rewriting && (has_lanes || (exceeds_cache && passed_bytes > 0))) {
+  // Intermediate results gain more from the cache than final ones.
+  const bool exceeds_cache = final_bytes > kCachedBytes || intermediate_bytes > 2 * kCachedBytes;
+  const bool is_worth_buffering = sums.size() > 1 && longest > 4 * kBlock<T>;
+  if (is_worth_buffering && (has_strided_output || (exceeds_cache && intermediate_bytes > 0))) {
     mix_buffered(sums, longest, exceeds_cache);
   } else {
     for (int64_t begin = 0; begin < longest; begin += kBlock<T>) mix_block<T>(sums, {}, begin, exceeds_cache);

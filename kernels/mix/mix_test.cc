@@ -125,7 +125,7 @@ TEST(Mix, BatchedSumsEqualSeparateSums) {
       run_ref(Mix<float>{inputs, count, want[i].data(), out_stride});
       sums.add({inputs, count, got[i].data(), out_stride});
     }
-    sums.form();
+    sums.flush();
     for (std::size_t i = 0; i < 5; ++i)
       EXPECT_TRUE(compare_bits(got[i], want[i]).ok) << "sum " << i << ", stride " << out_stride;
   }
@@ -146,7 +146,7 @@ TEST(Mix, LargeBatchedSumsMatchReference) {
     run_ref(Mix<double>{inputs(want.data() + at), kCount, want.data() + at, 1});
     sums.add({inputs(got.data() + at), kCount, got.data() + at, 1});
   }
-  sums.form();
+  sums.flush();
   EXPECT_TRUE(compare_bits(got, want).ok);
 }
 
@@ -178,7 +178,7 @@ void expect_chained_sums(std::size_t workers, int64_t count) {
   Sums<T> sums{Memory()};
   run([](const Mix<T>& sum, bool) { run_ref(sum); }, want);
   run([&](const Mix<T>& sum, bool is_read_again) { sums.add(sum, is_read_again); }, got);
-  sums.form();
+  sums.flush();
   for (std::size_t i = 0; i < got.size(); ++i)
     ASSERT_TRUE(compare_bits(got[i], want[i]).ok) << "vector " << i << " of " << count;
 }

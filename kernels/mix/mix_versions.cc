@@ -5,7 +5,7 @@ namespace skewbench::mix {
 namespace {
 
 template <class T>
-std::string any(const Mix<T>& a) {
+std::string why_not_general(const Mix<T>& a) {
   if (std::string reason = device::error_message_of([&] { check(a.inputs, a.count, a.out_stride); }); !reason.empty())
     return reason;
   int64_t longest = a.out_stride;
@@ -15,28 +15,28 @@ std::string any(const Mix<T>& a) {
   return "";
 }
 
-std::string why_not_whole(const void* data, int64_t stride) {
+std::string why_not_contiguous(const void* data, int64_t stride) {
   return stride == 1 ? device::why_not_aligned({data}) : fmt::format("a stride of {}: 16-byte accesses need 1", stride);
 }
 
 template <class T>
-std::string aligned(const Mix<T>& a) {
-  if (std::string reason = any(a); !reason.empty()) return reason;
+std::string why_not_vectorised(const Mix<T>& a) {
+  if (std::string reason = why_not_general(a); !reason.empty()) return reason;
   for (const Input<T>& input : a.inputs)
-    if (std::string reason = why_not_whole(input.data, input.stride); !reason.empty()) return reason;
-  return why_not_whole(a.out, a.out_stride);
+    if (std::string reason = why_not_contiguous(input.data, input.stride); !reason.empty()) return reason;
+  return why_not_contiguous(a.out, a.out_stride);
 }
 
 // Scratch memory for the partial sum between launches. `out` cannot hold it, because it may be an input of
 // a later launch.
 template <class T>
-int64_t sum_so_far(const Mix<T>& a) {
+int64_t partial_sum_bytes(const Mix<T>& a) {
   return std::ssize(a.inputs) > kInputsPerLaunch ? static_cast<int64_t>(sizeof(T)) * a.count : 0;
 }
 
 template <class T>
-const device::Version<Mix<T>> kMix[] = {{1, "strided", any<T>, sum_so_far<T>, launch<1>},
-                                        {2, "sixteen_bytes", aligned<T>, sum_so_far<T>, launch<2>}};
+const device::Version<Mix<T>> kMix[] = {{1, "strided", why_not_general<T>, partial_sum_bytes<T>, launch<1>},
+                                        {2, "sixteen_bytes", why_not_vectorised<T>, partial_sum_bytes<T>, launch<2>}};
 
 }  // namespace
 

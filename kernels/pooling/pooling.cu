@@ -28,7 +28,7 @@ namespace {
 
 using device::Pack;
 
-constexpr int kBlock = 128;  // a row of a small network's image has a few hundred floats
+constexpr int kBlock = 128;  // a row of a small model's image has a few hundred floats
 // Window loops are not unrolled. They usually run two or three times, so only the remainder loop would execute.
 
 // A Problem in ints. Its row lengths w * c and q * c fit into an int.
@@ -66,8 +66,8 @@ __device__ Span windows_over(const Geometry& g, int at, int count) {
 
 // A thread's position in images of `rows` x `columns`: N channels of one pixel. Offsets are in packs of N.
 template <int N>
-struct Place {
-  __device__ Place(const Geometry& g, int rows, int columns)
+struct ThreadPosition {
+  __device__ ThreadPosition(const Geometry& g, int rows, int columns)
       : packs(g.c / N), item(static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x)),
         is_inside(item < columns * packs), image(static_cast<int>(blockIdx.x) / rows),
         row(static_cast<int>(blockIdx.x) % rows), column(item / packs), pack(item % packs),
@@ -81,28 +81,28 @@ struct Place {
 // The argmax tap of a window, for N channels.
 template <int N>
 struct alignas(N) Taps {
-  unsigned char of[N];
+  unsigned char values[N];
 };
 
 template <int N>
 __device__ void add(Pack<N>& sum, const Pack<N>& value) {
 #pragma unroll
-  for (int j = 0; j < N; ++j) sum.of[j] += value.of[j];
+  for (int j = 0; j < N; ++j) sum.values[j] += value.values[j];
 }
 
 template <int N>
 __global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__ x, float* __restrict__ y,
-                                           uint8_t* __restrict__ winners) {
-  const Place<N> at(g, g.p, g.q);
+                                           uint8_t* __restrict__ argmaxes) {
+  const ThreadPosition<N> at(g, g.p, g.q);
   if (!at.is_inside) return;
   const Span rows = taps_inside(g, at.row, g.h), columns = taps_inside(g, at.column, g.w);
   const int64_t corner = int64_t{at.image} * g.h + at.row * g.stride - g.pad;  // row index over all images
   Pack<N> best;
-  Taps<N> winner;
+  Taps<N> argmax;
 #pragma unroll
   for (int j = 0; j < N; ++j) {
-    best.of[j] = -INFINITY;
-    winner.of[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
+    best.values[j] = -INFINITY;
+    argmax.values[j] = static_cast<unsigned char>(rows.begin * g.window + columns.begin);
   }
   for (int r = rows.begin; r < rows.end; ++r) {
     const float* const row =
@@ -112,19 +112,19 @@ __global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__
       const Pack<N> value = device::load<N>(row + N * (s * at.packs));
 #pragma unroll
       for (int j = 0; j < N; ++j) {
-        if (value.of[j] <= best.of[j] || best.of[j] != best.of[j]) continue;
-        best.of[j] = value.of[j];
-        winner.of[j] = static_cast<unsigned char>(r * g.window + s);
+        if (value.values[j] <= best.values[j] || best.values[j] != best.values[j]) continue;
+        best.values[j] = value.values[j];
+        argmax.values[j] = static_cast<unsigned char>(r * g.window + s);
       }
     }
   }
   device::store(y + N * at.offset, best);
-  if (winners) reinterpret_cast<Taps<N>*>(winners)[at.offset] = winner;
+  if (argmaxes) reinterpret_cast<Taps<N>*>(argmaxes)[at.offset] = argmax;
 }
 
 template <int N>
 __global__ void pooling_forward_average_kernel(Geometry g, const float* __restrict__ x, float* __restrict__ y) {
-  const Place<N> at(g, g.p, g.q);
+  const ThreadPosition<N> at(g, g.p, g.q);
   if (!at.is_inside) return;
   const Span rows = taps_inside(g, at.row, g.h), columns = taps_inside(g, at.column, g.w);
   const int64_t corner = int64_t{at.image} * g.h + at.row * g.stride - g.pad;
@@ -138,48 +138,48 @@ __global__ void pooling_forward_average_kernel(Geometry g, const float* __restri
     add(sum, row_sum);
   }
   const auto count = static_cast<float>((rows.end - rows.begin) * (columns.end - columns.begin));
-  device::store(y + N * at.offset, device::each([count](float of_sum) { return of_sum / count; }, sum));
+  device::store(y + N * at.offset, device::map_elements([count](float total) { return total / count; }, sum));
 }
 
-// dx = sum of share(p, q, output offset) over the windows (p, q) that contain the pixel.
-template <int N, class Share>
-__device__ void sum_of_windows(const Geometry& g, const Place<N>& at, float* dx, Share share) {
+// dx = sum of contribution(p, q, output offset) over the windows (p, q) that contain the pixel.
+template <int N, class Contribution>
+__device__ void sum_of_windows(const Geometry& g, const ThreadPosition<N>& at, float* dx, Contribution contribution) {
   const Span rows = windows_over(g, at.row, g.p), columns = windows_over(g, at.column, g.q);
   Pack<N> sum{};
   for (int p = rows.begin; p < rows.end; ++p)
 #pragma unroll 1
     for (int q = columns.begin; q < columns.end; ++q)
-      add(sum, share(p, q, (int64_t{at.image} * g.p + p) * (g.q * at.packs) + q * at.packs + at.pack));
+      add(sum, contribution(p, q, (int64_t{at.image} * g.p + p) * (g.q * at.packs) + q * at.packs + at.pack));
   device::store(dx + N * at.offset, sum);
 }
 
 template <int N>
 __global__ void pooling_backward_max_kernel(Geometry g, const float* __restrict__ dy,
-                                            const uint8_t* __restrict__ winners, float* __restrict__ dx) {
-  const Place<N> at(g, g.h, g.w);
+                                            const uint8_t* __restrict__ argmaxes, float* __restrict__ dx) {
+  const ThreadPosition<N> at(g, g.h, g.w);
   if (!at.is_inside) return;
   sum_of_windows(g, at, dx, [&](int p, int q, int64_t output) {
     // The pixel's tap in that window.
     const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad - q * g.stride;
-    const Taps<N> winner = reinterpret_cast<const Taps<N>*>(winners)[output];
-    if (N == 1 && winner.of[0] != tap) return Pack<N>{};
+    const Taps<N> argmax = reinterpret_cast<const Taps<N>*>(argmaxes)[output];
+    if (N == 1 && argmax.values[0] != tap) return Pack<N>{};
     Pack<N> gradient = device::load<N>(dy + N * output);  // one unconditional load instead of four conditional ones
 #pragma unroll
-    for (int j = 0; j < N; ++j) gradient.of[j] = winner.of[j] == tap ? gradient.of[j] : 0;
+    for (int j = 0; j < N; ++j) gradient.values[j] = argmax.values[j] == tap ? gradient.values[j] : 0;
     return gradient;
   });
 }
 
 template <int N>
 __global__ void pooling_backward_average_kernel(Geometry g, const float* __restrict__ dy, float* __restrict__ dx) {
-  const Place<N> at(g, g.h, g.w);
+  const ThreadPosition<N> at(g, g.h, g.w);
   if (!at.is_inside) return;
   sum_of_windows(g, at, dx, [&](int p, int q, int64_t output) {
     const Span r = taps_inside(g, p, g.h), s = taps_inside(g, q, g.w);
     const auto count = static_cast<float>((r.end - r.begin) * (s.end - s.begin));
-    const float share = 1 / count;
-    return device::each([=](float gradient) { return N == 1 ? gradient / count : gradient * share; },
-                        device::load<N>(dy + N * output));
+    const float weight = 1 / count;
+    return device::map_elements([=](float gradient) { return N == 1 ? gradient / count : gradient * weight; },
+                                device::load<N>(dy + N * output));
   });
 }
 

@@ -26,7 +26,7 @@ struct Problem {
   int64_t covered_pixels() const;  ///< input pixels in at least one window; a large stride leaves gaps
   int64_t x_size(int64_t n) const { return n * h * w * c; }
   int64_t y_size(int64_t n) const { return n * p() * q() * c; }
-  /// Bytes saved for the backward pass. Max pooling stores one per output: the row-major index of the winning tap.
+  /// Bytes saved for the backward pass. Max pooling stores one per output: the row-major index of the maximum.
   int64_t workspace_bytes(int64_t n) const { return kind == Kind::max ? y_size(n) : 0; }
   /// Throws Error unless extents are positive, 0 <= pad < window, the window fits into the padded image, and, for a
   /// maximum, window <= 15 (a tap is one byte).

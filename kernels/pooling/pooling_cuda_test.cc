@@ -172,7 +172,7 @@ TEST(PoolingCuda, TheFirstNanWinsAndMinusInfinityIsAValue) {
   for (std::size_t tap = 0; tap < 9; ++tap) x[tap * 16 + 15] = -std::numeric_limits<float>::infinity();
   for (const auto& version : forward_versions()) {
     if (version.number == 3) continue;  // v3 has no maximum
-    SCOPED_TRACE(version.idea);
+    SCOPED_TRACE(version.name);
     Result got;
     ASSERT_TRUE(run(version, at, x, got));
     for (std::size_t c = 0; c < 14; ++c) {
@@ -193,7 +193,7 @@ TEST(PoolingCuda, AMaximumNeedsNoWorkspace) {
     if (version.number == 3) continue;  // v3 has no maximum
     DeviceArray<float> y(problem.y_size(1));
     run_version(version, "pooling forward", Forward{problem, 1, in.data(), y.data(), nullptr});
-    EXPECT_TRUE(same_bits(y.download(), reference({1, problem}, x, Floats(16)).y)) << version.idea;
+    EXPECT_TRUE(same_bits(y.download(), reference({1, problem}, x, Floats(16)).y)) << version.name;
   }
 }
 

@@ -25,7 +25,7 @@ std::string why_not_cudnn(const Forward& a) {
   return "";
 }
 
-void forward_by_cudnn(const Forward& a, void*, device::Stream stream) {
+void cudnn_forward(const Forward& a, void*, device::Stream stream) {
   const auto& [kind, h, w, c, window, stride, pad, ceil] = a.problem;
   const bool is_global = kind == Kind::global_average;
   const auto rows = static_cast<int>(is_global ? h : window), columns = static_cast<int>(is_global ? w : window);
@@ -41,6 +41,6 @@ void forward_by_cudnn(const Forward& a, void*, device::Stream stream) {
 
 }  // namespace
 
-const device::Version<Forward> kCudnn{0, "cudnn", why_not_cudnn, device::no_workspace, forward_by_cudnn};
+const device::Version<Forward> kCudnn{0, "cudnn", why_not_cudnn, device::no_workspace, cudnn_forward};
 
 }  // namespace skewbench::pooling

@@ -22,7 +22,7 @@ int64_t outputs(const Problem& problem, int64_t extent) {
 struct Span {
   int64_t begin, end, start;  ///< start: where the window begins, padding included; begin = max(start, 0)
 };
-Span span_of(const Problem& problem, int64_t index, int64_t extent) {
+Span window_span(const Problem& problem, int64_t index, int64_t extent) {
   if (problem.kind == Kind::global_average) return {0, extent, 0};
   const int64_t start = index * problem.stride - problem.pad;
   return {std::max<int64_t>(start, 0), std::min(start + problem.window, extent), start};
@@ -58,21 +58,21 @@ void run_ref(const BasicForward<T>& a) {
     for (int64_t p = 0; p < problem.p(); ++p)
       for (int64_t q = 0; q < problem.q(); ++q)
         for (int64_t ic = 0; ic < c; ++ic, ++out) {
-          const Span rows = span_of(problem, p, h), columns = span_of(problem, q, w);
+          const Span rows = window_span(problem, p, h), columns = window_span(problem, q, w);
           double sum = 0, best = 0;
-          int64_t winner = -1;
+          int64_t argmax = -1;
           for (int64_t row = rows.begin; row < rows.end; ++row)
             for (int64_t column = columns.begin; column < columns.end; ++column) {
               const double value = x[((n * h + row) * w + column) * c + ic];
               sum += value;
-              if (winner < 0 || value > best || (std::isnan(value) && !std::isnan(best))) {
+              if (argmax < 0 || value > best || (std::isnan(value) && !std::isnan(best))) {
                 best = value;
-                winner = (row - rows.start) * window + (column - columns.start);
+                argmax = (row - rows.start) * window + (column - columns.start);
               }
             }
           if (kind == Kind::max) {
             y[out] = T(best);
-            if (workspace) workspace[out] = uint8_t(winner);
+            if (workspace) workspace[out] = uint8_t(argmax);
           } else {
             y[out] = T(sum / double((rows.end - rows.begin) * (columns.end - columns.begin)));
           }
@@ -90,7 +90,7 @@ void run_ref(const BasicBackward<T>& a) {
     for (int64_t p = 0; p < problem.p(); ++p)
       for (int64_t q = 0; q < problem.q(); ++q)
         for (int64_t ic = 0; ic < c; ++ic, ++out) {
-          const Span rows = span_of(problem, p, h), columns = span_of(problem, q, w);
+          const Span rows = window_span(problem, p, h), columns = window_span(problem, q, w);
           auto add = [&](int64_t row, int64_t column, double value) {
             sum[static_cast<std::size_t>(((n * problem.h + row) * problem.w + column) * problem.c + ic)] += value;
           };
@@ -98,9 +98,10 @@ void run_ref(const BasicBackward<T>& a) {
             add(rows.start + a.workspace[out] / window, columns.start + a.workspace[out] % window, double(a.dy[out]));
             continue;
           }
-          const double share = double(a.dy[out]) / double((rows.end - rows.begin) * (columns.end - columns.begin));
+          const double contribution =
+              double(a.dy[out]) / double((rows.end - rows.begin) * (columns.end - columns.begin));
           for (int64_t row = rows.begin; row < rows.end; ++row)
-            for (int64_t column = columns.begin; column < columns.end; ++column) add(row, column, share);
+            for (int64_t column = columns.begin; column < columns.end; ++column) add(row, column, contribution);
         }
   std::transform(sum.begin(), sum.end(), a.dx, [](double value) { return T(value); });
 }

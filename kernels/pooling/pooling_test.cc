@@ -214,7 +214,7 @@ TEST(PoolingHostUse, MinusInfinityIsAValueAndNoWorkspaceIsNeeded) {
   for (float value : y) EXPECT_EQ(value, low);
 }
 
-TEST(PoolingRefusals, MessagesGiveTheReason) {
+TEST(PoolingErrors, MessagesGiveTheReason) {
   float values[16] = {};
   auto make = [&](Problem problem) { return refusal([&] { run_host(Forward{problem, 1, values, values, nullptr}); }); };
   EXPECT_EQ(make({kMax, 0, 3, 1, 2, 1, 0, false}), "pooling: extents must be positive, got h=0 w=3 c=1");

@@ -39,38 +39,40 @@ std::string check(const Problem& problem, int64_t n) {
   return "";
 }
 
-std::string any(const Forward& a) { return check(a.problem, a.n); }
-std::string any(const Backward& a) {
-  const bool lacks_winners = a.problem.kind == Kind::max && !a.workspace;
-  return device::first_of([&] { return check(a.problem, a.n); },
-                          lacks_winners ? "the gradient of a maximum needs the forward pass's workspace" : "");
+std::string why_not_general(const Forward& a) { return check(a.problem, a.n); }
+std::string why_not_general(const Backward& a) {
+  const bool lacks_argmax = a.problem.kind == Kind::max && !a.workspace;
+  return device::first_error([&] { return check(a.problem, a.n); },
+                             lacks_argmax ? "the gradient of a maximum needs the forward pass's workspace" : "");
 }
 
-std::string quads(int64_t c, std::initializer_list<const void*> arrays, const void* workspace) {
+std::string why_not_vectorised(int64_t c, std::initializer_list<const void*> arrays, const void* workspace) {
   if (c % 4 != 0) return fmt::format("{} channels are not a multiple of 4", c);
   if (std::string reason = device::why_not_aligned(arrays); !reason.empty()) return reason;
   if (!device::is_aligned(workspace, 4)) return fmt::format("the workspace at {} is not a multiple of 4", workspace);
   return "";
 }
-std::string quads(const Forward& a) {
-  return device::first_of([&] { return any(a); }, [&] { return quads(a.problem.c, {a.x, a.y}, a.workspace); });
+std::string why_not_vectorised(const Forward& a) {
+  return device::first_error([&] { return why_not_general(a); },
+                             [&] { return why_not_vectorised(a.problem.c, {a.x, a.y}, a.workspace); });
 }
-std::string quads(const Backward& a) {
-  return device::first_of([&] { return any(a); }, [&] { return quads(a.problem.c, {a.dy, a.dx}, a.workspace); });
+std::string why_not_vectorised(const Backward& a) {
+  return device::first_error([&] { return why_not_general(a); },
+                             [&] { return why_not_vectorised(a.problem.c, {a.dy, a.dx}, a.workspace); });
 }
 
-std::string global(const Forward& a) {
+std::string why_not_global(const Forward& a) {
   if (a.problem.kind != Kind::global_average) return "this version supports only the global average";
   constexpr int64_t kMaxChannels = device::kWarp * device::kMaxBlocksY;
   if (a.problem.c > kMaxChannels) return fmt::format("{} channels: the limit is {}", a.problem.c, kMaxChannels);
-  return any(a);
+  return why_not_general(a);
 }
 
-const device::Version<Forward> kForward[] = {{1, "output_per_thread", any, no_workspace, launch<1>},
-                                             {2, "four_channels", quads, no_workspace, launch<2>},
-                                             {3, "pixels_over_warps", global, no_workspace, launch<3>}};
-const device::Version<Backward> kBackward[] = {{1, "output_per_thread", any, no_workspace, launch<1>},
-                                               {2, "four_channels", quads, no_workspace, launch<2>}};
+const device::Version<Forward> kForward[] = {{1, "output_per_thread", why_not_general, no_workspace, launch<1>},
+                                             {2, "four_channels", why_not_vectorised, no_workspace, launch<2>},
+                                             {3, "pixels_over_warps", why_not_global, no_workspace, launch<3>}};
+const device::Version<Backward> kBackward[] = {{1, "output_per_thread", why_not_general, no_workspace, launch<1>},
+                                               {2, "four_channels", why_not_vectorised, no_workspace, launch<2>}};
 
 }  // namespace
 

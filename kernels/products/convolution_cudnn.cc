@@ -30,17 +30,17 @@ struct Operands {
   FilterDescriptor filter;
   OperationDescriptor operation;
 
-  explicit Operands(const ConvolutionShape& of)
-      : x(nhwc_descriptor(of.n, of.h, of.w, of.c)),
-        y(nhwc_descriptor(of.n, (of.h + 2 * of.pad - of.r) / of.stride + 1, (of.w + 2 * of.pad - of.s) / of.stride + 1,
-                          of.k)),
-        bias(nhwc_descriptor(1, 1, 1, of.k)) {
+  explicit Operands(const ConvolutionShape& shape)
+      : x(nhwc_descriptor(shape.n, shape.h, shape.w, shape.c)),
+        y(nhwc_descriptor(shape.n, (shape.h + 2 * shape.pad - shape.r) / shape.stride + 1,
+                          (shape.w + 2 * shape.pad - shape.s) / shape.stride + 1, shape.k)),
+        bias(nhwc_descriptor(1, 1, 1, shape.k)) {
     const auto size = [](int64_t value) { return static_cast<int>(value); };  // range-checked by the descriptors above
-    CUDNN_CALL(cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(of.k), size(of.c),
-                                          size(of.r), size(of.s)));
-    CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride),
-                                               size(of.stride), 1, 1, CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
-    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), math_type(of)));
+    CUDNN_CALL(cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(shape.k),
+                                          size(shape.c), size(shape.r), size(shape.s)));
+    CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(shape.pad), size(shape.pad), size(shape.stride),
+                                               size(shape.stride), 1, 1, CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
+    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), math_type(shape)));
   }
 };
 
@@ -55,32 +55,32 @@ struct Chosen {
 
 /// Picks the first usable algorithm of `timed`, which is sorted by time. cuDNN also times other math types than the
 /// requested one. Such an entry counts only if its algorithm has none with `math`.
-template <class Algorithm, class Performance, class BytesOf>
+template <class Algorithm, class Performance, class QueryWorkspace>
 Chosen<Algorithm> choose_fastest(const char* what, cudnnMathType_t math, const std::vector<Performance>& timed,
-                                 BytesOf&& bytes_of) {
+                                 QueryWorkspace&& query_workspace) {
   for (const auto& entry : timed) {
     const auto replaces_entry = [&](const auto& other) { return other.algo == entry.algo && other.mathType == math; };
     if (entry.mathType != math && std::ranges::any_of(timed, replaces_entry)) continue;
     std::size_t bytes = 0;
-    if (entry.status == CUDNN_STATUS_SUCCESS && bytes_of(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)
+    if (entry.status == CUDNN_STATUS_SUCCESS && query_workspace(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)
       return {entry.algo, bytes};
   }
   fail("cuDNN {} has no algorithm for this {}", cudnnGetVersion(), what);
 }
 
-/// Picks the first algorithm in cuDNN's ranking that is deterministic, is listed in `sums` and supports the operands.
+/// Picks the first algorithm in cuDNN's ranking that is deterministic, is in `allowed` and supports the operands.
 /// The ranking includes tensor core variants and their workspace sizes regardless of the math type,
-/// so bytes_of(algorithm, bytes) queries the size again.
+/// so query_workspace(algorithm, bytes) queries the size again.
 /// FFT and Winograd are excluded because they have larger rounding errors and are inexact on integers.
-template <class Algorithm, class Performance, class BytesOf>
-Chosen<Algorithm> choose(const ConvolutionShape& shape, const char* what, std::initializer_list<Algorithm> sums,
-                         const std::vector<Performance>& offered, BytesOf&& bytes_of) {
-  if (shape.is_timed) return choose_fastest<Algorithm>(what, math_type(shape), offered, bytes_of);
-  for (const auto& entry : offered) {
-    const bool is_sum = std::find(sums.begin(), sums.end(), entry.algo) != sums.end();
+template <class Algorithm, class Performance, class QueryWorkspace>
+Chosen<Algorithm> choose(const ConvolutionShape& shape, const char* what, std::initializer_list<Algorithm> allowed,
+                         const std::vector<Performance>& candidates, QueryWorkspace&& query_workspace) {
+  if (shape.is_timed) return choose_fastest<Algorithm>(what, math_type(shape), candidates, query_workspace);
+  for (const auto& entry : candidates) {
+    const bool is_allowed = std::find(allowed.begin(), allowed.end(), entry.algo) != allowed.end();
     std::size_t bytes = 0;
-    if (entry.status == CUDNN_STATUS_SUCCESS && entry.determinism == CUDNN_DETERMINISTIC && is_sum &&
-        bytes_of(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)
+    if (entry.status == CUDNN_STATUS_SUCCESS && entry.determinism == CUDNN_DETERMINISTIC && is_allowed &&
+        query_workspace(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)
       return {entry.algo, bytes};
   }
   fail("cuDNN {} has no deterministic float32 algorithm for this {}", cudnnGetVersion(), what);
@@ -89,65 +89,65 @@ Chosen<Algorithm> choose(const ConvolutionShape& shape, const char* what, std::i
 /// Returns the algorithms listed by a cudnnGetConvolution*Algorithm_v7 or cudnnFindConvolution*Algorithm call.
 template <class Performance, class Call>
 std::vector<Performance> listed(Call&& call) {
-  std::vector<Performance> offered(kMaxAlgorithms);
+  std::vector<Performance> candidates(kMaxAlgorithms);
   int count = 0;
-  CUDNN_CALL(call(&count, offered.data()));
-  offered.resize(static_cast<std::size_t>(count));
-  return offered;
+  CUDNN_CALL(call(&count, candidates.data()));
+  candidates.resize(static_cast<std::size_t>(count));
+  return candidates;
 }
 
 struct ForwardPlan : Operands {
   Chosen<cudnnConvolutionFwdAlgo_t> chosen;
-  explicit ForwardPlan(const ConvolutionShape& of) : Operands(of) {
-    const cudnnHandle_t on = cudnn_on(nullptr);
-    const auto list = [&](int* count, auto* offered) {
-      const auto rank = of.is_timed ? cudnnFindConvolutionForwardAlgorithm : cudnnGetConvolutionForwardAlgorithm_v7;
-      return rank(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms, count, offered);
+  explicit ForwardPlan(const ConvolutionShape& shape) : Operands(shape) {
+    const cudnnHandle_t handle = cudnn_on(nullptr);
+    const auto list = [&](int* count, auto* candidates) {
+      const auto rank = shape.is_timed ? cudnnFindConvolutionForwardAlgorithm : cudnnGetConvolutionForwardAlgorithm_v7;
+      return rank(handle, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms, count, candidates);
     };
-    const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionForwardWorkspaceSize(on, x.get(), filter.get(), operation.get(), y.get(), algorithm,
+    const auto query_workspace = [&](auto algorithm, std::size_t* bytes) {
+      return cudnnGetConvolutionForwardWorkspaceSize(handle, x.get(), filter.get(), operation.get(), y.get(), algorithm,
                                                      bytes);
     };
-    chosen = choose(of, "convolution",
+    chosen = choose(shape, "convolution",
                     {CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_GEMM, CUDNN_CONVOLUTION_FWD_ALGO_IMPLICIT_PRECOMP_GEMM,
                      CUDNN_CONVOLUTION_FWD_ALGO_GEMM},
-                    listed<cudnnConvolutionFwdAlgoPerf_t>(list), bytes_of);
+                    listed<cudnnConvolutionFwdAlgoPerf_t>(list), query_workspace);
   }
 };
 
 struct InputPlan : Operands {
   Chosen<cudnnConvolutionBwdDataAlgo_t> chosen;
-  explicit InputPlan(const ConvolutionShape& of) : Operands(of) {
-    const cudnnHandle_t on = cudnn_on(nullptr);
-    const auto list = [&](int* count, auto* offered) {
+  explicit InputPlan(const ConvolutionShape& shape) : Operands(shape) {
+    const cudnnHandle_t handle = cudnn_on(nullptr);
+    const auto list = [&](int* count, auto* candidates) {
       const auto rank =
-          of.is_timed ? cudnnFindConvolutionBackwardDataAlgorithm : cudnnGetConvolutionBackwardDataAlgorithm_v7;
-      return rank(on, filter.get(), y.get(), operation.get(), x.get(), kMaxAlgorithms, count, offered);
+          shape.is_timed ? cudnnFindConvolutionBackwardDataAlgorithm : cudnnGetConvolutionBackwardDataAlgorithm_v7;
+      return rank(handle, filter.get(), y.get(), operation.get(), x.get(), kMaxAlgorithms, count, candidates);
     };
-    const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionBackwardDataWorkspaceSize(on, filter.get(), y.get(), operation.get(), x.get(),
+    const auto query_workspace = [&](auto algorithm, std::size_t* bytes) {
+      return cudnnGetConvolutionBackwardDataWorkspaceSize(handle, filter.get(), y.get(), operation.get(), x.get(),
                                                           algorithm, bytes);
     };
-    chosen = choose(of, "convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1},
-                    listed<cudnnConvolutionBwdDataAlgoPerf_t>(list), bytes_of);
+    chosen = choose(shape, "convolution's input gradient", {CUDNN_CONVOLUTION_BWD_DATA_ALGO_1},
+                    listed<cudnnConvolutionBwdDataAlgoPerf_t>(list), query_workspace);
   }
 };
 
 struct FilterPlan : Operands {
   Chosen<cudnnConvolutionBwdFilterAlgo_t> chosen;
-  explicit FilterPlan(const ConvolutionShape& of) : Operands(of) {
-    const cudnnHandle_t on = cudnn_on(nullptr);
-    const auto list = [&](int* count, auto* offered) {
+  explicit FilterPlan(const ConvolutionShape& shape) : Operands(shape) {
+    const cudnnHandle_t handle = cudnn_on(nullptr);
+    const auto list = [&](int* count, auto* candidates) {
       const auto rank =
-          of.is_timed ? cudnnFindConvolutionBackwardFilterAlgorithm : cudnnGetConvolutionBackwardFilterAlgorithm_v7;
-      return rank(on, x.get(), y.get(), operation.get(), filter.get(), kMaxAlgorithms, count, offered);
+          shape.is_timed ? cudnnFindConvolutionBackwardFilterAlgorithm : cudnnGetConvolutionBackwardFilterAlgorithm_v7;
+      return rank(handle, x.get(), y.get(), operation.get(), filter.get(), kMaxAlgorithms, count, candidates);
     };
-    const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
-      return cudnnGetConvolutionBackwardFilterWorkspaceSize(on, x.get(), y.get(), operation.get(), filter.get(),
+    const auto query_workspace = [&](auto algorithm, std::size_t* bytes) {
+      return cudnnGetConvolutionBackwardFilterWorkspaceSize(handle, x.get(), y.get(), operation.get(), filter.get(),
                                                             algorithm, bytes);
     };
-    chosen = choose(of, "convolution's filter gradient", {CUDNN_CONVOLUTION_BWD_FILTER_ALGO_1},
-                    listed<cudnnConvolutionBwdFilterAlgoPerf_t>(list), bytes_of);
+    chosen = choose(shape, "convolution's filter gradient", {CUDNN_CONVOLUTION_BWD_FILTER_ALGO_1},
+                    listed<cudnnConvolutionBwdFilterAlgoPerf_t>(list), query_workspace);
   }
 };
 
@@ -162,9 +162,9 @@ const Plan& plan(const ConvolutionShape& shape) {
 
 cudnnActivationDescriptor_t relu_activation() {
   thread_local const ActivationDescriptor activation = [] {
-    ActivationDescriptor made;
-    CUDNN_CALL(cudnnSetActivationDescriptor(made.get(), CUDNN_ACTIVATION_RELU, CUDNN_PROPAGATE_NAN, 0));
-    return made;
+    ActivationDescriptor descriptor;
+    CUDNN_CALL(cudnnSetActivationDescriptor(descriptor.get(), CUDNN_ACTIVATION_RELU, CUDNN_PROPAGATE_NAN, 0));
+    return descriptor;
   }();
   return activation.get();
 }
@@ -194,29 +194,33 @@ std::string CudnnConvolution::why_not() const {
 void CudnnConvolution::launch(void* workspace, Stream stream) const {
   const cudnnHandle_t handle = cudnn_on(stream);
   if (direction == Direction::forward) {
-    const ForwardPlan& of = plan<ForwardPlan>(shape);
+    const ForwardPlan& cached = plan<ForwardPlan>(shape);
     if (bias && relu) {  // the one case that cuDNN fuses for every algorithm
       CUDNN_CALL(cudnnConvolutionBiasActivationForward(
-          handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(), of.chosen.algorithm, workspace,
-          of.chosen.bytes, &kZero, of.y.get(), out, of.bias.get(), bias, relu_activation(), of.y.get(), out));
+          handle, &kOne, cached.x.get(), left, cached.filter.get(), right, cached.operation.get(),
+          cached.chosen.algorithm, workspace, cached.chosen.bytes, &kZero, cached.y.get(), out, cached.bias.get(), bias,
+          relu_activation(), cached.y.get(), out));
       return;
     }
-    CUDNN_CALL(cudnnConvolutionForward(handle, &kOne, of.x.get(), left, of.filter.get(), right, of.operation.get(),
-                                       of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.y.get(), out));
-    if (bias) CUDNN_CALL(cudnnAddTensor(handle, &kOne, of.bias.get(), bias, &kOne, of.y.get(), out));
+    CUDNN_CALL(cudnnConvolutionForward(handle, &kOne, cached.x.get(), left, cached.filter.get(), right,
+                                       cached.operation.get(), cached.chosen.algorithm, workspace, cached.chosen.bytes,
+                                       &kZero, cached.y.get(), out));
+    if (bias) CUDNN_CALL(cudnnAddTensor(handle, &kOne, cached.bias.get(), bias, &kOne, cached.y.get(), out));
     if (relu)
-      CUDNN_CALL(cudnnActivationForward(handle, relu_activation(), &kOne, of.y.get(), out, &kZero, of.y.get(), out));
+      CUDNN_CALL(
+          cudnnActivationForward(handle, relu_activation(), &kOne, cached.y.get(), out, &kZero, cached.y.get(), out));
   } else if (direction == Direction::input_gradient) {
-    const InputPlan& of = plan<InputPlan>(shape);
-    CUDNN_CALL(cudnnConvolutionBackwardData(handle, &kOne, of.filter.get(), right, of.y.get(), left, of.operation.get(),
-                                            of.chosen.algorithm, workspace, of.chosen.bytes,
-                                            accumulate ? &kOne : &kZero, of.x.get(), out));
+    const InputPlan& cached = plan<InputPlan>(shape);
+    CUDNN_CALL(cudnnConvolutionBackwardData(handle, &kOne, cached.filter.get(), right, cached.y.get(), left,
+                                            cached.operation.get(), cached.chosen.algorithm, workspace,
+                                            cached.chosen.bytes, accumulate ? &kOne : &kZero, cached.x.get(), out));
   } else {
-    const FilterPlan& of = plan<FilterPlan>(shape);
-    CUDNN_CALL(cudnnConvolutionBackwardFilter(handle, &kOne, of.x.get(), left, of.y.get(), right, of.operation.get(),
-                                              of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.filter.get(),
-                                              out));
-    if (dbias) CUDNN_CALL(cudnnConvolutionBackwardBias(handle, &kOne, of.y.get(), right, &kZero, of.bias.get(), dbias));
+    const FilterPlan& cached = plan<FilterPlan>(shape);
+    CUDNN_CALL(cudnnConvolutionBackwardFilter(handle, &kOne, cached.x.get(), left, cached.y.get(), right,
+                                              cached.operation.get(), cached.chosen.algorithm, workspace,
+                                              cached.chosen.bytes, &kZero, cached.filter.get(), out));
+    if (dbias)
+      CUDNN_CALL(cudnnConvolutionBackwardBias(handle, &kOne, cached.y.get(), right, &kZero, cached.bias.get(), dbias));
   }
 }
 

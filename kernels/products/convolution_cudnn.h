@@ -39,11 +39,11 @@ struct CudnnConvolution {
 
 /// Returns an operation's vendor version (number 0), or null without cuDNN.
 /// `general` checks the limits common to all versions.
-template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*by_cudnn)(const Arguments&),
+template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*to_cudnn)(const Arguments&),
           bool allows_tf32 = false, bool is_timed = false>
 const Version<Arguments>* cudnn_version() {
   static constexpr auto call = [](const Arguments& a) {
-    CudnnConvolution convolution = by_cudnn(a);
+    CudnnConvolution convolution = to_cudnn(a);
     convolution.shape.allows_tf32 = allows_tf32;
     convolution.shape.is_timed = is_timed;
     return convolution;
@@ -52,8 +52,8 @@ const Version<Arguments>* cudnn_version() {
   static const Version<Arguments> version{
       0, kNames[is_timed][allows_tf32],
       [](const Arguments& a) {
-        return first_of(why_no_cudnn(), allows_tf32 ? why_no_tf32() : "", general(a),
-                        [&] { return call(a).why_not(); });
+        return first_error(why_no_cudnn(), allows_tf32 ? why_no_tf32() : "", general(a),
+                           [&] { return call(a).why_not(); });
       },
       [](const Arguments& a) { return call(a).workspace_bytes(); },
       [](const Arguments& a, void* workspace, Stream stream) { call(a).launch(workspace, stream); }};

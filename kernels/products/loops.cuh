@@ -18,7 +18,8 @@ struct SharedTiles {
 
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
-    __shared__ float of_a[kSide][kSide + 1], of_b[kSide][kSide + 1];  // [row][k]; the odd pitch avoids bank conflicts
+    // [row][k]; the odd pitch avoids bank conflicts
+    __shared__ float shared_a[kSide][kSide + 1], shared_b[kSide][kSide + 1];
     const int x = static_cast<int>(threadIdx.x) % kSide, y = static_cast<int>(threadIdx.x) / kSide;
     // Map lanes to the dimension that is contiguous in global memory.
     const int row_a = A::kAlongDepth ? y : x, k_a = A::kAlongDepth ? x : y;
@@ -30,11 +31,11 @@ struct SharedTiles {
     do {
       const Source from_a = a.at(place_a, a.line(k + k_a));
       const Source from_b = b.at(place_b, b.line(k + k_b));
-      of_a[row_a][k_a] = from_a.is_inside ? __ldg(from_a.address) : 0;
-      of_b[row_b][k_b] = from_b.is_inside ? __ldg(from_b.address) : 0;
+      shared_a[row_a][k_a] = from_a.is_inside ? __ldg(from_a.address) : 0;
+      shared_b[row_b][k_b] = from_b.is_inside ? __ldg(from_b.address) : 0;
       __syncthreads();  // the tiles are loaded
 #pragma unroll
-      for (int i = 0; i < kSide; ++i) sum = fmaf(of_a[y][i], of_b[x][i], sum);
+      for (int i = 0; i < kSide; ++i) sum = fmaf(shared_a[y][i], shared_b[x][i], sum);
       __syncthreads();  // all threads have read them
       k += kSide;
     } while (k < depth);
@@ -55,25 +56,31 @@ struct RegisterTiles {
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
     __shared__ typename Tile::Memory memory;
-    float4* const of_a = memory;
-    float4* const of_b = memory + Tile::kSlotsOfA;
+    float4* const shared_a = memory;
+    float4* const shared_b = memory + Tile::kSlotsOfA;
     const Slots<A, Tile::kRows, kThreads> slots_a(a);
     const Slots<B, Tile::kColumns, kThreads> slots_b(b);
     RegisterTile<Tile> tile;
     int k = 0;
     do {
       slots_a.fill(
-          k, [=](int slot, Source from) { of_a[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
+          k,
+          [=](int slot, Source from) {
+            shared_a[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0};
+          },
           [=](int number, Source from) {
-            reinterpret_cast<float*>(of_a)[number] = from.is_inside ? __ldg(from.address) : 0;
+            reinterpret_cast<float*>(shared_a)[number] = from.is_inside ? __ldg(from.address) : 0;
           });
       slots_b.fill(
-          k, [=](int slot, Source from) { of_b[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
+          k,
+          [=](int slot, Source from) {
+            shared_b[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0};
+          },
           [=](int number, Source from) {
-            reinterpret_cast<float*>(of_b)[number] = from.is_inside ? __ldg(from.address) : 0;
+            reinterpret_cast<float*>(shared_b)[number] = from.is_inside ? __ldg(from.address) : 0;
           });
       __syncthreads();  // the tiles are loaded
-      tile.multiply(slots_a.in(of_a), slots_b.in(of_b));
+      tile.multiply(slots_a.in(shared_a), slots_b.in(shared_b));
       __syncthreads();  // all threads have read them
       k += kStep;
     } while (k < depth);
@@ -107,19 +114,19 @@ struct AsyncCopies {
     };
     start(slots_a, memory, 0);
     start(slots_b, memory + Tile::kSlotsOfA, 0);
-    int here = 0, k = 0;  // the step's first slot
+    int current = 0, k = 0;  // the step's first slot
     do {
       device::wait_for_copies();
       // After the barrier, all threads have finished their copies and their reads of the other buffer.
       __syncthreads();
-      const int there = Tile::kSlots - here;
+      const int next = Tile::kSlots - current;
       k += kStep;
       if (k < depth) {
-        start(slots_a, memory + there, k);
-        start(slots_b, memory + there + Tile::kSlotsOfA, k);
+        start(slots_a, memory + next, k);
+        start(slots_b, memory + next + Tile::kSlotsOfA, k);
       }
-      tile.multiply(slots_a.in(memory + here), slots_b.in(memory + here + Tile::kSlotsOfA));
-      here = there;
+      tile.multiply(slots_a.in(memory + current), slots_b.in(memory + current + Tile::kSlotsOfA));
+      current = next;
     } while (k < depth);
     __syncthreads();  // all threads have read the last step
     tile.put(memory);

@@ -18,15 +18,15 @@
 namespace skewbench::gemm {
 
 /// Returns extent - origin, clamped to 2^30. Indices within a block stay below that.
-__device__ inline int left_from(int64_t origin, int64_t extent) {
-  const int64_t left = extent - origin, most = int64_t{1} << 30;
-  return static_cast<int>(left < most ? left : most);
+__device__ inline int remaining_extent(int64_t origin, int64_t extent) {
+  const int64_t left = extent - origin, limit = int64_t{1} << 30;
+  return static_cast<int>(left < limit ? left : limit);
 }
 
 /// The calling block's position in the product.
-struct Place {
+struct BlockPosition {
   unsigned row_tile, column_tile, split, part;
-  __device__ explicit Place(const Grid& grid) {
+  __device__ explicit BlockPosition(const Grid& grid) {
     const unsigned pair = blockIdx.x / grid.column_tiles, parts = pair / grid.row_tiles;
     column_tile = blockIdx.x - pair * grid.column_tiles;
     row_tile = pair - parts * grid.row_tiles;
@@ -63,8 +63,8 @@ class RowMajor {
   };
   __device__ RowMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k, int64_t depth,
                       bool by_four)
-      : by_four(by_four), data_(data + first_row * pitch + first_k), pitch_(pitch), rows_(left_from(first_row, rows)),
-        depth_(left_from(first_k, depth)) {}
+      : by_four(by_four), data_(data + first_row * pitch + first_k), pitch_(pitch),
+        rows_(remaining_extent(first_row, rows)), depth_(remaining_extent(first_k, depth)) {}
   __device__ Row row(int i) const { return {data_ + i * pitch_, i < rows_}; }
   __device__ Line line(int k) const { return {k, k < depth_}; }
   __device__ Line line_of_four(int k) const { return {k, k < depth_}; }  // both multiples of 4
@@ -89,8 +89,8 @@ class ColumnMajor {
   using Line = Source;  // points to the first element
   __device__ ColumnMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k,
                          int64_t depth, bool by_four)
-      : by_four(by_four), data_(data + first_k * pitch + first_row), pitch_(pitch), rows_(left_from(first_row, rows)),
-        depth_(left_from(first_k, depth)) {}
+      : by_four(by_four), data_(data + first_k * pitch + first_row), pitch_(pitch),
+        rows_(remaining_extent(first_row, rows)), depth_(remaining_extent(first_k, depth)) {}
   __device__ Row row(int i) const { return {i, i < rows_}; }
   __device__ Row row_of_four(int i) const { return {i, i < rows_}; }  // both multiples of 4
   __device__ Line line(int k) const { return {data_ + k * pitch_, k < depth_}; }

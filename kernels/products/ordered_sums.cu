@@ -17,32 +17,33 @@ constexpr int kColumns = 32, kRows = 8;  // block shape of column_sums: one warp
 
 __global__ void __launch_bounds__(kColumns* kRows)
     column_sums_kernel(int64_t rows, int64_t columns, int64_t run, unsigned runs, const float* data, float* parts,
-                       unsigned* arrived, float* out) {
+                       unsigned* block_counters, float* out) {
   __shared__ float sums[kRows][kColumns];
   const int x = static_cast<int>(threadIdx.x) % kColumns, y = static_cast<int>(threadIdx.x) / kColumns;
-  const int64_t of_run = blockIdx.x % runs, column = int64_t{blockIdx.x / runs} * kColumns + x;
-  const int64_t end = of_run * run + run < rows ? of_run * run + run : rows;
+  const int64_t run_index = blockIdx.x % runs, column = int64_t{blockIdx.x / runs} * kColumns + x;
+  const int64_t end = run_index * run + run < rows ? run_index * run + run : rows;
   float sum = 0;
   if (column < columns)
-    for (int64_t row = of_run * run + y; row < end; row += kRows) sum += data[row * columns + column];
+    for (int64_t row = run_index * run + y; row < end; row += kRows) sum += data[row * columns + column];
   sums[y][x] = sum;
   __syncthreads();
   const bool has_column = y == 0 && column < columns;
   if (has_column) {
     for (int other = 1; other < kRows; ++other) sum += sums[other][x];
-    (runs == 1 ? out : parts)[of_run * columns + column] = sum;
+    float* const destination = runs == 1 ? out : parts;
+    destination[run_index * columns + column] = sum;
   }
-  if (runs == 1 || !is_last_block(arrived + blockIdx.x / runs, runs) || !has_column) return;
+  if (runs == 1 || !is_last_block(block_counters + blockIdx.x / runs, runs) || !has_column) return;
   sum = 0;
 #pragma unroll 16  // lets the loads overlap
-  for (unsigned i = 0; i < runs; ++i) sum += load_part(parts + i * columns + column).of[0];
+  for (unsigned i = 0; i < runs; ++i) sum += load_part(parts + i * columns + column).values[0];
   out[column] = sum;
 }
 
 }  // namespace
 
 void column_sums(int64_t rows, int64_t columns, const float* data, float* out, void* workspace, Stream stream) {
-  const int64_t run = columns > kCounters * kColumns ? rows : run_of_rows(rows), runs = ceil_div(rows, run);
+  const int64_t run = columns > kCounters * kColumns ? rows : rows_per_run(rows), runs = ceil_div(rows, run);
   float* const parts = static_cast<float*>(workspace);
   column_sums_kernel<<<static_cast<unsigned>(ceil_div(columns, kColumns) * runs), kColumns * kRows, 0, stream>>>(
       rows, columns, run, static_cast<unsigned>(runs), data, parts, counters(stream), out);

@@ -9,14 +9,14 @@ namespace skewbench::device {
 
 /// Rows per partial sum in column_sums(). There are at most 64 runs, which fill a GPU given a few blocks of columns.
 /// A run has at least 64 rows, eight for each of a column's eight threads.
-constexpr int64_t run_of_rows(int64_t rows) {
+constexpr int64_t rows_per_run(int64_t rows) {
   const int64_t run = ceil_div(rows, 64);
   return run < 64 ? 64 : run;
 }
 
 /// Workspace of column_sums().
 constexpr int64_t column_sums_bytes(int64_t rows, int64_t columns) {
-  return ceil_div(rows, run_of_rows(rows)) * columns * 4;
+  return ceil_div(rows, rows_per_run(rows)) * columns * 4;
 }
 
 /// out[c] = sum over rows of data[row][c]. Splits the rows into up to 64 consecutive runs,

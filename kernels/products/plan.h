@@ -29,7 +29,7 @@ struct Grid {
   unsigned row_tiles, column_tiles, splits;
   int split_depth;     ///< depth of each split but the last; a multiple of kStep
   float* parts;        ///< partial sums of a split product: one tile per block
-  unsigned* counters;  ///< of a split product: one per block
+  unsigned* counters;  ///< completion counters of a split product: one per block
 };
 
 struct Plan {

@@ -15,7 +15,7 @@ __device__ inline float4 plus(float4 a, float4 b) { return {a.x + b.x, a.y + b.y
 
 // An epilogue takes one sum or four adjacent sums, the column of the first, and their address in C.
 
-struct Plain {
+struct Identity {
   template <class Sums>
   __device__ Sums operator()(Sums sums, int64_t, const Sums*) const {
     return sums;
@@ -46,11 +46,11 @@ struct BiasRelu {
 };
 
 /// Kernel parameters for the output C.
-template <class Finish>
+template <class Epilogue>
 struct Output {
   float* data;
   bool by_four;  ///< groups of four columns are 16-byte aligned in both C and the bias
-  Finish finish;
+  Epilogue epilogue;
 };
 
 /// The offset of a row in C, and whether the row exists.
@@ -60,13 +60,13 @@ struct RowStart {
 };
 
 /// A block's view of C. Rows::row(i) returns a RowStart.
-template <class Finish, class Rows>
+template <class Epilogue, class Rows>
 class Target {
  public:
-  __device__ Target(const Output<Finish>& output, const Grid& grid, const Rows& rows, unsigned split,
+  __device__ Target(const Output<Epilogue>& output, const Grid& grid, const Rows& rows, unsigned split,
                     int64_t first_column, int64_t columns)
       : output_(output), grid_(grid), rows_(rows), split_(split), first_column_(first_column),
-        columns_(left_from(first_column, columns)) {}
+        columns_(remaining_extent(first_column, columns)) {}
 
   /// Finishes the block's sums, which are staged in shared memory. All threads must call it, after a barrier.
   /// Storing directly from registers would replicate this code for every output of a thread.
@@ -103,20 +103,20 @@ class Target {
   /// part. The group uses the counter of its second member, which is second in no other group.
   template <class Tile>
   __device__ bool add_splits(float4* staged) const {
-    const auto block_of = [&](unsigned split) {
+    const auto block_index = [&](unsigned split) {
       return blockIdx.x + (split - split_) * grid_.row_tiles * grid_.column_tiles;
     };
-    const auto part_of = [&](unsigned split, int row, int quad) {
-      return grid_.parts + ((block_of(split) * Tile::kRows + row) * Tile::kColumns + 4 * quad);
+    const auto partial_sum = [&](unsigned split, int row, int quad) {
+      return grid_.parts + ((block_index(split) * Tile::kRows + row) * Tile::kColumns + 4 * quad);
     };
 #pragma unroll 1
-    for (unsigned apart = 1; apart < grid_.splits; apart *= kGroup) {
-      const unsigned own = split_ & -apart, first = split_ & -(apart * kGroup);
-      const unsigned members = min(kGroup, (grid_.splits - first + apart - 1) / apart);
+    for (unsigned stride = 1; stride < grid_.splits; stride *= kGroup) {
+      const unsigned own = split_ & -stride, first = split_ & -(stride * kGroup);
+      const unsigned members = min(kGroup, (grid_.splits - first + stride - 1) / stride);
       if (members == 1) continue;
       for_own_quads<Tile>(
-          [&](int row, int quad) { write(part_of(own, row, quad), staged[Tile::output_slot(row, quad)]); });
-      if (!device::is_last_block(grid_.counters + block_of(first + apart), members)) return false;
+          [&](int row, int quad) { write(partial_sum(own, row, quad), staged[Tile::output_slot(row, quad)]); });
+      if (!device::is_last_block(grid_.counters + block_index(first + stride), members)) return false;
       for_own_quads<Tile>([&](int row, int quad) {
         constexpr unsigned kInFlight = 8;  // loads whose latencies can overlap
         float4 sum{};
@@ -125,9 +125,11 @@ class Target {
           device::Pack<4> parts[kInFlight] = {};
 #pragma unroll
           for (unsigned i = 0; i < kInFlight; ++i)
-            if (done + i < members) parts[i] = device::load_part<4>(part_of(first + (done + i) * apart, row, quad));
+            if (done + i < members)
+              parts[i] = device::load_part<4>(partial_sum(first + (done + i) * stride, row, quad));
 #pragma unroll
-          for (const auto& part : parts) sum = plus(sum, float4{part.of[0], part.of[1], part.of[2], part.of[3]});
+          for (const auto& part : parts)
+            sum = plus(sum, float4{part.values[0], part.values[1], part.values[2], part.values[3]});
         }
         staged[Tile::output_slot(row, quad)] = sum;
       });
@@ -137,7 +139,8 @@ class Target {
 
   template <class Sums>  // float or float4
   __device__ void put(float* first, int column, Sums sums) const {
-    write(first + column, output_.finish(sums, first_column_ + column, reinterpret_cast<const Sums*>(first + column)));
+    write(first + column,
+          output_.epilogue(sums, first_column_ + column, reinterpret_cast<const Sums*>(first + column)));
   }
   __device__ static void write(float* to, float sum) { *to = sum; }
   // The compiler would share the first float's store with the other path.
@@ -147,7 +150,7 @@ class Target {
                  : "memory");
   }
 
-  Output<Finish> output_;
+  Output<Epilogue> output_;
   Grid grid_;
   Rows rows_;
   unsigned split_;
@@ -159,7 +162,7 @@ class Target {
 class DenseRows {
  public:
   __device__ DenseRows(int64_t first_row, int64_t rows, int64_t pitch)
-      : first_(first_row * pitch), pitch_(pitch), rows_(left_from(first_row, rows)) {}
+      : first_(first_row * pitch), pitch_(pitch), rows_(remaining_extent(first_row, rows)) {}
   __device__ RowStart row(int i) const { return {first_ + i * pitch_, i < rows_}; }
 
  private:

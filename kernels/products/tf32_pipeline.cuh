@@ -85,7 +85,7 @@ class RowMajorLoader {
 /// Floats that pad a line of shared memory, so that runs of 8 floats in four adjacent lines cover all banks.
 inline constexpr int kLinePadding = 8;
 
-/// The same for an operand whose rows are contiguous, as [kStep][kRows + kLinePadding].
+/// Stages an operand whose rows are contiguous, as [kStep][kRows + kLinePadding].
 /// It reads with plain loads, because ldmatrix cannot transpose 32-bit elements.
 template <class Operand, int kRows, int kThreads>
 class ColumnMajorLoader {

@@ -59,21 +59,21 @@ struct Staged {
 #pragma unroll
     for (int i = 0; i < (kAlongDepth ? kCount : 4); ++i) {
       if constexpr (kAlongDepth) {
-        const float4 of_row = *at(slot(i, 0));
-        block[i][0] = of_row.x;
-        block[i][1] = of_row.y;
-        block[i][2] = of_row.z;
-        block[i][3] = of_row.w;
+        const float4 row_values = *at(slot(i, 0));
+        block[i][0] = row_values.x;
+        block[i][1] = row_values.y;
+        block[i][2] = row_values.z;
+        block[i][3] = row_values.w;
       } else if constexpr (kCount == 4) {
-        const float4 of_k = *at(slot(0, i));
-        block[0][i] = of_k.x;
-        block[1][i] = of_k.y;
-        block[2][i] = of_k.z;
-        block[3][i] = of_k.w;
+        const float4 k_values = *at(slot(0, i));
+        block[0][i] = k_values.x;
+        block[1][i] = k_values.y;
+        block[2][i] = k_values.z;
+        block[3][i] = k_values.w;
       } else {
-        const float2 of_k = reinterpret_cast<const float2*>(at(slot(0, i)))[row / 2 % 2];
-        block[0][i] = of_k.x;
-        block[1][i] = of_k.y;
+        const float2 k_values = reinterpret_cast<const float2*>(at(slot(0, i)))[row / 2 % 2];
+        block[0][i] = k_values.x;
+        block[1][i] = k_values.y;
       }
     }
   }
@@ -123,7 +123,7 @@ class Slots {
 
  private:
   static constexpr int kCount = kRows * kStep / 4 / kThreads;
-  static constexpr int kLanes = Operand::kAlongDepth ? 4 : kThreads / kStep;  // that read adjacent addresses
+  static constexpr int kLanes = Operand::kAlongDepth ? 4 : kThreads / kStep;  // lanes on adjacent addresses
 
   __device__ static int k() { return Operand::kAlongDepth ? threadIdx.x % kLanes * 4 : threadIdx.x / kLanes; }
   __device__ static int row(int i) {
@@ -147,18 +147,18 @@ class RegisterTile {
   __device__ void multiply(A a, B b) {
 #pragma unroll
     for (int first = 0; first < kStep; first += 4) {
-      float of_b[4][4];
-      b.read(column(), first, of_b);
+      float b_values[4][4];
+      b.read(column(), first, b_values);
 #pragma unroll
       for (int half = 0; half < kHalves; ++half) {
-        float of_a[4][4];
-        a.read(row(half), first, of_a);
+        float a_values[4][4];
+        a.read(row(half), first, a_values);
 #pragma unroll
         for (int k = 0; k < 4; ++k)
 #pragma unroll
           for (int i = 0; i < 4; ++i)
 #pragma unroll
-            for (int j = 0; j < 4; ++j) sum_[half][i][j] = fmaf(of_a[i][k], of_b[j][k], sum_[half][i][j]);
+            for (int j = 0; j < 4; ++j) sum_[half][i][j] = fmaf(a_values[i][k], b_values[j][k], sum_[half][i][j]);
       }
     }
   }
@@ -168,8 +168,8 @@ class RegisterTile {
     for (int half = 0; half < kHalves; ++half)
 #pragma unroll
       for (int i = 0; i < 4; ++i) {
-        const auto& of = sum_[half][i];
-        outputs[Tile::output_slot(row(half) + i, column() / 4)] = {of[0], of[1], of[2], of[3]};
+        const auto& sums = sum_[half][i];
+        outputs[Tile::output_slot(row(half) + i, column() / 4)] = {sums[0], sums[1], sums[2], sums[3]};
       }
   }
 

@@ -14,18 +14,18 @@ namespace skewbench::quantize {
 
 using device::Pack;
 
-inline constexpr unsigned kWholeWarp = 0xFFFFFFFFu;
-inline constexpr int kWarpsPerBlock = kLanes / device::kWarp;  // upper bound; sizes the scratch array of tree_of_block
+inline constexpr unsigned kFullMask = 0xFFFFFFFFu;
+inline constexpr int kWarpsPerBlock = kLanes / device::kWarp;  // upper bound; sizes the scratch array of block_reduce
 
 // A thread handles a unit of kWidth adjacent values, 1 or 4. Four values share one 16-byte access and one Philox block.
 
 /// Number of units that cover `count` values.
 template <int kWidth>
-SKEWBENCH_HOST_DEVICE int64_t units_of(int64_t count) {
+SKEWBENCH_HOST_DEVICE int64_t unit_count(int64_t count) {
   return kWidth == 1 ? count : (count + 3) >> 2;
 }
 
-/// Loads a unit, padding with `fill` past x[count - 1]. Requires unit < units_of(count) and, for kWidth = 4,
+/// Loads a unit, padding with `fill` past x[count - 1]. Requires unit < unit_count(count) and, for kWidth = 4,
 /// 16-byte aligned x.
 template <int kWidth>
 __device__ Pack<kWidth> load_unit(const float* x, int64_t unit, int64_t count, float fill = 0) {
@@ -44,14 +44,14 @@ __device__ void store_unit(float* out, int64_t unit, int64_t count, Pack<kWidth>
   const int64_t i = kWidth * unit;
   if (kWidth == 1 || i + 3 < count) {
     if (add)
-      value =
-          device::each<kWidth>([](float before, float v) { return before + v; }, device::load<kWidth>(out + i), value);
+      value = device::map_elements<kWidth>([](float before, float v) { return before + v; },
+                                           device::load<kWidth>(out + i), value);
     device::store(out + i, value);
     return;
   }
 #pragma unroll
   for (int c = 0; c < kWidth - 1; ++c)
-    if (i + c < count) out[i + c] = add ? out[i + c] + value.of[c] : value.of[c];
+    if (i + c < count) out[i + c] = add ? out[i + c] + value.values[c] : value.values[c];
 }
 
 /// The random numbers of the unit.
@@ -73,23 +73,23 @@ __device__ void draw_unit(const Draws& draws, int64_t unit, uint32_t (&draw)[kWi
 template <int kWidth>
 __device__ void store_codes(const uint32_t (&code)[kWidth], int bits, uint32_t* words, bool is_inside) {
   const int lane = static_cast<int>(threadIdx.x) % (device::kWarp / kWidth);  // among the lanes that share a group
-  uint32_t mine = 0;
+  uint32_t thread_value = 0;
   int p = 0;
 #pragma unroll 1
   do {
     if constexpr (kWidth == 1) {
-      const uint32_t word = __ballot_sync(kWholeWarp, code[0] >> p & 1u);
-      if (lane == p) mine = word;
+      const uint32_t word = __ballot_sync(kFullMask, code[0] >> p & 1u);
+      if (lane == p) thread_value = word;
     } else {
       uint32_t word =
           (code[0] >> p & 1u) | (code[1] >> p & 1u) << 1 | (code[2] >> p & 1u) << 2 | (code[3] >> p & 1u) << 3;
       word <<= 4 * lane;
 #pragma unroll
-      for (int step = 1; step < 8; step *= 2) word |= __shfl_down_sync(kWholeWarp, word, step, 8);
+      for (int step = 1; step < 8; step *= 2) word |= __shfl_down_sync(kFullMask, word, step, 8);
       if (lane == 0 && is_inside) words[p] = word;
     }
   } while (++p < bits);
-  if (kWidth == 1 && lane < bits && is_inside) words[lane] = mine;
+  if (kWidth == 1 && lane < bits && is_inside) words[lane] = thread_value;
 }
 
 /// Loads the codes of a unit whose group starts at `words`.
@@ -101,9 +101,9 @@ __device__ void load_codes(const uint32_t* words, int64_t unit, int bits, uint32
   int p = 0;
 #pragma unroll 1
   do {
-    const uint32_t of_unit = words[p] >> first;
+    const uint32_t unit_bits = words[p] >> first;
 #pragma unroll
-    for (int c = 0; c < kWidth; ++c) code[c] |= (of_unit >> c & 1u) << p;
+    for (int c = 0; c < kWidth; ++c) code[c] |= (unit_bits >> c & 1u) << p;
   } while (++p < bits);
 }
 
@@ -114,13 +114,13 @@ struct Plus {
   }
 };
 /// Maximum of magnitudes. NaN counts as the largest.
-struct Larger {
+struct Maximum {
   __device__ double operator()(double a, double b) const { return a > b || a != a ? a : b; }
 };
 
 /// Reduces a thread's lanes in a balanced pairwise tree.
 template <int kWidth, class T, class Combine>
-__device__ T tree_of_thread(const T (&lane)[kWidth], Combine combine) {
+__device__ T thread_reduce(const T (&lane)[kWidth], Combine combine) {
   if constexpr (kWidth == 1)
     return lane[0];
   else
@@ -129,44 +129,46 @@ __device__ T tree_of_thread(const T (&lane)[kWidth], Combine combine) {
 
 /// Reduces a warp in a balanced pairwise tree. Only lane 0 gets the full result.
 template <class T, class Combine>
-__device__ T tree_of_warp(T value, Combine combine) {
+__device__ T warp_reduce(T value, Combine combine) {
 #pragma unroll
-  for (int step = 1; step < device::kWarp; step *= 2) value = combine(value, __shfl_down_sync(kWholeWarp, value, step));
+  for (int step = 1; step < device::kWarp; step *= 2) value = combine(value, __shfl_down_sync(kFullMask, value, step));
   return value;
 }
 
 /// Reduces a block of whole warps in a balanced pairwise tree, counting missing warps as 0. Thread 0 gets the result.
-/// Reusing `of_warps` requires a barrier.
+/// Reusing `warp_results` requires a barrier.
 template <class T, class Combine>
-__device__ T tree_of_block(T value, T (&of_warps)[kWarpsPerBlock], Combine combine) {
-  value = tree_of_warp(value, combine);
+__device__ T block_reduce(T value, T (&warp_results)[kWarpsPerBlock], Combine combine) {
+  value = warp_reduce(value, combine);
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warps = static_cast<int>(blockDim.x) / device::kWarp;
-  if (lane == 0) of_warps[threadIdx.x / device::kWarp] = value;
+  if (lane == 0) warp_results[threadIdx.x / device::kWarp] = value;
   __syncthreads();  // all warp results are ready
-  return tree_of_warp(lane < warps ? of_warps[lane] : T{0}, combine);
+  return warp_reduce(lane < warps ? warp_results[lane] : T{0}, combine);
 }
 
 /// Computes lane_sum of `terms` with a block of lane_threads(count) threads. Thread 0 gets the result.
 template <class Combine>
-__device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsPerBlock],
+__device__ double block_lane_sum(int64_t count, const double* terms, double (&warp_results)[kWarpsPerBlock],
                                  Combine combine) {
   double lane = 0;
 #pragma unroll 1
   for (int64_t i = threadIdx.x; i < count; i += kLanes) lane = combine(lane, terms[i]);
-  return tree_of_block(lane, of_warps, combine);
+  return block_reduce(lane, warp_results, combine);
 }
 
 /// Block size for `count` terms: one thread per kWidth lanes in use, rounded up to whole warps.
 template <int kWidth = 1>
 unsigned lane_threads(int64_t count) {
-  const int64_t units = ceil_div(count, kWidth), most = kLanes / kWidth;
-  return static_cast<unsigned>(units < most ? round_up(units, device::kWarp) : most);
+  const int64_t units = ceil_div(count, kWidth), limit = kLanes / kWidth;
+  return static_cast<unsigned>(units < limit ? round_up(units, device::kWarp) : limit);
 }
 
-inline unsigned blocks_of(int64_t work, int64_t of_block) { return static_cast<unsigned>(ceil_div(work, of_block)); }
+inline unsigned block_count(int64_t work, int64_t work_per_block) {
+  return static_cast<unsigned>(ceil_div(work, work_per_block));
+}
 
 /// The grid with one block per tile.
-inline unsigned blocks_of(const Segments& segments, int64_t tile_size) {
+inline unsigned block_count(const Segments& segments, int64_t tile_size) {
   return static_cast<unsigned>(segments.tiles(tile_size));
 }
 
@@ -179,7 +181,7 @@ __device__ inline Segment segment_at(const Segments& segments, int index) {
 /// A block's part of a multi-tensor launch (segments.h).
 struct Tile {
   Segment segment;
-  int64_t index;  ///< among the tiles of its tensor
+  int64_t index;  ///< tile index within its tensor
   bool is_idle;   ///< whether it begins past the tensor's end
 };
 
@@ -205,6 +207,6 @@ __device__ Tile find_tile(const Segments& segments, int64_t size) {
 }
 
 /// The number of pieces of `size` that cover count >= 1 coordinates.
-__device__ inline int64_t pieces_of(int64_t count, int64_t size) { return (count - 1) / size + 1; }
+__device__ inline int64_t piece_count(int64_t count, int64_t size) { return (count - 1) / size + 1; }
 
 }  // namespace skewbench::quantize

@@ -19,7 +19,7 @@ inline void pack_group(const uint32_t* __restrict codes, int bits, uint32_t* __r
     auto bytes = lanes::load<lanes::Byte<kGroup>>(lower);
 #pragma GCC unroll 8
     for (int p = first + 7; p >= first; --p) {
-      if (p < bits) words[p] = lanes::highest_bits(bytes);
+      if (p < bits) words[p] = lanes::movemask(bytes);
       bytes += bytes;
     }
   }
@@ -92,8 +92,8 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
 #pragma GCC unroll 10
   for (int round = 0; round < 10; ++round) {
     for (int r = 0; r < kRegisters; ++r) {
-      const Words product0 = lanes::product_of_lower_halves(a[r], Words{} + kMultiplier0);
-      const Words product1 = lanes::product_of_lower_halves(c[r], Words{} + kMultiplier1);
+      const Words product0 = lanes::multiply_low_32(a[r], Words{} + kMultiplier0);
+      const Words product1 = lanes::multiply_low_32(c[r], Words{} + kMultiplier1);
       a[r] = product1 >> 32 ^ b[r] ^ key_low;
       b[r] = product1;
       c[r] = product0 >> 32 ^ d[r] ^ key_high;
@@ -110,24 +110,24 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
 }
 
 /// Encodes the first min(count, 32) values of x into words[bits] like signed_code and stochastic_level,
-/// using the draws that start at `begin`. Magnitudes are clipped to `most`. Requires 0 <= most <= scale and scale > 0.
-SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, float scale, float levels,
+/// using the draws that start at `begin`. Magnitudes are clipped to `limit`, in [0, scale]. Requires scale > 0.
+SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float limit, float scale, float levels,
                                    const Draws& draws, int64_t begin, int bits, uint32_t* __restrict words) {
   alignas(64) float last[kGroup];  // padded copy of a partial group
   if (count < kGroup) std::fill(std::copy_n(x, count, last), last + kGroup, 0.0f);
   const float* const v = count < kGroup ? last : x;
-  alignas(64) uint32_t of_group[kGroup], codes[kGroup];
-  draw_group(draws, begin, of_group);
+  alignas(64) uint32_t random_bits[kGroup], codes[kGroup];
+  draw_group(draws, begin, random_bits);
   // Before AVX-512, vector conversions support only signed integers, so draw < rest * 2^32 compares the upper 24 bits,
   // then the lower 8. A positive difference is exact, as it is a multiple of the product's ulp and no larger
   // than the product.
 #pragma omp simd
   for (int i = 0; i < kGroup; ++i) {
-    const float magnitude = std::fabs(v[i]), y = (magnitude < most ? magnitude : most) / scale * levels;
+    const float magnitude = std::fabs(v[i]), y = (magnitude < limit ? magnitude : limit) / scale * levels;
     const int32_t below = static_cast<int32_t>(y);
     const float rest = y - static_cast<float>(below);
-    const float upper = static_cast<float>(static_cast<int32_t>(of_group[i] >> 8)) * 256.0f,
-                lower = static_cast<float>(static_cast<int32_t>(of_group[i] & 255u));
+    const float upper = static_cast<float>(static_cast<int32_t>(random_bits[i] >> 8)) * 256.0f,
+                lower = static_cast<float>(static_cast<int32_t>(random_bits[i] & 255u));
     const uint32_t level = static_cast<uint32_t>(below + (lower < rest * 4294967296.0f - upper ? 1 : 0));
     codes[i] = 2 * level + std::min(level, std::bit_cast<uint32_t>(v[i]) >> 31);  // level 0 has no sign
   }
@@ -143,7 +143,7 @@ inline double add_neighbours(double* lanes, int64_t width) {
   return lanes[0];
 }
 
-/// Like lane_sum_ref(). It requests `count` floats at `ahead`, if given, so that the next chunk arrives while this
+/// Like lane_sum_ref(). Prefetches `count` floats at `ahead`, if given, so that the next chunk arrives while this
 /// one is summed.
 template <class Term>
 double lane_sum(int64_t count, Term term, const float* ahead = nullptr) {
@@ -177,16 +177,16 @@ double ordered_sum(int64_t count, Term term) {
 /// max |v| with NaN > infinity > all finite values, which is the order of the bit patterns without the sign.
 inline float largest_magnitude(int64_t count, const float* v) {
   constexpr int kRegisters = 4, kRun = 8 * kRegisters;  // several registers hide the latency
-  lanes::Int<8> of_lanes[kRegisters] = {};
+  lanes::Int<8> lane_maxima[kRegisters] = {};
   int64_t i = 0;
   for (; i + kRun <= count; i += kRun)
     lanes::unrolled<kRegisters>([&](auto r) {
       const auto bits = lanes::load<lanes::Int<8>>(v + i + 8 * r) & 0x7FFFFFFF;
-      of_lanes[r] = bits > of_lanes[r] ? bits : of_lanes[r];
+      lane_maxima[r] = bits > lane_maxima[r] ? bits : lane_maxima[r];
     });
   int32_t largest = 0;
   for (; i < count; ++i) largest = std::max(largest, std::bit_cast<int32_t>(v[i]) & 0x7FFFFFFF);
-  for (const auto& lanes : of_lanes)
+  for (const auto& lanes : lane_maxima)
     for (int lane = 0; lane < 8; ++lane) largest = std::max(largest, lanes[lane]);
   return std::bit_cast<float>(largest);
 }

@@ -8,17 +8,17 @@ namespace skewbench::quantize {
 
 /// Checks a coordinate count. The limit is the length of a random stream, even for deterministic codecs.
 inline std::string why_not_count(int64_t count) {
-  if (count >= 1 && count <= Draws::kLongest) return "";
-  return fmt::format("{} coordinates: expected 1 to {}", count, Draws::kLongest);
+  if (count >= 1 && count <= Draws::kStreamLength) return "";
+  return fmt::format("{} coordinates: expected 1 to {}", count, Draws::kStreamLength);
 }
 
 /// Checks that the random stream covers `count` elements.
 inline std::string why_not_draws(const Draws& draws, int64_t count) {
   if (draws.first < 0 || draws.first % 4 != 0)
     return fmt::format("random stream offset {} must be a multiple of 4", draws.first);
-  if (draws.first <= Draws::kLongest - count) return "";
+  if (draws.first <= Draws::kStreamLength - count) return "";
   return fmt::format("random numbers {} to {}: the stream length is {}", draws.first, draws.first + count - 1,
-                     Draws::kLongest);
+                     Draws::kStreamLength);
 }
 
 /// Returns why an operation's problem or random stream is invalid, or "" if both are valid.

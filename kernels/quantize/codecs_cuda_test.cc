@@ -91,7 +91,8 @@ TEST(QsgdCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, Qsgd problem, int64_t shift = 0, int64_t first = 0) {
-    return refused(version, QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr});
+    return rejection_message(version,
+                             QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr});
   };
   EXPECT_EQ(encode(1, {0, 32, 1, Norm::two}),
             "qsgd_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
@@ -103,8 +104,8 @@ TEST(QsgdCuda, RejectsInvalidArguments) {
   EXPECT_EQ(encode(3, {4, 2080, 1, Norm::two}),
             "qsgd_encode v3 warp_per_bucket: buckets of 2080 coordinates: a warp takes at most 2048");
   EXPECT_TRUE(is_unaligned(encode(3, {4, 32, 1, Norm::two}, 1)));
-  EXPECT_TRUE(
-      is_unaligned(refused(2, QsgdDecode{{4, 32, 1, Norm::two}, nullptr, const_cast<float*>(x.data()) + 1, false})));
+  EXPECT_TRUE(is_unaligned(
+      rejection_message(2, QsgdDecode{{4, 32, 1, Norm::two}, nullptr, const_cast<float*>(x.data()) + 1, false})));
 }
 
 class TernaryScaleCuda : public CudaTest<TernaryScale> {
@@ -185,16 +186,17 @@ TEST(TernaryCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, Ternary problem, int64_t shift, int64_t first) {
-    return refused(version, TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr,
-                                          nullptr, nullptr});
+    return rejection_message(version, TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift,
+                                                    nullptr, nullptr, nullptr});
   };
   EXPECT_EQ(encode(1, {0, 0}, 0, 0),
             "ternary_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(encode(1, {4, 0}, 0, 3),
             "ternary_encode v1 coordinate_per_thread: random stream offset 3 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 0}, 1, 0)));
-  EXPECT_NE(refused(1, TernaryScale{{4, -1}, x.data(), nullptr}).find("standard deviations"), std::string::npos);
-  EXPECT_TRUE(is_unaligned(refused(2, TernaryScale{{4, 0}, x.data() + 1, nullptr})));
+  EXPECT_NE(rejection_message(1, TernaryScale{{4, -1}, x.data(), nullptr}).find("standard deviations"),
+            std::string::npos);
+  EXPECT_TRUE(is_unaligned(rejection_message(2, TernaryScale{{4, 0}, x.data() + 1, nullptr})));
 }
 
 class ScaledSignEncodeCuda : public CudaTest<ScaledSignEncode> {
@@ -254,13 +256,13 @@ TEST(ScaledSignCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, int64_t count, int64_t of_x, int64_t of_memory) {
-    return refused(version, ScaledSignEncode{{count}, x.data() + of_x, x.data() + of_memory, nullptr});
+    return rejection_message(version, ScaledSignEncode{{count}, x.data() + of_x, x.data() + of_memory, nullptr});
   };
   EXPECT_EQ(encode(1, 0, 0, 0),
             "scaled_sign_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
   EXPECT_TRUE(is_unaligned(encode(2, 4, 1, 0)));
   EXPECT_TRUE(is_unaligned(encode(2, 4, 0, 1)));
-  EXPECT_TRUE(is_unaligned(refused(2, ScaledSignDecode{{4}, nullptr, x.data() + 1, false})));
+  EXPECT_TRUE(is_unaligned(rejection_message(2, ScaledSignDecode{{4}, nullptr, x.data() + 1, false})));
 }
 
 Bytes images_of(int64_t count) {
@@ -300,7 +302,7 @@ TEST_P(ImageLevelsEncodeCuda, MatchesReferenceBytes) {
 TEST_P(ImageLevelsEncodeCuda, RoundingThresholdIsExact) {
   for (const DrawAtByte& hit : kDrawsAtBytes)
     for (int64_t at = hit.element % 4; at < 16; at += 4) {
-      const auto encode = encoding(ImageLevels{16, 1, 0, hit.range, Rounding::stochastic}, hit.moved_to(at),
+      const auto encode = encoding(ImageLevels{16, 1, 0, hit.range, Rounding::stochastic}, hit.for_segment(at),
                                    Bytes(16, static_cast<uint8_t>(hit.byte)));
       ASSERT_TRUE(same_as_reference(GetParam(), encode))
           << "byte " << hit.byte << " on [0, " << hit.range << "] at " << at;
@@ -325,16 +327,16 @@ TEST(ImageLevelsCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   test_arrays::DeviceArray<uint8_t> images(32);
   const auto encode = [&](std::size_t version, ImageLevels problem, int64_t shift, int64_t first) {
-    return refused(version,
-                   ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), images.data() + shift, nullptr});
+    return rejection_message(
+        version, ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), images.data() + shift, nullptr});
   };
   EXPECT_EQ(encode(1, {4, 9, 0, 255, Rounding::nearest}, 0, 0),
             "image_levels_encode v1 byte_per_thread: 9 bits per level: expected 1 to 8");
   EXPECT_EQ(encode(1, {4, 2, 0, 255, Rounding::stochastic}, 0, 2),
             "image_levels_encode v1 byte_per_thread: random stream offset 2 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 2, 0, 255, Rounding::nearest}, 1, 0)));
-  EXPECT_TRUE(
-      is_unaligned(refused(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
+  EXPECT_TRUE(is_unaligned(
+      rejection_message(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
 }
 
 }  // namespace skewbench::quantize::codecs_cuda_test

@@ -14,7 +14,7 @@
 
 namespace skewbench::quantize {
 
-static float norm_of(Norm norm, int64_t count, const float* v) {
+static float bucket_norm(Norm norm, int64_t count, const float* v) {
   if (norm == Norm::two)
     return static_cast<float>(
         std::sqrt(ordered_sum_ref(count, [=](int64_t i) { return double(v[i]) * double(v[i]); })));
@@ -35,7 +35,7 @@ void run_ref(const QsgdEncode& a) {
   for (int64_t word = buckets; word < problem.message_words(); ++word) message[word] = 0;
   for (int64_t b = 0; b < buckets; ++b) {
     const int64_t begin = b * problem.bucket, end = std::min(problem.count, begin + problem.bucket);
-    const float norm = norm_of(problem.norm, end - begin, x + begin);
+    const float norm = bucket_norm(problem.norm, end - begin, x + begin);
     message[b] = std::isfinite(norm) ? std::bit_cast<uint32_t>(norm) : kNoScale;
     if (!std::isfinite(norm) || norm == 0) continue;
     for (int64_t i = begin; i < end; ++i) {

@@ -9,14 +9,14 @@
 
 namespace skewbench::quantize {
 
-using device::first_of;
+using device::first_error;
 using device::no_workspace;
 using device::Version;
 using device::why_not_aligned;
 
 // Requirements of versions with 16-byte accesses.
 template <class Arguments>
-static std::string aligned(const Arguments& a) {
+static std::string why_not_vectorised(const Arguments& a) {
   const void* coordinates = nullptr;
   const void* memory = nullptr;
   if constexpr (requires { a.x; })
@@ -26,44 +26,45 @@ static std::string aligned(const Arguments& a) {
   else
     coordinates = a.images;
   if constexpr (requires { a.memory; }) memory = a.memory;
-  return first_of(why_invalid(a), why_not_aligned({coordinates, memory}));
+  return first_error(why_invalid(a), why_not_aligned({coordinates, memory}));
 }
 
 // Requirements of versions that also index quads with 32 bits.
 template <class Arguments>
-static std::string quads(const Arguments& a) {
-  constexpr int64_t kMax = int64_t{1} << 33;
+static std::string why_not_quad_indices(const Arguments& a) {
+  constexpr int64_t kMaxCoordinates = int64_t{1} << 33;
   const int64_t count = a.problem.count;
-  return first_of(why_invalid(a),
-                  count <= kMax ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMax),
-                  aligned(a));
+  return first_error(
+      why_invalid(a),
+      count <= kMaxCoordinates ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMaxCoordinates),
+      why_not_vectorised(a));
 }
 
-static std::string small_buckets(const QsgdEncode& a) {
-  if (a.problem.bucket <= kChunk) return aligned(a);
-  return first_of(why_invalid(a),
-                  fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
+static std::string why_not_warp_per_bucket(const QsgdEncode& a) {
+  if (a.problem.bucket <= kChunk) return why_not_vectorised(a);
+  return first_error(why_invalid(a),
+                     fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
 }
 
 // Scratch memory of `doubles` partial sums per chunk.
 template <int doubles, class Arguments>
-static int64_t partials(const Arguments& a) {
-  return 8 * doubles * segments_of(a).tiles(kChunk);
+static int64_t partial_sums_bytes(const Arguments& a) {
+  return 8 * doubles * launch_segments(a).tiles(kChunk);
 }
 
-static int64_t partials_of_buckets(const QsgdEncode& a) { return 8 * segments_of(a).tiles(a.problem.norm_tile()); }
+static int64_t partial_norms_bytes(const QsgdEncode& a) { return 8 * launch_segments(a).tiles(a.problem.norm_tile()); }
 
 template <int version>
-static int64_t selection(const TopK& a) {
-  return select_bytes<version>(segments_of(a));
+static int64_t top_k_bytes(const TopK& a) {
+  return select_bytes<version>(launch_segments(a));
 }
 template <int version>
-static int64_t numbers_and_selection(const RandomK& a) {
-  return numbers_begin<version>(segments_of(a)) + 16 * segments_of(a).tiles(4);
+static int64_t random_k_bytes(const RandomK& a) {
+  return numbers_begin<version>(launch_segments(a)) + 16 * launch_segments(a).tiles(4);
 }
 
 // One offset per chunk and one bit per coordinate.
-static int64_t begins_and_mask(const Significant<float>& a) {
+static int64_t significant_bytes(const Significant<float>& a) {
   const int64_t chunks = ceil_div(a.problem.count, kMaskChunk);
   return 8 * (chunks + 1) + kMaskChunk / 8 * chunks;
 }
@@ -71,46 +72,47 @@ static int64_t begins_and_mask(const Significant<float>& a) {
 template <>
 device::Versions<QsgdEncode> versions() {
   static constexpr Version<QsgdEncode> kTable[] = {
-      {1, "coordinate_per_thread", why_invalid, partials_of_buckets, launch<1>},
-      {2, "four_at_once", quads, partials_of_buckets, launch<2>},
-      {3, "warp_per_bucket", small_buckets, no_workspace, launch<3>}};
+      {1, "coordinate_per_thread", why_invalid, partial_norms_bytes, launch<1>},
+      {2, "four_at_once", why_not_quad_indices, partial_norms_bytes, launch<2>},
+      {3, "warp_per_bucket", why_not_warp_per_bucket, no_workspace, launch<3>}};
   return {"qsgd_encode", kTable, {{"warp_per_bucket", "four_at_once", "coordinate_per_thread"}}};
 }
 
 // Most operations have two versions: one coordinate per thread, and four.
 template <class Arguments, int64_t (*workspace)(const Arguments&) = no_workspace,
-          std::string (*why_not_four)(const Arguments&) = aligned>
-static device::Versions<Arguments> one_and_four(const char* name) {
+          std::string (*why_not_four)(const Arguments&) = why_not_vectorised>
+static device::Versions<Arguments> scalar_and_vector_versions(const char* name) {
   static constexpr Version<Arguments> kTable[] = {{1, "coordinate_per_thread", why_invalid, workspace, launch<1>},
                                                   {2, "four_at_once", why_not_four, workspace, launch<2>}};
   return {name, kTable, {{"four_at_once", "coordinate_per_thread"}}};
 }
 template <>
 device::Versions<QsgdDecode> versions() {
-  return one_and_four<QsgdDecode, no_workspace, quads>("qsgd_decode");
+  return scalar_and_vector_versions<QsgdDecode, no_workspace, why_not_quad_indices>("qsgd_decode");
 }
 template <>
 device::Versions<TernaryScale> versions() {
-  return one_and_four<TernaryScale, partials<2>>("ternary_scale");
+  return scalar_and_vector_versions<TernaryScale, partial_sums_bytes<2>>("ternary_scale");
 }
 template <>
 device::Versions<TernaryEncode> versions() {
-  return one_and_four<TernaryEncode>("ternary_encode");
+  return scalar_and_vector_versions<TernaryEncode>("ternary_encode");
 }
 template <>
 device::Versions<ScaledSignEncode> versions() {
-  return one_and_four<ScaledSignEncode, partials<1>>("scaled_sign_encode");
+  return scalar_and_vector_versions<ScaledSignEncode, partial_sums_bytes<1>>("scaled_sign_encode");
 }
 template <>
 device::Versions<ScaledSignDecode> versions() {
-  return one_and_four<ScaledSignDecode>("scaled_sign_decode");
+  return scalar_and_vector_versions<ScaledSignDecode>("scaled_sign_decode");
 }
 
 // The table shared by the three image operations.
 template <class Arguments>
 static device::Versions<Arguments> image_versions(const char* name) {
-  static constexpr Version<Arguments> kTable[] = {{1, "byte_per_thread", why_invalid, no_workspace, launch<1>},
-                                                  {2, "tables_in_shared_memory", aligned, no_workspace, launch<2>}};
+  static constexpr Version<Arguments> kTable[] = {
+      {1, "byte_per_thread", why_invalid, no_workspace, launch<1>},
+      {2, "tables_in_shared_memory", why_not_vectorised, no_workspace, launch<2>}};
   return {name, kTable, {{"tables_in_shared_memory", "byte_per_thread"}}};
 }
 template <>
@@ -128,22 +130,21 @@ device::Versions<ImageLevelsToFloats> versions() {
 
 template <>
 device::Versions<TopK> versions() {
-  static constexpr Version<TopK> kTable[] = {{1, "byte_digits", why_invalid, selection<1>, launch<1>},
-                                             {2, "eleven_bit_digits", aligned, selection<2>, launch<2>}};
+  static constexpr Version<TopK> kTable[] = {{1, "byte_digits", why_invalid, top_k_bytes<1>, launch<1>},
+                                             {2, "eleven_bit_digits", why_not_vectorised, top_k_bytes<2>, launch<2>}};
   return {"top_k", kTable, {{"eleven_bit_digits", "byte_digits"}}};
 }
 
 template <>
 device::Versions<RandomK> versions() {
-  static constexpr Version<RandomK> kTable[] = {
-      {1, "byte_digits", why_invalid, numbers_and_selection<1>, launch<1>},
-      {2, "eleven_bit_digits", why_invalid, numbers_and_selection<2>, launch<2>}};
+  static constexpr Version<RandomK> kTable[] = {{1, "byte_digits", why_invalid, random_k_bytes<1>, launch<1>},
+                                                {2, "eleven_bit_digits", why_invalid, random_k_bytes<2>, launch<2>}};
   return {"random_k", kTable, {{"eleven_bit_digits"}}};
 }
 
 template <>
 device::Versions<Significant<float>> versions() {
-  static constexpr Version<Significant<float>> kTable[] = {{1, "ballots", why_invalid, begins_and_mask, launch<1>}};
+  static constexpr Version<Significant<float>> kTable[] = {{1, "ballots", why_invalid, significant_bytes, launch<1>}};
   return {"significant", kTable, {{"ballots"}}};
 }
 
@@ -166,21 +167,21 @@ device::Versions<Scatter<float>> versions() {
   return move_versions<Scatter<float>>("scatter");
 }
 
-static std::string any_tensor(const Transfer<float>& a) { return why_not_count(a.problem.count); }
+static std::string why_not_transfer(const Transfer<float>& a) { return why_not_count(a.problem.count); }
 
 template <>
 device::Versions<Transfer<float>> versions() {
-  static constexpr Version<Transfer<float>> kTable[] = {{1, "tiles", any_tensor, no_workspace, launch<1>}};
+  static constexpr Version<Transfer<float>> kTable[] = {{1, "tiles", why_not_transfer, no_workspace, launch<1>}};
   return {"transfer", kTable, {{"tiles"}}};
 }
 
 template <class Arguments>
-static std::string any_message(const Arguments& a) {
+static std::string why_not_header(const Arguments& a) {
   return a.message ? "" : "the message is null";
 }
 template <class Arguments>
 static device::Versions<Arguments> header_versions(const char* name) {
-  static constexpr Version<Arguments> kTable[] = {{1, "one_thread", any_message, no_workspace, launch<1>}};
+  static constexpr Version<Arguments> kTable[] = {{1, "one_thread", why_not_header, no_workspace, launch<1>}};
   return {name, kTable, {{"one_thread"}}};
 }
 template <>

@@ -1,4 +1,4 @@
-// Headers, and tensors that are sent whole.
+// Headers, and tensors that are sent uncompressed.
 //
 // Mapping    One thread handles a header. Transfer: a block of 256 threads takes a tile of 2048 coordinates.
 // Traffic    Compulsory. Accesses are coalesced and have 4 bytes, because tensors in a message are not aligned.
@@ -29,7 +29,7 @@ __device__ float transferred(const Transfer<float>& a, int64_t i) {
 
 __global__ void __launch_bounds__(kBlock) transfer_kernel(Segments segments, Transfer<float> whole) {
   const Tile tile = find_tile(segments, kChunk);
-  const Transfer<float> a = whole.moved_to(tile.segment);
+  const Transfer<float> a = whole.for_segment(tile.segment);
   const int64_t first = tile.index * kChunk + threadIdx.x;
   float values[kRows] = {};  // all loads precede the stores, so that they can overlap
 #pragma unroll
@@ -56,8 +56,8 @@ void launch<1>(const CheckHeader& a, void*, device::Stream stream) {
 
 template <>
 void launch<1>(const Transfer<float>& a, void*, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  transfer_kernel<<<blocks_of(segments, kChunk), kBlock, 0, stream>>>(segments, a);
+  const Segments segments = launch_segments(a);
+  transfer_kernel<<<block_count(segments, kChunk), kBlock, 0, stream>>>(segments, a);
   CUDA_LAUNCHED(transfer_kernel);
 }
 

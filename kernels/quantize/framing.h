@@ -1,4 +1,4 @@
-// The parts of a message that are not compressed: its header, and tensors that are sent whole.
+// The parts of a message that are not compressed: its header, and tensors that are sent uncompressed.
 // The host versions are plain loops, and also serve as the references.
 #pragma once
 
@@ -8,7 +8,7 @@ namespace skewbench::quantize {
 
 /// Identifies a message. The receiver rejects a mismatch in any field.
 struct Header {
-  uint32_t codec, layout;  ///< hashes of the codec's spelling and of the transmitted layout
+  uint32_t codec, layout;  ///< hashes of the codec's canonical name and of the transmitted layout
   uint32_t words, round;   ///< `words` includes the header
 
   SKEWBENCH_HOST_DEVICE bool operator==(const Header& other) const {
@@ -42,7 +42,7 @@ enum class TransferKind : int32_t {
   zero,      ///< vector = 0; `from` is unused
 };
 
-/// A tensor that is sent whole.
+/// A tensor that is sent uncompressed.
 struct Dense {
   int64_t count;
 };
@@ -57,7 +57,7 @@ struct Transfer {
   Segments segments{};
 
   /// Returns the arguments for one tensor, given those for the whole vector and message.
-  SKEWBENCH_HOST_DEVICE Transfer moved_to(const Segment& s) const {
+  SKEWBENCH_HOST_DEVICE Transfer for_segment(const Segment& s) const {
     if (kind == TransferKind::pack) return {{s.count}, kind, from + s.offset, to + s.at, segments};
     return {{s.count}, kind, kind == TransferKind::zero ? nullptr : from + s.at, to + s.offset, segments};
   }

@@ -28,8 +28,8 @@ __global__ void __launch_bounds__(kBlock)
   const int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = i / kGroup;
   uint32_t level[1] = {};
   if (i < problem.count) {
-    const LevelOfByte of = level_of_byte(problem, images[i]);
-    level[0] = level_of(of, problem.rounding == Rounding::stochastic ? draws.of(i) : 0);
+    const ByteLevel entry = byte_level(problem, images[i]);
+    level[0] = round_level(entry, problem.rounding == Rounding::stochastic ? draws.of(i) : 0);
   }
   store_codes(level, problem.bits, message + group * problem.bits, group * kGroup < problem.count);
 }
@@ -41,14 +41,14 @@ __global__ void __launch_bounds__(kBlock)
   if (i >= problem.count) return;
   uint32_t level[1];
   load_codes(message + i / kGroup * problem.bits, i, problem.bits, level);
-  images[i] = value_of<T>(problem, level[0]);
+  images[i] = level_value<T>(problem, level[0]);
 }
 
 // Gathers bits 0, 8, 16, 24 into bits 0 .. 3. Other bits must be 0.
 // The partial products land on bits 24 .. 27 without carries.
-__device__ uint32_t collected(uint32_t bytes) { return bytes * 0x01020408u >> 24; }
-// Inverse of collected(). `nibble` must be below 16.
-__device__ uint32_t spread(uint32_t nibble) { return nibble * 0x00204081u & 0x01010101u; }
+__device__ uint32_t gather_bits(uint32_t bytes) { return bytes * 0x01020408u >> 24; }
+// Inverse of gather_bits(). `nibble` must be below 16.
+__device__ uint32_t scatter_bits(uint32_t nibble) { return nibble * 0x00204081u & 0x01010101u; }
 
 // Loads bytes 16 unit .. 16 unit + 15, zero-padded past the end. Requires 16 unit < count.
 __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count, uint32_t (&bytes)[4]) {
@@ -68,15 +68,15 @@ __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count,
 }
 
 // Returns the levels of four packed bytes, packed the same way.
-__device__ uint32_t levels_of(uint32_t bytes, const PhiloxBlock& draw, const LevelOfByte* table) {
-  return level_of(table[bytes & 255], draw.a) | level_of(table[bytes >> 8 & 255], draw.b) << 8 |
-         level_of(table[bytes >> 16 & 255], draw.c) << 16 | level_of(table[bytes >> 24], draw.d) << 24;
+__device__ uint32_t round_levels(uint32_t bytes, const PhiloxBlock& draw, const ByteLevel* table) {
+  return round_level(table[bytes & 255], draw.a) | round_level(table[bytes >> 8 & 255], draw.b) << 8 |
+         round_level(table[bytes >> 16 & 255], draw.c) << 16 | round_level(table[bytes >> 24], draw.d) << 24;
 }
 
 __global__ void __launch_bounds__(kBlock)
     image_levels_encode_v2_kernel(ImageLevels problem, Draws draws, const uint8_t* images, uint32_t* message) {
-  __shared__ LevelOfByte table[256];
-  table[threadIdx.x] = level_of_byte(problem, static_cast<int32_t>(threadIdx.x));
+  __shared__ ByteLevel table[256];
+  table[threadIdx.x] = byte_level(problem, static_cast<int32_t>(threadIdx.x));
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / 2;
   uint32_t levels[4] = {};
@@ -85,7 +85,7 @@ __global__ void __launch_bounds__(kBlock)
   for (int q = 0; q < 4; ++q) {
     PhiloxBlock draw{};
     if (problem.rounding == Rounding::stochastic) draw = draws.quad(4 * unit + q);
-    levels[q] = levels_of(levels[q], draw, table);  // 0 <= lo, so the zero padding gets level 0
+    levels[q] = round_levels(levels[q], draw, table);  // 0 <= lo, so the zero padding gets level 0
   }
   const bool is_upper = threadIdx.x % 2 != 0;
   int p = 0;
@@ -93,8 +93,8 @@ __global__ void __launch_bounds__(kBlock)
   do {
     uint32_t word = 0;
 #pragma unroll
-    for (int q = 0; q < 4; ++q) word |= collected(levels[q] >> p & 0x01010101u) << 4 * q;
-    const uint32_t other = __shfl_down_sync(kWholeWarp, word, 1);
+    for (int q = 0; q < 4; ++q) word |= gather_bits(levels[q] >> p & 0x01010101u) << 4 * q;
+    const uint32_t other = __shfl_down_sync(kFullMask, word, 1);
     if (!is_upper && group * kGroup < problem.count) message[group * problem.bits + p] = word | other << 16;
   } while (++p < problem.bits);
 }
@@ -110,14 +110,14 @@ __device__ void load_levels(const ImageLevels& problem, const uint32_t* message,
   do {
     const uint32_t half = words[p] >> shift;
 #pragma unroll
-    for (int q = 0; q < 4; ++q) levels[q] |= spread(half >> 4 * q & 15) << p;
+    for (int q = 0; q < 4; ++q) levels[q] |= scatter_bits(half >> 4 * q & 15) << p;
   } while (++p < problem.bits);
 }
 
 __global__ void __launch_bounds__(kBlock)
     image_levels_to_bytes_v2_kernel(ImageLevels problem, const uint32_t* message, uint8_t* images) {
   __shared__ uint8_t table[256];
-  table[threadIdx.x] = value_of<uint8_t>(problem, threadIdx.x);
+  table[threadIdx.x] = level_value<uint8_t>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (unit * kBytesPerThread >= problem.count) return;
@@ -125,9 +125,9 @@ __global__ void __launch_bounds__(kBlock)
   load_levels(problem, message, unit, levels);
 #pragma unroll
   for (int q = 0; q < 4; ++q) {
-    const uint32_t of = levels[q];
-    levels[q] =
-        table[of & 255] | table[of >> 8 & 255] << 8 | table[of >> 16 & 255] << 16 | uint32_t{table[of >> 24]} << 24;
+    const uint32_t packed = levels[q];
+    levels[q] = table[packed & 255] | table[packed >> 8 & 255] << 8 | table[packed >> 16 & 255] << 16 |
+                uint32_t{table[packed >> 24]} << 24;
   }
   if (unit < problem.count / kBytesPerThread) {
     reinterpret_cast<uint4*>(images)[unit] = {levels[0], levels[1], levels[2], levels[3]};
@@ -143,7 +143,7 @@ __global__ void __launch_bounds__(kBlock)
 __global__ void __launch_bounds__(kBlock)
     image_levels_to_floats_v2_kernel(ImageLevels problem, const uint32_t* message, float* images) {
   __shared__ float table[256];
-  table[threadIdx.x] = value_of<float>(problem, threadIdx.x);
+  table[threadIdx.x] = level_value<float>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (unit * kBytesPerThread >= problem.count) return;
@@ -151,17 +151,17 @@ __global__ void __launch_bounds__(kBlock)
   load_levels(problem, message, unit, levels);
 #pragma unroll
   for (int q = 0; q < 4; ++q) {
-    const uint32_t of = levels[q];
+    const uint32_t packed = levels[q];
     const int64_t quad = 4 * unit + q;
-    const Pack<4> four{table[of & 255], table[of >> 8 & 255], table[of >> 16 & 255], table[of >> 24]};
-    if (quad < units_of<4>(problem.count)) store_unit(images, quad, problem.count, four);
+    const Pack<4> four{table[packed & 255], table[packed >> 8 & 255], table[packed >> 16 & 255], table[packed >> 24]};
+    if (quad < unit_count<4>(problem.count)) store_unit(images, quad, problem.count, four);
   }
 }
 
 template <class T>
 void decode(const ImageLevelsDecode<T>& a, device::Stream stream) {
-  image_levels_decode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.message,
-                                                                                           a.images);
+  image_levels_decode_v1_kernel<<<block_count(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.message,
+                                                                                             a.images);
   CUDA_LAUNCHED(image_levels_decode_v1_kernel);
 }
 
@@ -169,8 +169,8 @@ void decode(const ImageLevelsDecode<T>& a, device::Stream stream) {
 
 template <>
 void launch<1>(const ImageLevelsEncode& a, void*, device::Stream stream) {
-  image_levels_encode_v1_kernel<<<blocks_of(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.draws, a.images,
-                                                                                           a.message);
+  image_levels_encode_v1_kernel<<<block_count(a.problem.count, kBlock), kBlock, 0, stream>>>(a.problem, a.draws,
+                                                                                             a.images, a.message);
   CUDA_LAUNCHED(image_levels_encode_v1_kernel);
 }
 
@@ -185,21 +185,21 @@ void launch<1>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
 
 template <>
 void launch<2>(const ImageLevelsEncode& a, void*, device::Stream stream) {
-  image_levels_encode_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+  image_levels_encode_v2_kernel<<<block_count(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
       a.problem, a.draws, a.images, a.message);
   CUDA_LAUNCHED(image_levels_encode_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToBytes& a, void*, device::Stream stream) {
-  image_levels_to_bytes_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+  image_levels_to_bytes_v2_kernel<<<block_count(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
       a.problem, a.message, a.images);
   CUDA_LAUNCHED(image_levels_to_bytes_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
-  image_levels_to_floats_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
+  image_levels_to_floats_v2_kernel<<<block_count(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(
       a.problem, a.message, a.images);
   CUDA_LAUNCHED(image_levels_to_floats_v2_kernel);
 }

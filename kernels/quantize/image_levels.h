@@ -29,7 +29,7 @@ namespace skewbench::quantize {
 enum class Rounding : int32_t { nearest, stochastic };
 
 struct ImageLevels {
-  int64_t count;   ///< bytes, in [1, Draws::kLongest]
+  int64_t count;   ///< bytes, in [1, Draws::kStreamLength]
   int32_t bits;    ///< q in [1, 8]
   int32_t lo, hi;  ///< 0 <= lo < hi <= 255
   Rounding rounding;
@@ -69,13 +69,13 @@ SKEWBENCH_LAUNCHERS(launch, ImageLevelsToFloats);
 // Per-element arithmetic shared by host and device. All products are below 2^17.
 
 /// The lower level of a byte. A 32-bit draw below `threshold` selects the next level.
-struct LevelOfByte {
+struct ByteLevel {
   uint32_t level, threshold;
 };
 
 /// Nearest rounding has threshold 0. Otherwise the threshold is ceil(rest * 2^32 / D),
 /// which fits 32 bits because rest < D. It is computed by long division in two 16-bit digits.
-SKEWBENCH_HOST_DEVICE inline LevelOfByte level_of_byte(const ImageLevels& problem, int32_t byte) {
+SKEWBENCH_HOST_DEVICE inline ByteLevel byte_level(const ImageLevels& problem, int32_t byte) {
   const int32_t below_hi = byte < problem.hi ? byte : problem.hi, x = below_hi > problem.lo ? below_hi : problem.lo;
   const uint32_t range = static_cast<uint32_t>(problem.hi - problem.lo), steps = (1u << problem.bits) - 1;
   const uint32_t above = static_cast<uint32_t>(x - problem.lo) * steps;
@@ -84,13 +84,13 @@ SKEWBENCH_HOST_DEVICE inline LevelOfByte level_of_byte(const ImageLevels& proble
   return {above / range, (upper / range << 16) + lower / range};
 }
 
-SKEWBENCH_HOST_DEVICE inline uint32_t level_of(const LevelOfByte& of, uint32_t draw) {
-  return of.level + (draw < of.threshold ? 1u : 0u);
+SKEWBENCH_HOST_DEVICE inline uint32_t round_level(const ByteLevel& entry, uint32_t draw) {
+  return entry.level + (draw < entry.threshold ? 1u : 0u);
 }
 
 /// Returns the value of a level, as a byte or a float.
 template <class T>
-SKEWBENCH_HOST_DEVICE T value_of(const ImageLevels& problem, uint32_t level) {
+SKEWBENCH_HOST_DEVICE T level_value(const ImageLevels& problem, uint32_t level) {
   const uint32_t range = static_cast<uint32_t>(problem.hi - problem.lo), steps = (1u << problem.bits) - 1;
   if constexpr (sizeof(T) == 1)
     return static_cast<uint8_t>(static_cast<uint32_t>(problem.lo) + (2 * level * range + steps) / (2 * steps));

@@ -19,13 +19,13 @@ template <>
 void run_host(const ImageLevelsEncode& a) {
   require_valid(a);
   const auto [problem, draws, images, message] = a;
-  std::array<LevelOfByte, 256> table;
-  for (int32_t byte = 0; byte < 256; ++byte) table[static_cast<std::size_t>(byte)] = level_of_byte(problem, byte);
+  std::array<ByteLevel, 256> table;
+  for (int32_t byte = 0; byte < 256; ++byte) table[static_cast<std::size_t>(byte)] = byte_level(problem, byte);
   for (int64_t begin = 0; begin < problem.count; begin += kGroup) {
-    alignas(64) uint32_t of_group[kGroup] = {}, levels[kGroup] = {};
-    if (problem.rounding == Rounding::stochastic) draw_group(draws, begin, of_group);
+    alignas(64) uint32_t random_bits[kGroup] = {}, levels[kGroup] = {};
+    if (problem.rounding == Rounding::stochastic) draw_group(draws, begin, random_bits);
     const int64_t length = std::min<int64_t>(kGroup, problem.count - begin);
-    for (int64_t i = 0; i < length; ++i) levels[i] = level_of(table[images[begin + i]], of_group[i]);
+    for (int64_t i = 0; i < length; ++i) levels[i] = round_level(table[images[begin + i]], random_bits[i]);
     pack_group(levels, problem.bits, message + begin / kGroup * problem.bits);
   }
 }
@@ -35,7 +35,7 @@ static void decode(const ImageLevelsDecode<T>& a) {
   require_valid(a);
   const auto [problem, message, images] = a;
   std::array<T, 256> table{};
-  for (uint32_t level = 0; level < 1u << problem.bits; ++level) table[level] = value_of<T>(problem, level);
+  for (uint32_t level = 0; level < 1u << problem.bits; ++level) table[level] = level_value<T>(problem, level);
   for (int64_t begin = 0; begin < problem.count; begin += kGroup) {
     alignas(64) uint32_t levels[kGroup];
     unpack_group(message + begin / kGroup * problem.bits, problem.bits, levels);

@@ -102,7 +102,7 @@ TEST_P(ImageLevelsVersions, RoundingIsUnbiased) {
 TEST_P(ImageLevelsVersions, RoundingThresholdIsExact) {
   for (const DrawAtByte& hit : kDrawsAtBytes) {
     const int64_t at = hit.element % 4;
-    const Draws draws = hit.moved_to(at);
+    const Draws draws = hit.for_segment(at);
     ASSERT_EQ(draws.of(at), hit.threshold() - (hit.is_up ? 1 : 0));
     const ImageLevels problem{4, 1, 0, hit.range, Rounding::stochastic};
     const Message message = encoded(GetParam(), problem, Bytes(4, static_cast<uint8_t>(hit.byte)), draws);
@@ -134,7 +134,8 @@ TEST(ImageLevels, HostMatchesReferenceBytes) {
 
 TEST_P(ImageLevelsVersions, RejectsInvalidArguments) {
   const auto of = [](ImageLevels problem, int64_t first = 0) {
-    return refused(GetParam(), ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
+    return rejection_message(GetParam(),
+                             ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
   };
   EXPECT_EQ(of({0, 4, 0, 255, Rounding::nearest}), "0 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(of({4, 0, 0, 255, Rounding::nearest}), "0 bits per level: expected 1 to 8");
@@ -143,7 +144,7 @@ TEST_P(ImageLevelsVersions, RejectsInvalidArguments) {
   EXPECT_EQ(of({4, 4, -1, 7, Rounding::nearest}), "levels on [-1, 7]: expected 0 <= lo < hi <= 255");
   EXPECT_EQ(of({4, 4, 0, 256, Rounding::nearest}), "levels on [0, 256]: expected 0 <= lo < hi <= 255");
   EXPECT_EQ(of({4, 4, 0, 255, Rounding::stochastic}, 2), "random stream offset 2 must be a multiple of 4");
-  EXPECT_EQ(refused(GetParam(), ImageLevelsToFloats{{4, 9, 0, 255, Rounding::nearest}, nullptr, nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), ImageLevelsToFloats{{4, 9, 0, 255, Rounding::nearest}, nullptr, nullptr}),
             "9 bits per level: expected 1 to 8");
 }
 

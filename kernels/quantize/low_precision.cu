@@ -12,11 +12,11 @@ namespace {
 
 using device::kWarp;
 
-constexpr int kWarps = 4;  // of a thread block
+constexpr int kWarps = 4;  // warps per thread block
 constexpr int kPerThread = kScaleBlock / kWarp;
 constexpr std::size_t kMessagesPerLaunch = 64;
 
-__device__ uint32_t block_of_warp() { return blockIdx.x * kWarps + threadIdx.x / kWarp; }
+__device__ uint32_t warp_block_index() { return blockIdx.x * kWarps + threadIdx.x / kWarp; }
 
 // Calls visit(k, i) for the thread's k-th element, which is element i of the block, if i < length.
 template <class Visit>
@@ -28,7 +28,7 @@ __device__ void for_own_elements(int length, Visit visit) {
   }
 }
 
-__device__ Int8Scale scale_of_warp(const float (&x)[kPerThread]) {
+__device__ Int8Scale warp_scale(const float (&x)[kPerThread]) {
   int32_t largest = 0;
 #pragma unroll
   for (int k = 0; k < kPerThread; ++k) largest = max(largest, magnitude_order(x[k]));
@@ -38,13 +38,13 @@ __device__ Int8Scale scale_of_warp(const float (&x)[kPerThread]) {
 }
 
 __global__ void low_precision_encode_kernel(const __grid_constant__ Encode a) {
-  if (block_of_warp() >= a.encoding.blocks()) return;
-  const Encoding::Block block = a.encoding.block(block_of_warp());
+  if (warp_block_index() >= a.encoding.blocks()) return;
+  const Encoding::Block block = a.encoding.block(warp_block_index());
   float x[kPerThread] = {};  // the zeros become the padding
   for_own_elements(block.length, [&](int k, int i) { x[k] = a.x[(block.begin + i) * a.stride]; });
   uint32_t* const words = a.message + block.word;
   if (block.type == NumberType::int8) {
-    const Int8Scale scale = scale_of_warp(x);
+    const Int8Scale scale = warp_scale(x);
     if (threadIdx.x % kWarp == 0) words[0] = scale.word;
     uint8_t* const codes = reinterpret_cast<uint8_t*>(words + 1);
     for_own_elements((block.length + 3) / 4 * 4,
@@ -68,8 +68,8 @@ struct PartialSum {
 };
 
 __global__ void low_precision_sum_kernel(const __grid_constant__ PartialSum a) {
-  if (block_of_warp() >= a.encoding.blocks()) return;
-  const Encoding::Block block = a.encoding.block(block_of_warp());
+  if (warp_block_index() >= a.encoding.blocks()) return;
+  const Encoding::Block block = a.encoding.block(warp_block_index());
   float sum[kPerThread] = {};
   if (a.base) for_own_elements(block.length, [&](int k, int i) { sum[k] = a.base[(block.begin + i) * a.stride]; });
   const int message_count = a.message_count;

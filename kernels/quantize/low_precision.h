@@ -39,7 +39,7 @@ class Encoding {
   int64_t count() const { return count_; }
   int64_t rounded() const { return rounded_; }
   int64_t slice() const { return slice_; }
-  int64_t words() const { return rounded_words_ + count_ - rounded_; }  ///< of 32 bits
+  int64_t words() const { return rounded_words_ + count_ - rounded_; }  ///< message length in 32-bit words
 
   /// The format of elements [begin, end), whose words start at words_before(begin). Both must be slice boundaries,
   /// or with a single slice, block boundaries.
@@ -116,7 +116,7 @@ void round_ref(const Encoding& encoding, T* x, int64_t stride = 1);
 
 // The arithmetic that the host and CUDA versions share.
 
-/// Orders like the magnitude, with NaN above infinity.
+/// Returns an integer key that sorts by magnitude, with NaN above infinity.
 SKEWBENCH_HOST_DEVICE inline int32_t magnitude_order(float x) { return __builtin_bit_cast(int32_t, x) & 0x7FFFFFFF; }
 inline constexpr int32_t kOrderOfInfinity = 0x7F800000;
 

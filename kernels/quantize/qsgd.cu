@@ -46,7 +46,7 @@ struct Buckets {
   /// Turns this into the problem of one tensor of a table.
   __device__ void narrow_to(const Segment& segment) {
     count = segment.count;
-    number = pieces_of(count, bucket);
+    number = piece_count(count, bucket);
   }
 
   /// Coordinates [begin, end) of chunk `chunk`. Past the last chunk, begin >= end.
@@ -58,7 +58,7 @@ struct Buckets {
     return {begin, min(min(begin + kChunk, first + bucket), count)};
   }
   template <int kWidth>
-  __device__ int64_t of_unit(int64_t unit) const {
+  __device__ int64_t bucket_index(int64_t unit) const {
     if constexpr (kWidth == 1)
       return unit / bucket;
     else
@@ -68,109 +68,112 @@ struct Buckets {
 
 // Accumulates the unit's norm terms into its lanes.
 template <int kWidth, class Combine>
-__device__ void add_shares(const Buckets& of, const float* x, int64_t unit, double (&lane)[kWidth], Combine combine) {
-  const Pack<kWidth> v = load_unit<kWidth>(x, unit, of.count);
+__device__ void add_norm_terms(const Buckets& buckets, const float* x, int64_t unit, double (&lane)[kWidth],
+                               Combine combine) {
+  const Pack<kWidth> v = load_unit<kWidth>(x, unit, buckets.count);
 #pragma unroll
   for (int c = 0; c < kWidth; ++c)
-    lane[c] = combine(lane[c], of.is_maximum ? fabs(double(v.of[c])) : double(v.of[c]) * double(v.of[c]));
+    lane[c] =
+        combine(lane[c], buckets.is_maximum ? fabs(double(v.values[c])) : double(v.values[c]) * double(v.values[c]));
 }
 
 // Invokes `call` with the norm's reduction operator. The branch is uniform, and expected to be cheaper
 // than two kernels.
 template <class Call>
 __device__ double with_norm(bool is_maximum, Call call) {
-  return is_maximum ? call(Larger()) : call(Plus());
+  return is_maximum ? call(Maximum()) : call(Plus());
 }
 
-__device__ uint32_t scale_of(double shares, bool is_maximum) {
-  return scale_bits(static_cast<float>(is_maximum ? shares : sqrt(shares)));
+__device__ uint32_t norm_to_scale(double reduced, bool is_maximum) {
+  return scale_bits(static_cast<float>(is_maximum ? reduced : sqrt(reduced)));
 }
 
-// Computes the codes of a unit. Requires unit < units_of(count).
+// Computes the codes of a unit. Requires unit < unit_count(count).
 template <int kWidth>
-__device__ void encode_unit(const Buckets& of, const Draws& draws, const float* x, int64_t unit, float scale,
+__device__ void encode_unit(const Buckets& buckets, const Draws& draws, const float* x, int64_t unit, float scale,
                             uint32_t (&code)[kWidth]) {
   if (!(scale > 0)) return;
-  const Pack<kWidth> v = load_unit<kWidth>(x, unit, of.count);
+  const Pack<kWidth> v = load_unit<kWidth>(x, unit, buckets.count);
   uint32_t draw[kWidth];
   draw_unit(draws, unit, draw);
 #pragma unroll
   for (int c = 0; c < kWidth; ++c)
-    code[c] = signed_code(v.of[c], stochastic_level(fabsf(v.of[c]), scale, of.levels, draw[c]));
+    code[c] = signed_code(v.values[c], stochastic_level(fabsf(v.values[c]), scale, buckets.levels, draw[c]));
 }
 
 // partials[chunk] = sum or maximum of the chunk's norm terms
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth)
-    qsgd_norm_kernel(Segments segments, Buckets of, const float* x, double* partials) {
-  __shared__ double of_warps[kWarpsPerBlock];
-  const Tile tile = find_tile(segments, of.norm_tile);
+    qsgd_norm_kernel(Segments segments, Buckets buckets, const float* x, double* partials) {
+  __shared__ double warp_results[kWarpsPerBlock];
+  const Tile tile = find_tile(segments, buckets.norm_tile);
   if (tile.is_idle) return;
-  of.narrow_to(tile.segment);
+  buckets.narrow_to(tile.segment);
   x += tile.segment.offset;
-  const auto range = of.range(static_cast<unsigned>(tile.index));
-  const double shares = with_norm(of.is_maximum, [&](auto combine) {
+  const auto range = buckets.range(static_cast<unsigned>(tile.index));
+  const double reduced = with_norm(buckets.is_maximum, [&](auto combine) {
     double lane[kWidth] = {};
 #pragma unroll 1
-    for (int64_t unit = range.begin / kWidth + threadIdx.x; unit < units_of<kWidth>(range.end); unit += kLanes / kWidth)
-      add_shares(of, x, unit, lane, combine);
-    return tree_of_block(tree_of_thread(lane, combine), of_warps, combine);
+    for (int64_t unit = range.begin / kWidth + threadIdx.x; unit < unit_count<kWidth>(range.end);
+         unit += kLanes / kWidth)
+      add_norm_terms(buckets, x, unit, lane, combine);
+    return block_reduce(thread_reduce(lane, combine), warp_results, combine);
   });
-  if (threadIdx.x == 0) partials[blockIdx.x] = shares;
+  if (threadIdx.x == 0) partials[blockIdx.x] = reduced;
 }
 
 // message[bucket] = the bucket's scale
 __global__ void __launch_bounds__(kLanes)
-    qsgd_scale_kernel(Segments segments, Buckets of, const double* partials, uint32_t* message) {
-  __shared__ double of_warps[kWarpsPerBlock];
-  const Tile tile = find_tile(segments, of.bucket);
+    qsgd_scale_kernel(Segments segments, Buckets buckets, const double* partials, uint32_t* message) {
+  __shared__ double warp_results[kWarpsPerBlock];
+  const Tile tile = find_tile(segments, buckets.bucket);
   if (tile.is_idle) return;
-  const int64_t length = min(of.bucket, tile.segment.count - tile.index * of.bucket);
-  partials += tile.segment.first_tile(of.norm_tile) + tile.index * of.parts;
-  const double shares = with_norm(of.is_maximum, [&](auto combine) {
-    return lanes_of_block(pieces_of(length, kChunk), partials, of_warps, combine);
+  const int64_t length = min(buckets.bucket, tile.segment.count - tile.index * buckets.bucket);
+  partials += tile.segment.first_tile(buckets.norm_tile) + tile.index * buckets.parts;
+  const double reduced = with_norm(buckets.is_maximum, [&](auto combine) {
+    return block_lane_sum(piece_count(length, kChunk), partials, warp_results, combine);
   });
-  if (threadIdx.x == 0) message[tile.segment.at + tile.index] = scale_of(shares, of.is_maximum);
+  if (threadIdx.x == 0) message[tile.segment.at + tile.index] = norm_to_scale(reduced, buckets.is_maximum);
 }
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    qsgd_encode_kernel(Segments segments, Buckets of, Draws draws, const float* x, uint32_t* message) {
+    qsgd_encode_kernel(Segments segments, Buckets buckets, Draws draws, const float* x, uint32_t* message) {
   const Tile tile = find_tile(segments, kWidth * kBlock);
   if (tile.is_idle) return;
-  of.narrow_to(tile.segment);
+  buckets.narrow_to(tile.segment);
   x += tile.segment.offset;
   draws.first += tile.segment.offset;
   message += tile.segment.at;
   const int64_t unit = tile.index * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
   uint32_t code[kWidth] = {};
-  if (unit < units_of<kWidth>(of.count))
-    encode_unit(of, draws, x, unit, __uint_as_float(message[of.of_unit<kWidth>(unit)]), code);
-  store_codes(code, of.bits, message + of.number + group * of.bits, group * kGroup < of.count);
+  if (unit < unit_count<kWidth>(buckets.count))
+    encode_unit(buckets, draws, x, unit, __uint_as_float(message[buckets.bucket_index<kWidth>(unit)]), code);
+  store_codes(code, buckets.bits, message + buckets.number + group * buckets.bits, group * kGroup < buckets.count);
 }
 
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock)
-    qsgd_decode_kernel(Segments segments, Buckets of, const uint32_t* message, float* out, bool add) {
+    qsgd_decode_kernel(Segments segments, Buckets buckets, const uint32_t* message, float* out, bool add) {
   const Tile tile = find_tile(segments, kWidth * kBlock);
   if (tile.is_idle) return;
-  of.narrow_to(tile.segment);
+  buckets.narrow_to(tile.segment);
   out += tile.segment.offset;
   message += tile.segment.at;
   const int64_t unit = tile.index * kBlock + threadIdx.x;
-  if (unit >= units_of<kWidth>(of.count)) return;
+  if (unit >= unit_count<kWidth>(buckets.count)) return;
   uint32_t code[kWidth];
-  load_codes(message + of.number + unit / (kGroup / kWidth) * of.bits, unit, of.bits, code);
-  const float scale = __uint_as_float(message[of.of_unit<kWidth>(unit)]);
+  load_codes(message + buckets.number + unit / (kGroup / kWidth) * buckets.bits, unit, buckets.bits, code);
+  const float scale = __uint_as_float(message[buckets.bucket_index<kWidth>(unit)]);
   Pack<kWidth> value;
 #pragma unroll
-  for (int c = 0; c < kWidth; ++c) value.of[c] = decoded(code[c], scale, of.levels);
-  store_unit(out, unit, of.count, value, add);
+  for (int c = 0; c < kWidth; ++c) value.values[c] = decoded(code[c], scale, buckets.levels);
+  store_unit(out, unit, buckets.count, value, add);
 }
 
 // Reduces the norm terms of quads [first, first + quads) in the order of bits.h. Lane 0 gets the result.
 template <class Combine>
-__device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t first, int quads, Combine combine) {
+__device__ double reduce_bucket(const Buckets& buckets, const float* x, int64_t first, int quads, Combine combine) {
   double lanes[kHalves][4] = {};
 #pragma unroll 1
   for (int row = static_cast<int>(threadIdx.x) % device::kWarp; row < quads; row += kHalves * device::kWarp)
@@ -178,64 +181,66 @@ __device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t fi
     for (int half = 0; half < kHalves; ++half) {
       const int quad = row + half * device::kWarp;
       if (half > 0 && quad >= quads) break;
-      add_shares(of, x, first + quad, lanes[half], combine);
+      add_norm_terms(buckets, x, first + quad, lanes[half], combine);
     }
-  return combine(tree_of_warp(tree_of_thread(lanes[0], combine), combine),
-                 tree_of_warp(tree_of_thread(lanes[1], combine), combine));
+  return combine(warp_reduce(thread_reduce(lanes[0], combine), combine),
+                 warp_reduce(thread_reduce(lanes[1], combine), combine));
 }
 
 __global__ void __launch_bounds__(kBlock)
-    qsgd_encode_buckets_kernel(Segments segments, Buckets of, Draws draws, const float* x, uint32_t* message) {
+    qsgd_encode_buckets_kernel(Segments segments, Buckets buckets, Draws draws, const float* x, uint32_t* message) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp;
-  const Tile tile = find_tile(segments, kWarps * of.bucket);
+  const Tile tile = find_tile(segments, kWarps * buckets.bucket);
   if (tile.is_idle) return;
-  of.narrow_to(tile.segment);
+  buckets.narrow_to(tile.segment);
   x += tile.segment.offset;
   draws.first += tile.segment.offset;
   message += tile.segment.at;
   const int64_t b = tile.index * kWarps + threadIdx.x / device::kWarp;
-  if (b >= of.number) return;  // warp-uniform
-  const int64_t first = b * (of.bucket / 4);
-  const int quads = static_cast<int>(units_of<4>(min(of.bucket, of.count - b * of.bucket)));  // [1, 512]
-  const double shares =
-      with_norm(of.is_maximum, [&](auto combine) { return shares_of_bucket(of, x, first, quads, combine); });
-  const uint32_t bits_of_scale = scale_of(shares, of.is_maximum);
-  if (lane == 0) message[b] = bits_of_scale;
+  if (b >= buckets.number) return;  // warp-uniform
+  const int64_t first = b * (buckets.bucket / 4);
+  const int quads =
+      static_cast<int>(unit_count<4>(min(buckets.bucket, buckets.count - b * buckets.bucket)));  // [1, 512]
+  const double reduced =
+      with_norm(buckets.is_maximum, [&](auto combine) { return reduce_bucket(buckets, x, first, quads, combine); });
+  const uint32_t scale_word = norm_to_scale(reduced, buckets.is_maximum);
+  if (lane == 0) message[b] = scale_word;
 
-  const float scale = __uint_as_float(__shfl_sync(kWholeWarp, bits_of_scale, 0));
+  const float scale = __uint_as_float(__shfl_sync(kFullMask, scale_word, 0));
   int begin = 0;
 #pragma unroll 1
   do {
     const int quad = begin + lane, group = quad / 8;
     uint32_t code[4] = {};
-    if (quad < quads) encode_unit(of, draws, x, first + quad, scale, code);
-    store_codes(code, of.bits, message + of.number + (first / 8 + group) * of.bits, group * 8 < quads);
+    if (quad < quads) encode_unit(buckets, draws, x, first + quad, scale, code);
+    store_codes(code, buckets.bits, message + buckets.number + (first / 8 + group) * buckets.bits, group * 8 < quads);
     begin += device::kWarp;
   } while (begin < quads);
 }
 
 template <int kWidth>
 void encode(const QsgdEncode& a, void* workspace, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  const Buckets of(a.problem);
+  const Segments segments = launch_segments(a);
+  const Buckets buckets(a.problem);
   double* const partials = static_cast<double*>(workspace);
   qsgd_norm_kernel<kWidth>
-      <<<blocks_of(segments, of.norm_tile), lane_threads<kWidth>(of.bucket), 0, stream>>>(segments, of, a.x, partials);
+      <<<block_count(segments, buckets.norm_tile), lane_threads<kWidth>(buckets.bucket), 0, stream>>>(segments, buckets,
+                                                                                                      a.x, partials);
   CUDA_LAUNCHED(qsgd_norm_kernel);
-  qsgd_scale_kernel<<<blocks_of(segments, of.bucket), lane_threads(of.parts), 0, stream>>>(segments, of, partials,
-                                                                                           a.message);
+  qsgd_scale_kernel<<<block_count(segments, buckets.bucket), lane_threads(buckets.parts), 0, stream>>>(
+      segments, buckets, partials, a.message);
   CUDA_LAUNCHED(qsgd_scale_kernel);
   qsgd_encode_kernel<kWidth>
-      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, of, a.draws, a.x, a.message);
+      <<<block_count(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, buckets, a.draws, a.x, a.message);
   CUDA_LAUNCHED(qsgd_encode_kernel);
 }
 
 template <int kWidth>
 void decode(const QsgdDecode& a, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  const Buckets of(a.problem);
+  const Segments segments = launch_segments(a);
+  const Buckets buckets(a.problem);
   qsgd_decode_kernel<kWidth>
-      <<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, of, a.message, a.out, a.add);
+      <<<block_count(segments, kWidth * kBlock), kBlock, 0, stream>>>(segments, buckets, a.message, a.out, a.add);
   CUDA_LAUNCHED(qsgd_decode_kernel);
 }
 
@@ -251,10 +256,10 @@ void launch<2>(const QsgdEncode& a, void* workspace, device::Stream stream) {
 }
 template <>
 void launch<3>(const QsgdEncode& a, void*, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  const Buckets of(a.problem);
-  qsgd_encode_buckets_kernel<<<blocks_of(segments, kWarps * of.bucket), kBlock, 0, stream>>>(segments, of, a.draws, a.x,
-                                                                                             a.message);
+  const Segments segments = launch_segments(a);
+  const Buckets buckets(a.problem);
+  qsgd_encode_buckets_kernel<<<block_count(segments, kWarps * buckets.bucket), kBlock, 0, stream>>>(
+      segments, buckets, a.draws, a.x, a.message);
   CUDA_LAUNCHED(qsgd_encode_buckets_kernel);
 }
 template <>

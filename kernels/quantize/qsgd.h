@@ -43,7 +43,7 @@ namespace skewbench::quantize {
 enum class Norm : int32_t { two, maximum };
 
 struct Qsgd {
-  int64_t count;   ///< n in [1, Draws::kLongest]
+  int64_t count;   ///< n in [1, Draws::kStreamLength]
   int64_t bucket;  ///< coordinates per bucket, a positive multiple of 32; n or more gives a single bucket
   int32_t levels;  ///< s in [1, 65535]
   Norm norm;

@@ -7,7 +7,7 @@
 
 namespace skewbench::quantize {
 
-static float norm_of(Norm norm, int64_t count, const float* v) {
+static float bucket_norm(Norm norm, int64_t count, const float* v) {
   if (norm == Norm::maximum) return largest_magnitude(count, v);
   return static_cast<float>(std::sqrt(ordered_sum(count, [=](int64_t i) { return double(v[i]) * double(v[i]); })));
 }
@@ -29,7 +29,7 @@ void run_host(const QsgdEncode& a) {
   uint32_t* const codes = message + problem.buckets();
   for (int64_t b = 0; b < problem.buckets(); ++b) {
     const int64_t begin = b * problem.bucket, end = std::min(problem.count, begin + problem.bucket);
-    message[b] = scale_bits(norm_of(problem.norm, end - begin, x + begin));
+    message[b] = scale_bits(bucket_norm(problem.norm, end - begin, x + begin));
     const float scale = std::bit_cast<float>(message[b]);
     if (!(scale > 0)) {
       std::fill_n(codes + begin / kGroup * bits, plane_words(end - begin, bits), 0u);

@@ -197,18 +197,18 @@ TEST(OrderedSum, HostFollowsTheSpecifiedOrder) {
 
 TEST_P(QsgdVersions, RejectsInvalidArguments) {
   const auto encode = [&](Qsgd problem, int64_t first = 0) {
-    return refused(GetParam(), QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
+    return rejection_message(GetParam(), QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
   };
   EXPECT_EQ(encode({0, 32, 1, Norm::two}), "0 coordinates: expected 1 to 17179869184");
-  EXPECT_EQ(encode({Draws::kLongest + 1, 32, 1, Norm::two}), "17179869185 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode({Draws::kStreamLength + 1, 32, 1, Norm::two}), "17179869185 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(encode({8, 48, 1, Norm::two}), "buckets of 48 coordinates: the size must be a positive multiple of 32");
   EXPECT_EQ(encode({8, 0, 1, Norm::two}), "buckets of 0 coordinates: the size must be a positive multiple of 32");
   EXPECT_EQ(encode({8, 32, 0, Norm::two}), "0 levels: expected 1 to 65535");
   EXPECT_EQ(encode({8, 32, 65536, Norm::two}), "65536 levels: expected 1 to 65535");
   EXPECT_EQ(encode({8, 32, 1, Norm::two}, 6), "random stream offset 6 must be a multiple of 4");
-  EXPECT_EQ(encode({8, 32, 1, Norm::two}, Draws::kLongest - 4),
+  EXPECT_EQ(encode({8, 32, 1, Norm::two}, Draws::kStreamLength - 4),
             "random numbers 17179869180 to 17179869187: the stream length is 17179869184");
-  EXPECT_EQ(refused(GetParam(), QsgdDecode{{8, 33, 1, Norm::two}, nullptr, nullptr, false}),
+  EXPECT_EQ(rejection_message(GetParam(), QsgdDecode{{8, 33, 1, Norm::two}, nullptr, nullptr, false}),
             "buckets of 33 coordinates: the size must be a positive multiple of 32");
 }
 

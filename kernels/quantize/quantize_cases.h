@@ -120,7 +120,7 @@ struct DrawAtByte {
                                  static_cast<uint64_t>(range));
   }
   /// Shifts the stream so that this draw is element `at`. Requires at % 4 == element % 4.
-  Draws moved_to(int64_t at) const { return Draws(3, 1, step, Purpose::codec, element - at); }
+  Draws for_segment(int64_t at) const { return Draws(3, 1, step, Purpose::codec, element - at); }
 };
 inline constexpr DrawAtByte kDrawsAtBytes[] = {
     // all four element residues mod 4, rounded up and down
@@ -247,7 +247,7 @@ void run(By by, const Arguments& arguments) {
   by == kReference ? run_ref(arguments) : run_host(arguments);
 }
 template <class Arguments>
-std::string refused(By by, const Arguments& arguments) {
+std::string rejection_message(By by, const Arguments& arguments) {
   return refusal([&] { run(by, arguments); });
 }
 template <class Arguments>
@@ -294,7 +294,7 @@ class CudaTest : public test_arrays::VersionTest<device::Version<Arguments>> {
 
 /// Returns the error with which version `number` rejects the problem.
 template <class Arguments>
-std::string refused(std::size_t number, const Arguments& arguments) {
+std::string rejection_message(std::size_t number, const Arguments& arguments) {
   const auto all = versions<Arguments>();
   return refusal([&] { device::launch(all[number - 1], all.name(), arguments, nullptr, nullptr); });
 }

@@ -4,10 +4,10 @@
 // Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes",
 // ICML 2019, algorithm 1:
 //   p = x + e,   C(p) = (||p||_1 / n) sign(p),   e <- p - C(p)
-// x is the update including the learning rate, so changing the rate does not rescale the error.
+// x is the update including the learning rate, so a learning rate change does not rescale the error.
 // C is contractive: ||p - C(p)||^2 = ||p||^2 - ||p||_1^2 / n. sign(0) = +1, so one bit is enough.
 //
-// A problem is one tensor: n contiguous coordinates, n in [1, Draws::kLongest].
+// A problem is one tensor: n contiguous coordinates, n in [1, Draws::kStreamLength].
 //
 // MESSAGE, 1 + ceil(n / 32) words of 32 bits:
 //   word 0                    the bits of the scale, a float >= 0, or kNoScale (bits.h)
@@ -66,9 +66,9 @@ SKEWBENCH_LAUNCHERS(launch, ScaledSignEncode);
 SKEWBENCH_LAUNCHERS(launch, ScaledSignDecode);
 
 /// Returns the compression error, p - scale or p + scale, or a fixed NaN if the scale is NaN.
-SKEWBENCH_HOST_DEVICE inline float kept_of_sign(float p, float scale) {
-  const float kept = p - (p < 0 ? -scale : scale);
-  return scale == scale ? kept : __builtin_bit_cast(float, kNoScale);
+SKEWBENCH_HOST_DEVICE inline float sign_residual(float p, float scale) {
+  const float residual = p - (p < 0 ? -scale : scale);
+  return scale == scale ? residual : __builtin_bit_cast(float, kNoScale);
 }
 
 }  // namespace skewbench::quantize

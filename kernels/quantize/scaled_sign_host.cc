@@ -52,7 +52,7 @@ void run_host(const ScaledSignEncode& a) {
   encode(count, x, [=](int64_t i) { return x[i] + memory[i]; }, a.message);
   const float scale = std::bit_cast<float>(a.message[0]);
 #pragma omp simd
-  for (int64_t i = 0; i < count; ++i) memory[i] = kept_of_sign(x[i] + memory[i], scale);
+  for (int64_t i = 0; i < count; ++i) memory[i] = sign_residual(x[i] + memory[i], scale);
 }
 
 void decode_range(const ScaledSignDecode& a, int64_t begin, int64_t end) {

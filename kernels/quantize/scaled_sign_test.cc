@@ -127,9 +127,9 @@ TEST(ScaledSign, HostMatchesReferenceBytes) {
 }
 
 TEST_P(ScaledSignVersions, RejectsInvalidArguments) {
-  EXPECT_EQ(refused(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}),
             "0 coordinates: expected 1 to 17179869184");
-  EXPECT_EQ(refused(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}),
+  EXPECT_EQ(rejection_message(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}),
             "-1 coordinates: expected 1 to 17179869184");
 }
 

@@ -38,7 +38,7 @@ void SegmentTable::assign(std::vector<Segment> segments) {
 template <class T>
 void SegmentTable::transfer(TransferKind kind, const T* from, T* to) const {
   for (const Segment& segment : calls_) {
-    const auto call = Transfer<T>{{}, kind, from, to, view_}.moved_to(segment);
+    const auto call = Transfer<T>{{}, kind, from, to, view_}.for_segment(segment);
     if constexpr (std::is_same_v<T, float>)
       device::run(memory_, call);
     else

@@ -46,7 +46,7 @@ struct RadixSelect {
   int32_t* indices;
 
   __device__ static int64_t packed_offset(const Segment& s) { return 4 * s.first_tile(4); }
-  __device__ const float* words_of(const Segment& s) const {
+  __device__ const float* segment_words(const Segment& s) const {
     return reinterpret_cast<const float*>(words) + (is_packed ? packed_offset(s) : s.offset);
   }
 };
@@ -85,55 +85,55 @@ struct alignas(16) SelectState {
 
 // Whether this block is the last of its tensor's to finish.
 __device__ bool is_last_tile(unsigned* finished_blocks, const Tile& tile, int64_t tile_size) {
-  return device::is_last_block(finished_blocks, static_cast<unsigned>(pieces_of(tile.segment.count, tile_size)));
+  return device::is_last_block(finished_blocks, static_cast<unsigned>(piece_count(tile.segment.count, tile_size)));
 }
 
-// Exclusive prefix sum over a block, with the total in `all`. Contains one barrier.
-// Reusing `of_warps` requires another.
-__device__ uint64_t scan_of_block(uint64_t value, uint64_t (&of_warps)[kWarps], uint64_t& all) {
+// Exclusive prefix sum over a block, with the block sum in `total`. Contains one barrier.
+// Reusing `warp_results` requires another.
+__device__ uint64_t block_scan(uint64_t value, uint64_t (&warp_results)[kWarps], uint64_t& total) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
   uint64_t sum = value;
 #pragma unroll
   for (int step = 1; step < device::kWarp; step *= 2) {
-    const uint64_t below = __shfl_up_sync(kWholeWarp, sum, step);
+    const uint64_t below = __shfl_up_sync(kFullMask, sum, step);
     if (lane >= step) sum += below;
   }
-  if (lane == device::kWarp - 1) of_warps[warp] = sum;
+  if (lane == device::kWarp - 1) warp_results[warp] = sum;
   __syncthreads();  // all warp sums are ready
   uint64_t before = 0;
-  all = 0;
+  total = 0;
 #pragma unroll
   for (int other = 0; other < kWarps; ++other) {
-    if (other == warp) before = all;
-    all += of_warps[other];
+    if (other == warp) before = total;
+    total += warp_results[other];
   }
   return before + sum - value;
 }
 
 // Extracts the keys from the bits of `words`, without floating-point arithmetic.
 template <int kWidth>
-__device__ void keys_of(const Pack<kWidth>& words, uint32_t mask, uint32_t (&key)[kWidth]) {
+__device__ void extract_keys(const Pack<kWidth>& words, uint32_t mask, uint32_t (&key)[kWidth]) {
 #pragma unroll
-  for (int c = 0; c < kWidth; ++c) key[c] = __float_as_uint(words.of[c]) & mask;
+  for (int c = 0; c < kWidth; ++c) key[c] = __float_as_uint(words.values[c]) & mask;
 }
 
 // Appends the next digit of the k-th largest key to `so_far`, with one block.
 // Threads search the bins in descending order for the one that contains the last key still needed.
 template <int kBins>
 __device__ void find_digit(int bits, Selected so_far, const volatile uint32_t* histogram, Selected* selected) {
-  constexpr int kBinsOfThread = kBins / kBlock;
-  __shared__ uint64_t of_warps[kWarps];
-  const int top = (kBlock - static_cast<int>(threadIdx.x)) * kBinsOfThread - 1;
-  uint32_t keys[kBinsOfThread];
-  uint64_t mine = 0, all;
+  constexpr int kBinsPerThread = kBins / kBlock;
+  __shared__ uint64_t warp_results[kWarps];
+  const int top = (kBlock - static_cast<int>(threadIdx.x)) * kBinsPerThread - 1;
+  uint32_t keys[kBinsPerThread];
+  uint64_t thread_value = 0, total;
 #pragma unroll
-  for (int b = 0; b < kBinsOfThread; ++b) {
+  for (int b = 0; b < kBinsPerThread; ++b) {
     keys[b] = histogram[top - b];
-    mine += keys[b];
+    thread_value += keys[b];
   }
-  uint64_t before = scan_of_block(mine, of_warps, all);
+  uint64_t before = block_scan(thread_value, warp_results, total);
 #pragma unroll
-  for (int b = 0; b < kBinsOfThread; ++b) {
+  for (int b = 0; b < kBinsPerThread; ++b) {
     if (before < so_far.left && so_far.left <= before + keys[b])
       *selected = {so_far.prefix << bits | static_cast<uint32_t>(top - b), so_far.left - static_cast<uint32_t>(before)};
     before += keys[b];
@@ -143,10 +143,10 @@ __device__ void find_digit(int bits, Selected so_far, const volatile uint32_t* h
 template <int version>
 __global__ void __launch_bounds__(kBlock)
     select_histogram_kernel(RadixSelect a, int pass, Digit digit, SelectState<version>* states) {
-  using Of = Plan<version>;
-  constexpr int kWidth = Of::kWidth, kBinsOfThread = Of::kBins / kBlock;
-  __shared__ uint32_t bins[Of::kBins];
-  const Tile tile = find_tile(a.segments, Of::kKeysPerHistogram);
+  using Config = Plan<version>;
+  constexpr int kWidth = Config::kWidth, kBinsPerThread = Config::kBins / kBlock;
+  __shared__ uint32_t bins[Config::kBins];
+  const Tile tile = find_tile(a.segments, Config::kKeysPerHistogram);
   if (tile.is_idle) return;
   SelectState<version>& state = states[tile.segment.index];
   uint32_t* const histogram = state.histograms[pass];
@@ -154,14 +154,14 @@ __global__ void __launch_bounds__(kBlock)
   if (pass == 0) so_far.left = static_cast<uint32_t>(tile.segment.k);
   const uint32_t largest = (1u << digit.bits) - 1;
 #pragma unroll
-  for (int b = 0; b < kBinsOfThread; ++b) bins[b * kBlock + threadIdx.x] = 0;
+  for (int b = 0; b < kBinsPerThread; ++b) bins[b * kBlock + threadIdx.x] = 0;
   __syncthreads();  // all bins are 0
-  constexpr int64_t kUnits = Of::kKeysPerHistogram / kWidth;
-  const int64_t first = tile.index * kUnits, end = min(first + kUnits, units_of<kWidth>(tile.segment.count));
+  constexpr int64_t kUnits = Config::kKeysPerHistogram / kWidth;
+  const int64_t first = tile.index * kUnits, end = min(first + kUnits, unit_count<kWidth>(tile.segment.count));
 #pragma unroll 1
   for (int64_t unit = first + threadIdx.x; unit < end; unit += kBlock) {
     uint32_t key[kWidth];  // padding keys are 0 and lose every tie, so counting them is harmless
-    keys_of(load_unit<kWidth>(a.words_of(tile.segment), unit, tile.segment.count), a.mask, key);
+    extract_keys(load_unit<kWidth>(a.segment_words(tile.segment), unit, tile.segment.count), a.mask, key);
 #pragma unroll
     for (int c = 0; c < kWidth; ++c)
       if (uint64_t{key[c]} >> (digit.shift + digit.bits) == so_far.prefix)
@@ -169,12 +169,12 @@ __global__ void __launch_bounds__(kBlock)
   }
   __syncthreads();  // all keys are counted
 #pragma unroll
-  for (int b = 0; b < kBinsOfThread; ++b) {
+  for (int b = 0; b < kBinsPerThread; ++b) {
     const uint32_t bin = b * kBlock + threadIdx.x;
     if (bins[bin] != 0) atomicAdd(&histogram[bin], bins[bin]);  // most are empty
   }
-  if (is_last_tile(&state.finished_blocks, tile, Of::kKeysPerHistogram))
-    find_digit<Of::kBins>(digit.bits, so_far, histogram, &state.selected);
+  if (is_last_tile(&state.finished_blocks, tile, Config::kKeysPerHistogram))
+    find_digit<Config::kBins>(digit.bits, so_far, histogram, &state.selected);
 }
 
 // Packs two counts: larger keys in the low half and equal keys in the high half. Each sum stays below 2^31.
@@ -183,43 +183,43 @@ __device__ uint64_t compared(uint32_t key, uint32_t threshold) {
 }
 
 // Number of selected keys among those counted in `before`: all larger keys and the first `left` equal keys.
-__device__ uint32_t selected_of(uint64_t before, uint32_t left) {
+__device__ uint32_t count_selected(uint64_t before, uint32_t left) {
   return static_cast<uint32_t>(before) + min(static_cast<uint32_t>(before >> 32), left);
 }
 
 // In-place prefix sum of counts [chunks] with one block.
 // On entry counts[0] is 0 and counts[c + 1] is the count of chunk c.
 __device__ void scan_counts(int64_t chunks, volatile uint64_t* counts) {
-  __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each tile needs one barrier
+  __shared__ uint64_t warp_results[2][kWarps];  // double-buffered, so each tile needs one barrier
   uint64_t before = 0;
-  int turn = 0;
+  int buffer = 0;
   int64_t tile = 0;
 #pragma unroll 1
   do {
     const int64_t chunk = tile + threadIdx.x;
-    uint64_t all;
-    const uint64_t mine = chunk < chunks ? counts[chunk] : 0;
-    const uint64_t prefix = scan_of_block(mine, of_warps[turn], all);
-    if (chunk < chunks) counts[chunk] = before + prefix + mine;
-    before += all;
+    uint64_t total;
+    const uint64_t thread_value = chunk < chunks ? counts[chunk] : 0;
+    const uint64_t prefix = block_scan(thread_value, warp_results[buffer], total);
+    if (chunk < chunks) counts[chunk] = before + prefix + thread_value;
+    before += total;
     tile += kBlock;
-    turn ^= 1;
+    buffer ^= 1;
   } while (tile < chunks);
 }
 
 // Compares the keys of a whole chunk with the threshold. Thread 0 gets the packed counts.
 template <int kWidth>
 __device__ uint64_t count_chunk(const float* words, uint32_t mask, uint32_t threshold) {
-  __shared__ uint64_t of_warps[kWarps];
-  uint64_t mine = 0;
+  __shared__ uint64_t warp_results[kWarps];
+  uint64_t thread_value = 0;
 #pragma unroll
   for (int row = 0; row < kSelectChunk; row += kWidth * kBlock) {
     uint32_t key[kWidth];
-    keys_of(device::load<kWidth>(words + row + kWidth * threadIdx.x), mask, key);
+    extract_keys(device::load<kWidth>(words + row + kWidth * threadIdx.x), mask, key);
 #pragma unroll
-    for (int c = 0; c < kWidth; ++c) mine += compared(key[c], threshold);
+    for (int c = 0; c < kWidth; ++c) thread_value += compared(key[c], threshold);
   }
-  return tree_of_block(mine, of_warps, Plus());
+  return block_reduce(thread_value, warp_results, Plus());
 }
 
 // counts[tile] = the counts of all earlier chunks of its tensor.
@@ -232,20 +232,20 @@ __global__ void __launch_bounds__(kBlock)
   SelectState<version>& state = states[tile.segment.index];
   uint64_t count = 0;
   if (tile.index > 0) {
-    const float* const previous = a.words_of(tile.segment) + (tile.index - 1) * kSelectChunk;
+    const float* const previous = a.segment_words(tile.segment) + (tile.index - 1) * kSelectChunk;
     count = count_chunk<Plan<version>::kWidth>(previous, a.mask, state.selected.prefix);
   }
   if (threadIdx.x == 0) counts[blockIdx.x] = count;
   if (is_last_tile(&state.finished_blocks, tile, kSelectChunk))
-    scan_counts(pieces_of(tile.segment.count, kSelectChunk), counts + tile.segment.first_tile(kSelectChunk));
+    scan_counts(piece_count(tile.segment.count, kSelectChunk), counts + tile.segment.first_tile(kSelectChunk));
 }
 
 template <int version>
 __global__ void __launch_bounds__(kBlock)
     select_indices_kernel(RadixSelect a, const SelectState<version>* states, const uint64_t* counts) {
-  using Of = Plan<version>;
-  constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysPerThread;
-  __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each row needs one barrier
+  using Config = Plan<version>;
+  constexpr int kWidth = Config::kWidth, kKeys = Config::kKeysPerThread;
+  __shared__ uint64_t warp_results[2][kWarps];  // double-buffered, so each row needs one barrier
   const Tile tile = find_tile(a.segments, kSelectChunk);
   if (tile.is_idle) return;
   int32_t* const indices = a.indices + tile.segment.indices_at;
@@ -254,43 +254,43 @@ __global__ void __launch_bounds__(kBlock)
 #pragma unroll 1
   for (int row = 0; row < kSelectChunk; row += kKeys * kBlock) {
     const int64_t first = tile.index * kSelectChunk + row + threadIdx.x * kKeys;
-    uint64_t of_key[kKeys], sum = 0, all;
+    uint64_t key_counts[kKeys], sum = 0, total;
 #pragma unroll
     for (int u = 0; u < kKeys / kWidth; ++u) {
       const int64_t unit = first / kWidth + u;
       Pack<kWidth> words{};
-      if (unit < units_of<kWidth>(tile.segment.count))
-        words = load_unit<kWidth>(a.words_of(tile.segment), unit, tile.segment.count);
+      if (unit < unit_count<kWidth>(tile.segment.count))
+        words = load_unit<kWidth>(a.segment_words(tile.segment), unit, tile.segment.count);
       uint32_t key[kWidth];
-      keys_of(words, a.mask, key);
+      extract_keys(words, a.mask, key);
 #pragma unroll
       for (int c = 0; c < kWidth; ++c) {
-        of_key[kWidth * u + c] = compared(key[c], threshold);
-        sum += of_key[kWidth * u + c];
+        key_counts[kWidth * u + c] = compared(key[c], threshold);
+        sum += key_counts[kWidth * u + c];
       }
     }
-    uint64_t place = before + scan_of_block(sum, of_warps[row / (kKeys * kBlock) % 2], all);
+    uint64_t place = before + block_scan(sum, warp_results[row / (kKeys * kBlock) % 2], total);
 #pragma unroll
     for (int c = 0; c < kKeys; ++c) {
-      const uint32_t index_at = selected_of(place, left);
-      place += of_key[c];
-      if (selected_of(place, left) != index_at) indices[index_at] = static_cast<int32_t>(first + c);
+      const uint32_t index_at = count_selected(place, left);
+      place += key_counts[c];
+      if (count_selected(place, left) != index_at) indices[index_at] = static_cast<int32_t>(first + c);
     }
-    before += all;
+    before += total;
   }
 }
 
 template <int version>
 void select(const RadixSelect& a, void* workspace, device::Stream stream) {
-  using Of = Plan<version>;
+  using Config = Plan<version>;
   static_assert(sizeof(SelectState<version>) == kSelectZeros<version>);
   auto* const states = static_cast<SelectState<version>*>(workspace);
   uint64_t* const counts = reinterpret_cast<uint64_t*>(states + a.segments.size);  // [blocks]
-  const unsigned blocks = blocks_of(a.segments, kSelectChunk);
+  const unsigned blocks = block_count(a.segments, kSelectChunk);
   CUDA_CALL(cudaMemsetAsync(states, 0, a.segments.size * sizeof *states, stream));
-  for (int pass = 0; pass < Of::kDigits; ++pass) {
-    select_histogram_kernel<version>
-        <<<blocks_of(a.segments, Of::kKeysPerHistogram), kBlock, 0, stream>>>(a, pass, Of::kDigit[pass], states);
+  for (int pass = 0; pass < Config::kDigits; ++pass) {
+    select_histogram_kernel<version><<<block_count(a.segments, Config::kKeysPerHistogram), kBlock, 0, stream>>>(
+        a, pass, Config::kDigit[pass], states);
     CUDA_LAUNCHED(select_histogram_kernel);
   }
   select_count_kernel<version><<<blocks, kBlock, 0, stream>>>(a, states, counts);
@@ -301,14 +301,15 @@ void select(const RadixSelect& a, void* workspace, device::Stream stream) {
 
 template <int version>
 void top_k(const TopK& a, void* workspace, device::Stream stream) {
-  select<version>({segments_of(a), reinterpret_cast<const uint32_t*>(a.x), /*is_packed=*/false, 0x7FFFFFFFu, a.indices},
-                  workspace, stream);
+  select<version>(
+      {launch_segments(a), reinterpret_cast<const uint32_t*>(a.x), /*is_packed=*/false, 0x7FFFFFFFu, a.indices},
+      workspace, stream);
 }
 
 __global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(Segments segments, Draws draws, uint32_t* numbers) {
   const Tile tile = find_tile(segments, 4 * kBlock);
   const int64_t quad = tile.index * kBlock + threadIdx.x;
-  if (quad >= units_of<4>(tile.segment.count)) return;
+  if (quad >= unit_count<4>(tile.segment.count)) return;
   draws.first += tile.segment.offset;
   numbers += RadixSelect::packed_offset(tile.segment);
   const PhiloxBlock block = draws.quad(quad);
@@ -318,10 +319,10 @@ __global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(Segments segme
 // The random keys are at the end of the workspace, so that an overrun is detected.
 template <int version>
 void random_k(const RandomK& a, void* workspace, device::Stream stream) {
-  const Segments segments = segments_of(a);
+  const Segments segments = launch_segments(a);
   uint32_t* const numbers =
       reinterpret_cast<uint32_t*>(static_cast<char*>(workspace) + numbers_begin<version>(segments));
-  random_k_numbers_kernel<<<blocks_of(segments, 4 * kBlock), kBlock, 0, stream>>>(segments, a.draws, numbers);
+  random_k_numbers_kernel<<<block_count(segments, 4 * kBlock), kBlock, 0, stream>>>(segments, a.draws, numbers);
   CUDA_LAUNCHED(random_k_numbers_kernel);
   select<version>({segments, numbers, /*is_packed=*/true, ~0u, a.indices}, workspace, stream);
 }
@@ -331,21 +332,21 @@ static_assert(kMaskChunk == kBlock * device::kWarp, "a word for every thread");
 // A warp processes its 1024 coordinates 32 at a time. Lane r keeps the ballot of iteration r.
 __global__ void __launch_bounds__(kBlock)
     significant_mask_kernel(Significant<float> a, uint32_t* mask, uint64_t* counts) {
-  __shared__ uint64_t of_warps[kWarps];
+  __shared__ uint64_t warp_results[kWarps];
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
   const int64_t first = blockIdx.x * kMaskChunk + warp * (kMaskChunk / kWarps) + lane;
-  const double share = static_cast<float>(a.problem.threshold);
-  uint32_t mine = 0;
+  const double threshold = static_cast<float>(a.problem.threshold);
+  uint32_t thread_value = 0;
 #pragma unroll 4
   for (int row = 0; row < device::kWarp; ++row) {
     const int64_t i = first + row * device::kWarp;
     const float v = i < a.problem.count ? a.v[i] : 0;
-    const uint32_t word = __ballot_sync(kWholeWarp, v != 0 && !(fabs(double{v}) <= share * fabs(double{a.w[i]})));
-    if (row == lane) mine = word;
+    const uint32_t word = __ballot_sync(kFullMask, v != 0 && !(fabs(double{v}) <= threshold * fabs(double{a.w[i]})));
+    if (row == lane) thread_value = word;
   }
-  mask[blockIdx.x * kBlock + threadIdx.x] = mine;
-  const uint64_t all = tree_of_block(static_cast<uint64_t>(__popc(mine)), of_warps, Plus());
-  if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
+  mask[blockIdx.x * kBlock + threadIdx.x] = thread_value;
+  const uint64_t total = block_reduce(static_cast<uint64_t>(__popc(thread_value)), warp_results, Plus());
+  if (threadIdx.x == 0) counts[blockIdx.x + 1] = total;
 }
 
 __global__ void __launch_bounds__(kBlock) significant_places_kernel(int64_t chunks, uint64_t* counts) {
@@ -354,14 +355,14 @@ __global__ void __launch_bounds__(kBlock) significant_places_kernel(int64_t chun
 
 __global__ void __launch_bounds__(kBlock)
     significant_indices_kernel(const uint32_t* mask, const uint64_t* counts, int32_t* indices) {
-  __shared__ uint64_t of_warps[kWarps];
-  const uint32_t word_of_all = blockIdx.x * kBlock + threadIdx.x;
-  uint32_t word = mask[word_of_all];
-  uint64_t all;
-  uint64_t place = counts[blockIdx.x] + scan_of_block(static_cast<uint64_t>(__popc(word)), of_warps, all);
+  __shared__ uint64_t warp_results[kWarps];
+  const uint32_t word_index = blockIdx.x * kBlock + threadIdx.x;
+  uint32_t word = mask[word_index];
+  uint64_t total;
+  uint64_t place = counts[blockIdx.x] + block_scan(static_cast<uint64_t>(__popc(word)), warp_results, total);
 #pragma unroll 1
   for (; word != 0; word &= word - 1)
-    indices[place++] = static_cast<int32_t>(word_of_all * device::kWarp + __ffs(static_cast<int>(word)) - 1);
+    indices[place++] = static_cast<int32_t>(word_index * device::kWarp + __ffs(static_cast<int>(word)) - 1);
 }
 
 __global__ void __launch_bounds__(kBlock)
@@ -401,7 +402,7 @@ __global__ void __launch_bounds__(kBlock)
 // The grid with one thread per selected coordinate.
 template <class Arguments>
 unsigned value_blocks(const Arguments& a) {
-  return static_cast<unsigned>(segments_of(a).sparse_tiles(kBlock));
+  return static_cast<unsigned>(launch_segments(a).sparse_tiles(kBlock));
 }
 
 }  // namespace
@@ -425,7 +426,7 @@ void launch<2>(const RandomK& a, void* workspace, device::Stream stream) {
 
 template <>
 void launch<1>(const Significant<float>& a, void* workspace, device::Stream stream) {
-  const unsigned chunks = blocks_of(a.problem.count, kMaskChunk);
+  const unsigned chunks = block_count(a.problem.count, kMaskChunk);
   uint64_t* const counts = static_cast<uint64_t*>(workspace);  // [chunks + 1]; the first is 0
   uint32_t* const mask = reinterpret_cast<uint32_t*>(counts + chunks + 1);
   CUDA_CALL(cudaMemsetAsync(counts, 0, 8, stream));
@@ -440,13 +441,13 @@ void launch<1>(const Significant<float>& a, void* workspace, device::Stream stre
 
 template <>
 void launch<1>(const Gather& a, void*, device::Stream stream) {
-  gather_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.x, a.factor, a.values);
+  gather_kernel<<<value_blocks(a), kBlock, 0, stream>>>(launch_segments(a), a.indices, a.x, a.factor, a.values);
   CUDA_LAUNCHED(gather_kernel);
 }
 
 template <>
 void launch<1>(const Take<float>& a, void*, device::Stream stream) {
-  take_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.x, a.values);
+  take_kernel<<<value_blocks(a), kBlock, 0, stream>>>(launch_segments(a), a.indices, a.x, a.values);
   CUDA_LAUNCHED(take_kernel);
 }
 
@@ -454,7 +455,7 @@ template <>
 void launch<1>(const Scatter<float>& a, void*, device::Stream stream) {
   if (!a.add)
     launch<1>(Transfer<float>{{a.problem.count}, TransferKind::zero, nullptr, a.out, a.segments}, nullptr, stream);
-  scatter_kernel<<<value_blocks(a), kBlock, 0, stream>>>(segments_of(a), a.indices, a.values, a.out, a.add);
+  scatter_kernel<<<value_blocks(a), kBlock, 0, stream>>>(launch_segments(a), a.indices, a.values, a.out, a.add);
   CUDA_LAUNCHED(scatter_kernel);
 }
 

@@ -81,9 +81,9 @@ struct Significant {
 };
 
 // Below, indices [k] must ascend strictly within [0, n). The host checks this; a device does not.
-// There, Scatter skips indices out of range, because a foreign message is reported only after it was decoded.
+// There, Scatter skips indices out of range, because a header mismatch is reported only after decoding.
 
-/// values[j] = factor * x[indices[j]]; a factor of 1 moves the bits.
+/// values[j] = factor * x[indices[j]]; a factor of 1 copies exactly.
 struct Gather {
   Sparse problem;
   const int32_t* indices;

@@ -98,14 +98,14 @@ TEST(TopKCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto top_k = [&](std::size_t version, Sparse problem, int64_t shift) {
-    return refused(version, TopK{problem, x.data() + shift, nullptr});
+    return rejection_message(version, TopK{problem, x.data() + shift, nullptr});
   };
   EXPECT_EQ(top_k(1, {4, 5}, 0),
             "top_k v1 byte_digits: 5 of 4 coordinates: k must be between 1 and the coordinate count");
   EXPECT_EQ(top_k(1, {int64_t{1} << 31, 5}, 0),
             "top_k v1 byte_digits: 2147483648 coordinates: expected 1 to 2147483647");
   EXPECT_TRUE(is_unaligned(top_k(2, {4, 2}, 1)));
-  EXPECT_EQ(refused(1, RandomK{{4, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
+  EXPECT_EQ(rejection_message(1, RandomK{{4, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
             "random_k v1 byte_digits: random stream offset 2 must be a multiple of 4");
 }
 
@@ -219,14 +219,14 @@ TEST_P(ScatterCuda, MatchesReferenceBits) {
 
 TEST(SparseCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
-  EXPECT_EQ(refused(1, Gather{{4, 5}, nullptr, nullptr, 1, nullptr}),
+  EXPECT_EQ(rejection_message(1, Gather{{4, 5}, nullptr, nullptr, 1, nullptr}),
             "gather v1 value_per_thread: 5 of 4 coordinates: k must be between 1 and the coordinate count");
-  EXPECT_EQ(refused(1, Take<float>{{0, 0}, nullptr, nullptr, nullptr}),
+  EXPECT_EQ(rejection_message(1, Take<float>{{0, 0}, nullptr, nullptr, nullptr}),
             "take v1 value_per_thread: 0 coordinates: expected 1 to 2147483647");
-  EXPECT_EQ(refused(1, Scatter<float>{{4, 0}, nullptr, nullptr, nullptr, false}),
+  EXPECT_EQ(rejection_message(1, Scatter<float>{{4, 0}, nullptr, nullptr, nullptr, false}),
             "scatter v1 value_per_thread: 0 of 4 coordinates: k must be between 1 and the coordinate count");
   const auto significant = [](int64_t count, float threshold) {
-    return refused(1, Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
+    return rejection_message(1, Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
   };
   EXPECT_EQ(significant(0, 1), "significant v1 ballots: 0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(significant(1, -1), "significant v1 ballots: a threshold of -1: it must be finite and not negative");

@@ -30,7 +30,7 @@ struct Candidate {
 };
 
 // Estimates a lower bound on the k-th largest key that rarely fails and admits few extra candidates.
-uint32_t likely_floor(const Keys& keys, int64_t k) {
+uint32_t estimate_threshold(const Keys& keys, int64_t k) {
   const int64_t step = std::max<int64_t>(16, keys.count / 4096) | 1;  // odd, since rows of weights have even lengths
   std::vector<uint32_t> sample;
   for (int64_t i = 0; i < keys.count; i += step) sample.push_back(keys[i]);
@@ -57,7 +57,7 @@ std::vector<Candidate> candidates_from(uint32_t floor, const Keys& keys, int64_t
   for (; begin + kGroup <= keys.count; begin += kGroup) {
     alignas(kGroup) uint8_t reaches[kGroup];
     for (int i = 0; i < kGroup; ++i) reaches[i] = keys[begin + i] >= floor ? 0xFF : 0;
-    for (uint32_t left = lanes::highest_bits(lanes::load<lanes::Byte<kGroup>>(reaches)); left != 0; left &= left - 1)
+    for (uint32_t left = lanes::movemask(lanes::load<lanes::Byte<kGroup>>(reaches)); left != 0; left &= left - 1)
       take(begin + std::countr_zero(left));
   }
   for (; begin < keys.count; ++begin) take(begin);
@@ -68,7 +68,7 @@ std::vector<Candidate> candidates_from(uint32_t floor, const Keys& keys, int64_t
 // Key i is the i-th 32-bit word of `words` [count], ANDed with `mask`.
 void select(const void* words, uint32_t mask, int64_t count, int64_t k, int32_t* indices) {
   const Keys keys{words, mask, count};
-  std::vector<Candidate> candidates = candidates_from(likely_floor(keys, k), keys, k);
+  std::vector<Candidate> candidates = candidates_from(estimate_threshold(keys, k), keys, k);
   if (std::ssize(candidates) < k) candidates = candidates_from(0, keys, k);  // the estimate was too high
   std::vector<uint32_t> order(candidates.size());
   std::transform(candidates.begin(), candidates.end(), order.begin(), [](const Candidate& c) { return c.key; });
@@ -79,20 +79,20 @@ void select(const void* words, uint32_t mask, int64_t count, int64_t k, int32_t*
     if (key > threshold || (key == threshold && equal-- > 0)) *indices++ = index;
 }
 
-constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
+constexpr int64_t kMaxSparseCount = std::numeric_limits<int32_t>::max();
 
 }  // namespace
 
 std::string why_not(const Sparse& problem) {
-  if (problem.count < 1 || problem.count > kMax)
-    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMax);
+  if (problem.count < 1 || problem.count > kMaxSparseCount)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMaxSparseCount);
   if (problem.k >= 1 && problem.k <= problem.count) return "";
   return fmt::format("{} of {} coordinates: k must be between 1 and the coordinate count", problem.k, problem.count);
 }
 
 std::string why_not(const Significance& problem) {
-  if (problem.count < 1 || problem.count > kMax)
-    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMax);
+  if (problem.count < 1 || problem.count > kMaxSparseCount)
+    return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMaxSparseCount);
   if (problem.threshold >= 0 && problem.threshold <= std::numeric_limits<float>::max()) return "";
   return fmt::format("a threshold of {}: it must be finite and not negative", problem.threshold);
 }
@@ -117,11 +117,11 @@ template <class T>
 static void significant(const Significant<T>& a) {
   require_valid(a);
   const auto [problem, v, w, indices, found_at] = a;
-  const double share = static_cast<T>(problem.threshold);
+  const double threshold = static_cast<T>(problem.threshold);
   int64_t found = 0;
   for (int64_t i = 0; i < problem.count; ++i) {
     indices[found] = static_cast<int32_t>(i);  // found <= i
-    found += (v[i] != 0) & !(std::fabs(v[i]) <= share * std::fabs(w[i]));
+    found += (v[i] != 0) & !(std::fabs(v[i]) <= threshold * std::fabs(w[i]));
   }
   *found_at = found;
 }

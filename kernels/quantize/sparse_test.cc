@@ -61,8 +61,8 @@ TEST(TopK, HostMatchesReferenceIndices) {
 }
 
 TEST_P(TopKVersions, RejectsInvalidArguments) {
-  EXPECT_EQ(refused(GetParam(), TopK{{0, 1}, nullptr, nullptr}), "0 coordinates: expected 1 to 2147483647");
-  EXPECT_EQ(refused(GetParam(), TopK{{3, 4}, nullptr, nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), TopK{{0, 1}, nullptr, nullptr}), "0 coordinates: expected 1 to 2147483647");
+  EXPECT_EQ(rejection_message(GetParam(), TopK{{3, 4}, nullptr, nullptr}),
             "4 of 3 coordinates: k must be between 1 and the coordinate count");
 }
 
@@ -110,9 +110,9 @@ TEST(RandomK, HostMatchesReferenceIndices) {
 }
 
 TEST_P(RandomKVersions, RejectsInvalidArguments) {
-  EXPECT_EQ(refused(GetParam(), RandomK{{3, 4}, kDraws, nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), RandomK{{3, 4}, kDraws, nullptr}),
             "4 of 3 coordinates: k must be between 1 and the coordinate count");
-  EXPECT_EQ(refused(GetParam(), RandomK{{3, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), RandomK{{3, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
             "random stream offset 2 must be a multiple of 4");
 }
 
@@ -154,7 +154,7 @@ TEST(Significant, HostMatchesReferenceIndices) {
 
 TEST_P(SignificantVersions, RejectsInvalidArguments) {
   const auto said = [](int64_t count, double threshold) {
-    return refused(GetParam(), Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
+    return rejection_message(GetParam(), Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
   };
   EXPECT_EQ(said(0, 1), "0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(said(1, -0.5), "a threshold of -0.5: it must be finite and not negative");
@@ -216,7 +216,7 @@ TEST_P(SparseVersions, GatherWithFactorOnePreservesBits) {
 TEST_P(SparseVersions, RejectsInvalidArguments) {
   const auto of = [](Sparse problem, Indices indices) {
     Values values(8), x(8);
-    return refused(GetParam(), Gather{problem, indices.data(), x.data(), 1, values.data()});
+    return rejection_message(GetParam(), Gather{problem, indices.data(), x.data(), 1, values.data()});
   };
   EXPECT_EQ(of({0, 1}, {0}), "0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(of({int64_t{1} << 31, 1}, {0}), "2147483648 coordinates: expected 1 to 2147483647");
@@ -227,8 +227,9 @@ TEST_P(SparseVersions, RejectsInvalidArguments) {
   EXPECT_EQ(of({4, 2}, {-1, 1}), "index 0 of 2 is -1 after -1: indices must ascend within [0, 4)");
   const Indices descending{3, 2};
   Values values(2), x(4);
-  EXPECT_NE(refused(GetParam(), Take<float>{{4, 2}, descending.data(), x.data(), values.data()}), "");
-  EXPECT_NE(refused(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}), "");
+  EXPECT_NE(rejection_message(GetParam(), Take<float>{{4, 2}, descending.data(), x.data(), values.data()}), "");
+  EXPECT_NE(rejection_message(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}),
+            "");
 }
 
 }  // namespace skewbench::quantize::sparse_test

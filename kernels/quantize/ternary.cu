@@ -5,7 +5,7 @@
 // v2 four_at_once           Four adjacent coordinates per thread share one access and one Philox block. x must
 //                           be 16-byte aligned.
 //
-// Idea       Sums deviations from the first coordinate and their squares, which gives the variance in one pass over x.
+// Method     Sums deviations from the first coordinate and their squares, which gives the variance in one pass over x.
 // Mapping    Scale: one block per chunk of 2048, with one or four bits.h lanes per thread,
 //            then one block per tensor. Encoding: 256 threads per block.
 // Traffic    Compulsory, plus 16 bytes per chunk for the scale.
@@ -24,7 +24,7 @@ constexpr int kBlock = 256;
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth)
     ternary_shares_kernel(Segments segments, float clip, const float* x, double* partials) {
-  __shared__ double of_warps[2][kWarpsPerBlock];
+  __shared__ double warp_results[2][kWarpsPerBlock];
   const Tile tile = find_tile(segments, kChunk);
   if (tile.is_idle) return;
   x += tile.segment.offset;
@@ -33,44 +33,44 @@ __global__ void __launch_bounds__(kLanes / kWidth)
   const float first = x[0];
   double sum_or_largest[kWidth] = {}, squares[kWidth] = {};
 #pragma unroll 1
-  for (int64_t unit = begin / kWidth + threadIdx.x; unit < units_of<kWidth>(end); unit += kLanes / kWidth) {
+  for (int64_t unit = begin / kWidth + threadIdx.x; unit < unit_count<kWidth>(end); unit += kLanes / kWidth) {
     const Pack<kWidth> v = load_unit<kWidth>(x, unit, count, first);  // padding has zero deviation
 #pragma unroll
     for (int c = 0; c < kWidth; ++c) {
-      const double deviation = double(v.of[c]) - double(first);
+      const double deviation = double(v.values[c]) - double(first);
       if (is_clipped) {
         sum_or_largest[c] += deviation;
         squares[c] += deviation * deviation;
       } else {
-        sum_or_largest[c] = Larger()(sum_or_largest[c], fabs(double(v.of[c])));
+        sum_or_largest[c] = Maximum()(sum_or_largest[c], fabs(double(v.values[c])));
       }
     }
   }
-  const auto of_block = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {
-    return tree_of_block(tree_of_thread(lane, combine), scratch, combine);
+  const auto reduce = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {
+    return block_reduce(thread_reduce(lane, combine), scratch, combine);
   };
-  const double of_chunk =
-      is_clipped ? of_block(sum_or_largest, of_warps[0], Plus()) : of_block(sum_or_largest, of_warps[0], Larger());
-  if (threadIdx.x == 0) partials[blockIdx.x] = of_chunk;
+  const double chunk_result =
+      is_clipped ? reduce(sum_or_largest, warp_results[0], Plus()) : reduce(sum_or_largest, warp_results[0], Maximum());
+  if (threadIdx.x == 0) partials[blockIdx.x] = chunk_result;
   if (!is_clipped) return;
-  const double of_squares = of_block(squares, of_warps[1], Plus());
-  if (threadIdx.x == 0) partials[gridDim.x + blockIdx.x] = of_squares;
+  const double chunk_squares = reduce(squares, warp_results[1], Plus());
+  if (threadIdx.x == 0) partials[gridDim.x + blockIdx.x] = chunk_squares;
 }
 
 __global__ void __launch_bounds__(kLanes)
     ternary_scale_kernel(Segments segments, float clip, int64_t tiles, const double* partials, float* scale) {
-  __shared__ double of_warps[2][kWarpsPerBlock];
+  __shared__ double warp_results[2][kWarpsPerBlock];
   const Segment segment = segment_at(segments, blockIdx.x);
   const Ternary problem{segment.count, clip};
-  const int64_t chunks = pieces_of(segment.count, kChunk);
+  const int64_t chunks = piece_count(segment.count, kChunk);
   partials += segment.first_tile(kChunk);
   uint32_t bits;
   if (problem.is_clipped()) {
-    const double sum = lanes_of_block(chunks, partials, of_warps[0], Plus());
-    bits = clipped_scale_bits(sum, lanes_of_block(chunks, partials + tiles, of_warps[1], Plus()), problem.count,
+    const double sum = block_lane_sum(chunks, partials, warp_results[0], Plus());
+    bits = clipped_scale_bits(sum, block_lane_sum(chunks, partials + tiles, warp_results[1], Plus()), problem.count,
                               problem.clip);
   } else {
-    bits = scale_bits(static_cast<float>(lanes_of_block(chunks, partials, of_warps[0], Larger())));
+    bits = scale_bits(static_cast<float>(block_lane_sum(chunks, partials, warp_results[0], Maximum())));
   }
   if (threadIdx.x == 0) scale[blockIdx.x] = __uint_as_float(bits);
 }
@@ -86,24 +86,24 @@ __global__ void __launch_bounds__(kBlock)
   message += tile.segment.at;
   const float clip_at = limit[tile.segment.index];
   const int64_t count = tile.segment.count, unit = tile.index * kBlock + threadIdx.x, group = unit / (kGroup / kWidth);
-  const uint32_t bits = agreed_scale_bits(clip_at, scale[tile.segment.index]);
+  const uint32_t bits = shared_scale_bits(clip_at, scale[tile.segment.index]);
   if (unit == 0) message[0] = bits;
-  const float agreed = __uint_as_float(bits);
+  const float shared_scale = __uint_as_float(bits);
   uint32_t code[kWidth] = {};
-  if (unit < units_of<kWidth>(count) && agreed > 0) {
+  if (unit < unit_count<kWidth>(count) && shared_scale > 0) {
     const Pack<kWidth> v = load_unit<kWidth>(x, unit, count);
     uint32_t draw[kWidth];
     draw_unit(draws, unit, draw);
 #pragma unroll
-    for (int c = 0; c < kWidth; ++c) code[c] = ternary_code(v.of[c], clip_at, agreed, draw[c]);
+    for (int c = 0; c < kWidth; ++c) code[c] = ternary_code(v.values[c], clip_at, shared_scale, draw[c]);
   }
   store_codes(code, 2, message + 1 + group * 2, group * kGroup < count);
 }
 
 template <int kWidth>
 void scale(const TernaryScale& a, void* workspace, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  const unsigned tiles = blocks_of(segments, kChunk), threads = lane_threads(ceil_div(a.problem.count, kChunk));
+  const Segments segments = launch_segments(a);
+  const unsigned tiles = block_count(segments, kChunk), threads = lane_threads(ceil_div(a.problem.count, kChunk));
   double* const partials = static_cast<double*>(workspace);
   ternary_shares_kernel<kWidth><<<tiles, kLanes / kWidth, 0, stream>>>(segments, a.problem.clip, a.x, partials);
   CUDA_LAUNCHED(ternary_shares_kernel);
@@ -113,8 +113,8 @@ void scale(const TernaryScale& a, void* workspace, device::Stream stream) {
 
 template <int kWidth>
 void encode(const TernaryEncode& a, device::Stream stream) {
-  const Segments segments = segments_of(a);
-  ternary_encode_kernel<kWidth><<<blocks_of(segments, kWidth * kBlock), kBlock, 0, stream>>>(
+  const Segments segments = launch_segments(a);
+  ternary_encode_kernel<kWidth><<<block_count(segments, kWidth * kBlock), kBlock, 0, stream>>>(
       segments, a.draws, a.x, a.limit, a.scale, a.message);
   CUDA_LAUNCHED(ternary_encode_kernel);
 }

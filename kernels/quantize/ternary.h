@@ -10,7 +10,7 @@
 //
 // Encoding takes two operations, because the workers agree on a scale in between:
 //   TernaryScale     this worker's s, which is its clipping limit too
-//   TernaryEncode    with the limit and the agreed scale (equal if there is no agreement step)
+//   TernaryEncode    with the limit and the shared scale (equal if there is no agreement step)
 // A problem is one tensor: n contiguous coordinates.
 //
 // MESSAGE: a QSGD message (qsgd.h) with one level and one bucket; QsgdDecode decodes it with the problem message().
@@ -38,10 +38,10 @@
 namespace skewbench::quantize {
 
 struct Ternary {
-  int64_t count;  ///< n in [1, Draws::kLongest]
+  int64_t count;  ///< n in [1, Draws::kStreamLength]
   float clip;     ///< c > 0, or 0: no clipping
 
-  /// One coordinate has no deviation to clip at.
+  /// A single coordinate is never clipped, because its standard deviation is 0.
   SKEWBENCH_HOST_DEVICE bool is_clipped() const { return clip > 0 && count > 1; }
   Qsgd message() const { return {count, round_up(count, kGroup), 1, Norm::maximum}; }
   int64_t message_words() const { return message().message_words(); }
@@ -60,7 +60,7 @@ struct TernaryScale {
   int64_t bytes_written() const { return 4; }
 };
 
-/// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the agreed one;
+/// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the shared one;
 /// they may alias. With a table, both have one element per tensor.
 struct TernaryEncode {
   Ternary problem;
@@ -83,12 +83,12 @@ SKEWBENCH_HOST_DEVICE inline uint32_t clipped_scale_bits(double sum, double squa
   return scale_bits(static_cast<float>(static_cast<double>(clip) * sqrt(variance)));
 }
 
-/// Returns the bits of a message's scale, given the agreed scale.
-SKEWBENCH_HOST_DEVICE inline uint32_t agreed_scale_bits(float limit, float scale) {
+/// Returns the bits of a message's scale, given the shared scale.
+SKEWBENCH_HOST_DEVICE inline uint32_t shared_scale_bits(float limit, float scale) {
   return limit >= 0 && is_finite(limit) && scale >= 0 ? scale_bits(fabsf(scale)) : kNoScale;  // -0 is 0
 }
 
-/// scale > 0
+/// Returns the 2-bit code of x after clipping to `limit`. Requires scale > 0.
 SKEWBENCH_HOST_DEVICE inline uint32_t ternary_code(float x, float limit, float scale, uint32_t draw) {
   const float magnitude = fabsf(x), clipped = magnitude < limit ? magnitude : limit;
   return signed_code(x, stochastic_level(clipped < scale ? clipped : scale, scale, 1.0f, draw));

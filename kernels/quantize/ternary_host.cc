@@ -32,10 +32,10 @@ void run_host(const TernaryScale& a) {
     sums[c] = lane_sum(length, deviation);
     squares[c] = lane_sum(length, [=](int64_t i) { return deviation(i) * deviation(i); }, next_chunk(x, count, begin));
   }
-  const auto sum_of = [](const std::vector<double>& of) {
-    return lane_sum(std::ssize(of), [&](int64_t c) { return of[static_cast<std::size_t>(c)]; });
+  const auto total = [](const std::vector<double>& terms) {
+    return lane_sum(std::ssize(terms), [&](int64_t c) { return terms[static_cast<std::size_t>(c)]; });
   };
-  *scale = std::bit_cast<float>(clipped_scale_bits(sum_of(sums), sum_of(squares), count, problem.clip));
+  *scale = std::bit_cast<float>(clipped_scale_bits(total(sums), total(squares), count, problem.clip));
 }
 
 template <>
@@ -43,14 +43,14 @@ void run_host(const TernaryEncode& a) {
   require_valid(a);
   const auto [problem, draws, x, at_limit, at_scale, message, no_table] = a;
   const float limit = *at_limit;
-  message[0] = agreed_scale_bits(limit, *at_scale);
-  const float agreed = std::bit_cast<float>(message[0]);
-  if (!(agreed > 0)) {
+  message[0] = shared_scale_bits(limit, *at_scale);
+  const float shared_scale = std::bit_cast<float>(message[0]);
+  if (!(shared_scale > 0)) {
     std::fill_n(message + 1, problem.message_words() - 1, 0u);
     return;
   }
   for (int64_t i = 0; i < problem.count; i += kGroup)
-    encode_group(problem.count - i, x + i, std::min(limit, agreed), agreed, 1, draws, i, 2,
+    encode_group(problem.count - i, x + i, std::min(limit, shared_scale), shared_scale, 1, draws, i, 2,
                  message + 1 + i / kGroup * 2);
 }
 

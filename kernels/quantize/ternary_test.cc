@@ -138,14 +138,14 @@ TEST(Ternary, HostMatchesReferenceBytes) {
 
 TEST_P(TernaryVersions, RejectsInvalidArguments) {
   const auto of = [](Ternary problem, int64_t first = 0) {
-    return refused(GetParam(),
-                   TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr, nullptr, nullptr});
+    return rejection_message(
+        GetParam(), TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr, nullptr, nullptr});
   };
   EXPECT_EQ(of({0, 0}), "0 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(of({4, -1}), "clipping at -1 standard deviations: it must be positive, or 0 for none");
   EXPECT_EQ(of({4, NAN}), "clipping at nan standard deviations: it must be positive, or 0 for none");
   EXPECT_EQ(of({4, 0}, 1), "random stream offset 1 must be a multiple of 4");
-  EXPECT_EQ(refused(GetParam(), TernaryScale{{4, INFINITY}, nullptr, nullptr}),
+  EXPECT_EQ(rejection_message(GetParam(), TernaryScale{{4, INFINITY}, nullptr, nullptr}),
             "clipping at inf standard deviations: it must be positive, or 0 for none");
 }
 

@@ -20,35 +20,36 @@ constexpr int kBlock = kChunk / 4;
 
 // A range's factors, rounded to float where the reference rounds them.
 struct Factors {
-  __device__ Factors(const Step& a, const AdamFactors<float>& of_adam, const Range& range)
-      : adam(of_adam), rate(static_cast<float>(a.options.lr * range.lr_multiplier)),
+  __device__ Factors(const Step& a, const AdamFactors<float>& adam_factors, const Range& range)
+      : adam(adam_factors), learning_rate(static_cast<float>(a.options.lr * range.lr_multiplier)),
         decay(static_cast<float>(a.options.weight_decay * range.decay_multiplier)),
-        momentum(static_cast<float>(a.options.momentum)), share(static_cast<float>(a.options.statistic_momentum)),
+        momentum(static_cast<float>(a.options.momentum)),
+        statistic_momentum(static_cast<float>(a.options.statistic_momentum)),
         uses_momentum(a.momentum && momentum != 0), is_nesterov(a.options.nesterov),
         is_decoupled(a.options.decoupled_decay) {}
 
   // x after a step without momentum.
-  __device__ float plain(float x, float gradient) const { return fmaf(-rate, fmaf(decay, x, gradient), x); }
+  __device__ float plain(float x, float gradient) const { return fmaf(-learning_rate, fmaf(decay, x, gradient), x); }
 
   // x after a step with momentum; m becomes m'.
   __device__ float with_momentum(float x, float gradient, float& m) const {
     const float g = fmaf(decay, x, gradient);
     m = fmaf(momentum, m, g);
-    return fmaf(-rate, is_nesterov ? fmaf(momentum, m, g) : m, x);
+    return fmaf(-learning_rate, is_nesterov ? fmaf(momentum, m, g) : m, x);
   }
 
   // x after a step of Adam or AdamW; m and v become m' and v'.
   __device__ float with_second_moment(float x, float gradient, float& m, float& v) const {
-    const float outside = is_decoupled ? decay : 0, g = fmaf(decay - outside, x, gradient);
-    m = fmaf(adam.momentum, m, adam.share * g);
-    v = fmaf(adam.second_momentum, v, adam.second_share * g * g);
-    return fmaf(-rate, fmaf(outside, x, m / fmaf(sqrtf(v), adam.scale, adam.epsilon)), x);
+    const float adamw_decay = is_decoupled ? decay : 0, g = fmaf(decay - adamw_decay, x, gradient);
+    m = fmaf(adam.momentum, m, adam.weight * g);
+    v = fmaf(adam.second_momentum, v, adam.second_weight * g * g);
+    return fmaf(-learning_rate, fmaf(adamw_decay, x, m / fmaf(sqrtf(v), adam.scale, adam.epsilon)), x);
   }
 
-  __device__ float statistic(float x, float of_batch) const { return fmaf(share, of_batch - x, x); }
+  __device__ float statistic(float x, float batch_value) const { return fmaf(statistic_momentum, batch_value - x, x); }
 
   AdamFactors<float> adam;
-  float rate, decay, momentum, share;
+  float learning_rate, decay, momentum, statistic_momentum;
   bool uses_momentum, is_nesterov, is_decoupled;
 };
 
@@ -59,30 +60,33 @@ __device__ void step(const Step& a, const Range& range, const Factors& f, int64_
   if (range.is_statistic && a.options.frozen_statistics) return device::store(a.x_out + i, x);
   const Pack<N> g = device::load<N>(a.gradient + i);
   if (range.is_statistic) {
-    x = device::each([&](float of_x, float of_g) { return f.statistic(of_x, of_g); }, x, g);
+    x = device::map_elements([&](float x_value, float g_value) { return f.statistic(x_value, g_value); }, x, g);
   } else if (a.second_moment) {
     Pack<N> m = device::load<N>(a.momentum + i), v = device::load<N>(a.second_moment + i);
 #pragma unroll
-    for (int j = 0; j < N; ++j) x.of[j] = f.with_second_moment(x.of[j], g.of[j], m.of[j], v.of[j]);
+    for (int j = 0; j < N; ++j) x.values[j] = f.with_second_moment(x.values[j], g.values[j], m.values[j], v.values[j]);
     if (a.update_momentum) device::store(a.momentum + i, m);
     if (a.update_second_moment) device::store(a.second_moment + i, v);
   } else if (f.uses_momentum) {
     Pack<N> m = device::load<N>(a.momentum + i);
 #pragma unroll
-    for (int j = 0; j < N; ++j) x.of[j] = f.with_momentum(x.of[j], g.of[j], m.of[j]);
+    for (int j = 0; j < N; ++j) x.values[j] = f.with_momentum(x.values[j], g.values[j], m.values[j]);
     if (a.update_momentum) device::store(a.momentum + i, m);
   } else {
-    x = device::each([&](float of_x, float of_g) { return f.plain(of_x, of_g); }, x, g);
+    x = device::map_elements([&](float x_value, float g_value) { return f.plain(x_value, g_value); }, x, g);
   }
   device::store(a.x_out + i, x);
 }
 
 // The last range that begins at or before element i; the first begins at 0.
-__device__ Range range_of(const Table& table, int64_t i) {
+__device__ Range find_range(const Table& table, int64_t i) {
   int low = 0, high = static_cast<int>(table.range_count);  // the range is in [low, high)
   do {
     const int middle = (low + high) / 2;
-    (table.ranges[middle].begin <= i ? low : high) = middle;
+    if (table.ranges[middle].begin <= i)
+      low = middle;
+    else
+      high = middle;
   } while (high - low > 1);
   return table.ranges[low];
 }
@@ -102,7 +106,7 @@ __global__ void sgd_step_v1_kernel(Step a, AdamFactors<float> adam) {
   if (a.uploaded) read_uploaded(a, adam);
   const int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (i >= a.table.size) return;
-  const Range range = range_of(a.table, i);
+  const Range range = find_range(a.table, i);
   if (i < range.end)
     step<1>(a, range, Factors(a, adam, range), i);
   else

@@ -5,17 +5,18 @@
 //   g  = fma(decay, x, gradient)          decay = T(weight_decay * decay_multiplier)
 //   m' = fma(momentum, m, g)              dampening 0; m starts at zero
 //   d  = nesterov ? fma(momentum, m', g) : m'
-//   x_out = fma(-rate, d, x)              rate = T(lr * lr_multiplier)
+//   x_out = fma(-learning_rate, d, x)     learning_rate = T(lr * lr_multiplier)
 // Without momentum (no buffer, or momentum == 0) d = g. Source: epfml/relaysgd, algorithms/base_optimizers.py (SGD).
 //
 // A second moment v selects Adam (Kingma and Ba, ICLR 2015).
 // It follows torch.optim.Adam, with weight decay added to the gradient:
-//   m' = fma(momentum, m, share * g)
-//   v' = fma(second_momentum, v, (second_share * g) * g)
+//   m' = fma(momentum, m, weight * g)
+//   v' = fma(second_momentum, v, (second_weight * g) * g)
 //   d  = m' / fma(sqrt(v'), scale, epsilon)      both moments' corrections are in scale and epsilon: AdamFactors below
-//   x_out = fma(-rate, fma(outside, x, d), x)    outside = 0
-// decoupled_decay selects AdamW (Loshchilov and Hutter, ICLR 2019; torch.optim.AdamW): outside = decay, and g takes a
-// decay of 0. PyTorch multiplies x by 1 - rate * decay instead, which is 1 in float if the product is below 3e-8.
+//   x_out = fma(-learning_rate, fma(adamw_decay, x, d), x)    adamw_decay = 0
+// decoupled_decay selects AdamW (Loshchilov and Hutter, ICLR 2019; torch.optim.AdamW): adamw_decay = decay, and g
+// takes a decay of 0. PyTorch multiplies x by 1 - learning_rate * decay instead, which is 1 in float if the product is
+// below 3e-8.
 #pragma once
 
 #include <cmath>
@@ -55,11 +56,11 @@ struct Options {
 template <class T>
 struct AdamFactors {
   explicit AdamFactors(const Options& o)
-      : momentum(static_cast<T>(o.momentum)), share(static_cast<T>(o.dampened ? 1 - o.momentum : 1)),
-        second_momentum(static_cast<T>(o.second_momentum)), second_share(static_cast<T>(1 - o.second_momentum)),
+      : momentum(static_cast<T>(o.momentum)), weight(static_cast<T>(o.dampened ? 1 - o.momentum : 1)),
+        second_momentum(static_cast<T>(o.second_momentum)), second_weight(static_cast<T>(1 - o.second_momentum)),
         scale(static_cast<T>(o.first_correction / std::sqrt(o.second_correction))),
         epsilon(static_cast<T>(o.first_correction * o.epsilon)) {}
-  T momentum, share, second_momentum, second_share, scale, epsilon;
+  T momentum, weight, second_momentum, second_weight, scale, epsilon;
 };
 
 /// The options, as a kernel reads them from device memory.

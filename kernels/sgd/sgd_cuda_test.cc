@@ -169,14 +169,14 @@ TEST(SgdCudaTable, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const DeviceLayout layout(layout_of({16}, {})), empty{Layout()};
   DeviceArray<float> a(20);
-  const auto refused = [&](std::size_t version, const Table& table, float* out) {
+  const auto rejection_message = [&](std::size_t version, const Table& table, float* out) {
     return refusal([&] {
       device::launch(step_versions()[version], "sgd", Step{table, {}, a.data(), a.data(), nullptr, out, false}, nullptr,
                      nullptr);
     });
   };
-  EXPECT_EQ(refused(0, empty.table(), a.data()), "sgd v1 search: a layout without tensors");
-  EXPECT_NE(refused(1, layout.table(), a.data() + 1).find("is not a multiple of 16"), std::string::npos);
+  EXPECT_EQ(rejection_message(0, empty.table(), a.data()), "sgd v1 search: a layout without tensors");
+  EXPECT_NE(rejection_message(1, layout.table(), a.data() + 1).find("is not a multiple of 16"), std::string::npos);
   EXPECT_EQ(refusal([&] {
               device::launch(step_versions()[0], "sgd",
                              Step{layout.table(), {}, a.data(), a.data(), nullptr, a.data(), false, a.data()}, nullptr,
@@ -185,7 +185,7 @@ TEST(SgdCudaTable, RejectsInvalidArguments) {
             "sgd v1 search: a second moment without the first");
   Table huge = layout.table();
   huge.size = int64_t{1} << 40;
-  EXPECT_EQ(refused(0, huge, a.data()), "sgd v1 search: 1099511627776 elements: too many for a grid");
+  EXPECT_EQ(rejection_message(0, huge, a.data()), "sgd v1 search: 1099511627776 elements: too many for a grid");
 }
 
 }  // namespace skewbench::sgd::sgd_cuda_test

@@ -10,9 +10,9 @@ void run_ref(const BasicStep<T>& a) {
   const AdamFactors<T> adam(a.options);
   int64_t next = 0;  // first element that is not written yet
   for (const Tensor& tensor : a.table.layout->tensors()) {
-    const T rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
+    const T learning_rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
     const T decay = static_cast<T>(a.options.weight_decay * tensor.decay_multiplier);
-    const T outside = a.second_moment && a.options.decoupled_decay ? decay : 0;
+    const T adamw_decay = a.second_moment && a.options.decoupled_decay ? decay : 0;
     const T beta = static_cast<T>(a.options.momentum);
     for (; next < tensor.offset; ++next) a.x_out[next] = 0;
     for (; next < tensor.offset + tensor.length; ++next) {
@@ -22,12 +22,12 @@ void run_ref(const BasicStep<T>& a) {
                                                                a.gradient[next] - a.x[next], a.x[next]);
         continue;
       }
-      const T g = std::fma(decay - outside, a.x[next], a.gradient[next]);
+      const T g = std::fma(decay - adamw_decay, a.x[next], a.gradient[next]);
       T direction = g;
       if (a.second_moment) {
-        const T m = std::fma(adam.momentum, a.momentum[next], adam.share * g);
-        const T v = std::fma(adam.second_momentum, a.second_moment[next], adam.second_share * g * g);
-        direction = std::fma(outside, a.x[next], m / std::fma(std::sqrt(v), adam.scale, adam.epsilon));
+        const T m = std::fma(adam.momentum, a.momentum[next], adam.weight * g);
+        const T v = std::fma(adam.second_momentum, a.second_moment[next], adam.second_weight * g * g);
+        direction = std::fma(adamw_decay, a.x[next], m / std::fma(std::sqrt(v), adam.scale, adam.epsilon));
         if (a.update_momentum) a.momentum[next] = m;
         if (a.update_second_moment) a.second_moment[next] = v;
       } else if (a.momentum && beta != 0) {
@@ -35,7 +35,7 @@ void run_ref(const BasicStep<T>& a) {
         direction = a.options.nesterov ? std::fma(beta, m, g) : m;
         if (a.update_momentum) a.momentum[next] = m;
       }
-      a.x_out[next] = std::fma(-rate, direction, a.x[next]);
+      a.x_out[next] = std::fma(-learning_rate, direction, a.x[next]);
     }
   }
   for (; next < a.table.layout->size(); ++next) a.x_out[next] = 0;

@@ -6,7 +6,7 @@
 namespace skewbench::sgd {
 namespace {
 
-std::string any(const Step& a) {
+std::string why_not_general(const Step& a) {
   if (a.second_moment && !a.momentum) return "a second moment without the first";
   if (a.table.range_count < 1) return "a layout without tensors";
   if (ceil_div(a.table.size, 256) > device::kMaxBlocks)
@@ -14,12 +14,13 @@ std::string any(const Step& a) {
   return "";
 }
 
-std::string aligned(const Step& a) {
-  return device::first_of(device::why_not_aligned({a.x, a.gradient, a.momentum, a.x_out, a.second_moment}), any(a));
+std::string why_not_vectorised(const Step& a) {
+  return device::first_error(device::why_not_aligned({a.x, a.gradient, a.momentum, a.x_out, a.second_moment}),
+                             why_not_general(a));
 }
 
-const device::Version<Step> kStep[] = {{1, "search", any, device::no_workspace, launch<1>},
-                                       {2, "chunks", aligned, device::no_workspace, launch<2>}};
+const device::Version<Step> kStep[] = {{1, "search", why_not_general, device::no_workspace, launch<1>},
+                                       {2, "chunks", why_not_vectorised, device::no_workspace, launch<2>}};
 
 template <class T>
 device::Array<T> uploaded(const std::vector<T>& values) {

@@ -27,36 +27,37 @@ constexpr int kBlock = 128, kWarps = kBlock / kWarp;
 // plus half an ulp of the product per unit of the exponent, comparable to that of rounding the difference.
 __device__ float exponential(float difference) { return exp2f(difference * 1.44269504f); }  // log2(e)
 
-// log(sum) + largest - own. sum is in [1, classes] or NaN. The logarithm's relative or absolute error is within 2^-22.
-__device__ float loss_of(float sum, float largest, float own) {
-  return __log2f(sum) * 0.693147181f + (largest - own);  // the factor is ln(2)
+// log(sum) + largest - target. sum is in [1, classes] or NaN.
+// The logarithm's relative or absolute error is within 2^-22.
+__device__ float cross_entropy(float sum, float largest, float target) {
+  return __log2f(sum) * 0.693147181f + (largest - target);  // the factor is ln(2)
 }
 
-// The label's position in the row. An invalid label is never used as an index.
-struct Own {
-  __device__ Own(const int32_t* labels, int64_t sample, int classes, const float* row)
-      : label(labels[sample]), is_label(static_cast<unsigned>(label) < static_cast<unsigned>(classes)),
-        logit(is_label ? row[label] : NAN) {}
+// A sample's label and its logit. An invalid label is never used as an index.
+struct Target {
+  __device__ Target(const int32_t* labels, int64_t sample, int classes, const float* row)
+      : label(labels[sample]), is_valid(static_cast<unsigned>(label) < static_cast<unsigned>(classes)),
+        logit(is_valid ? row[label] : NAN) {}
   int label;
-  bool is_label;
+  bool is_valid;
   float logit;
 };
 
 // Returns 1 if class c ranks ahead of the label, else 0. The lower class wins a tie.
 // A NaN counts as 5, which fails top-5.
-__device__ int places(const Own& own, int c, float logit) {
-  if (isnan(logit) || isnan(own.logit)) return kTop;
-  return (c < own.label ? logit >= own.logit : logit > own.logit) ? 1 : 0;
+__device__ int outranks(const Target& target, int c, float logit) {
+  if (isnan(logit) || isnan(target.logit)) return kTop;
+  return (c < target.label ? logit >= target.logit : logit > target.logit) ? 1 : 0;
 }
 
-// Butterfly reduction over kLanes lanes, so that every lane gets the same bits.
+// Butterfly reduction over kLanes lanes, so that the result is bit-identical in all lanes.
 template <int kLanes>
-__device__ float maximum_of_lanes(float value) {
+__device__ float warp_max(float value) {
   for (int other = kLanes / 2; other > 0; other /= 2) value = fmaxf(value, __shfl_xor_sync(0xffffffff, value, other));
   return value;
 }
 template <int kLanes, class T>
-__device__ T sum_of_lanes(T value) {
+__device__ T warp_sum(T value) {
   for (int other = kLanes / 2; other > 0; other /= 2) value += __shfl_xor_sync(0xffffffff, value, other);
   return value;
 }
@@ -76,17 +77,17 @@ struct Row {
   __device__ float maximum() const {
     float largest = -INFINITY;
     for_classes([&](int, float logit) { largest = fmaxf(largest, logit); });
-    return maximum_of_lanes<kLanes>(largest);
+    return warp_max<kLanes>(largest);
   }
   __device__ float sum_of_exponentials(float largest) const {
     float sum = 0;
     for_classes([&](int, float logit) { sum += exponential(logit - largest); });
-    return sum_of_lanes<kLanes>(sum);
+    return warp_sum<kLanes>(sum);
   }
-  __device__ int places_before(const Own& own) const {
+  __device__ int target_rank(const Target& target) const {
     int before = 0;
-    for_classes([&](int c, float logit) { before += places(own, c, logit); });
-    return sum_of_lanes<kLanes>(before);
+    for_classes([&](int c, float logit) { before += outranks(target, c, logit); });
+    return warp_sum<kLanes>(before);
   }
   template <class Gradient>
   __device__ void store(float* drow, Gradient gradient) const {
@@ -106,18 +107,18 @@ struct Row<3> {
     const float4* const row = reinterpret_cast<const float4*>(logits);
 #pragma unroll
     for (int k = 0; k < kQuads; ++k)
-      quad[k] = has(k) ? row[place(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
+      quad[k] = has(k) ? row[quad_index(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
   }
   /// Returns the index of quad[k] in the row.
-  __device__ int place(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }
-  __device__ bool has(int k) const { return place(k) < quads; }
+  __device__ int quad_index(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }
+  __device__ bool has(int k) const { return quad_index(k) < quads; }
 
   __device__ float maximum() const {
     float largest = quad[0].x;
 #pragma unroll
     for (int k = 0; k < kQuads; ++k)
       largest = fmaxf(largest, fmaxf(fmaxf(quad[k].x, quad[k].y), fmaxf(quad[k].z, quad[k].w)));
-    return maximum_of_lanes<kWarp>(largest);
+    return warp_max<kWarp>(largest);
   }
   __device__ float sum_of_exponentials(float largest) const {
     float sum = 0;
@@ -125,27 +126,27 @@ struct Row<3> {
     for (int k = 0; k < kQuads; ++k)
       sum += exponential(quad[k].x - largest) + exponential(quad[k].y - largest) + exponential(quad[k].z - largest) +
              exponential(quad[k].w - largest);
-    return sum_of_lanes<kWarp>(sum);
+    return warp_sum<kWarp>(sum);
   }
-  __device__ int places_before(const Own& own) const {
+  __device__ int target_rank(const Target& target) const {
     int before = 0;
 #pragma unroll
     for (int k = 0; k < kQuads; ++k) {
-      const int c = 4 * place(k);
-      before += places(own, c, quad[k].x) + places(own, c + 1, quad[k].y) + places(own, c + 2, quad[k].z) +
-                places(own, c + 3, quad[k].w);
+      const int c = 4 * quad_index(k);
+      before += outranks(target, c, quad[k].x) + outranks(target, c + 1, quad[k].y) +
+                outranks(target, c + 2, quad[k].z) + outranks(target, c + 3, quad[k].w);
     }
-    return sum_of_lanes<kWarp>(before);
+    return warp_sum<kWarp>(before);
   }
   template <class Gradient>
   __device__ void store(float* drow, Gradient gradient) const {
 #pragma unroll
     for (int k = 0; k < kQuads; ++k) {
-      const int c = 4 * place(k);
+      const int c = 4 * quad_index(k);
       const float4 z = quad[k];
       if (has(k))
-        reinterpret_cast<float4*>(drow)[place(k)] = {gradient(c, z.x), gradient(c + 1, z.y), gradient(c + 2, z.z),
-                                                     gradient(c + 3, z.w)};
+        reinterpret_cast<float4*>(drow)[quad_index(k)] = {gradient(c, z.x), gradient(c + 1, z.y), gradient(c + 2, z.z),
+                                                          gradient(c + 3, z.w)};
     }
   }
 
@@ -154,52 +155,53 @@ struct Row<3> {
 };
 
 template <int version>
-__device__ int64_t sample_of_thread() {
+__device__ int64_t sample_index() {
   return int64_t{blockIdx.x} * Row<version>::kRows + threadIdx.y;
 }
 
 template <int version>
 __device__ void loss_and_gradient_of_sample(const LossAndGradient& a) {
-  const int64_t sample = sample_of_thread<version>();
+  const int64_t sample = sample_index<version>();
   if (sample >= a.n) return;  // uniform across the row's threads
   const int classes = static_cast<int>(a.classes);
   const float* const logits = a.logits + sample * classes;
-  const Own own(a.labels, sample, classes, logits);
+  const Target target(a.labels, sample, classes, logits);
   const Row<version> row(logits, classes);
   const float largest = row.maximum();  // after this, dlogits may overwrite the label's logit
   const float sum = row.sum_of_exponentials(largest);
-  const double of_sample = (a.weights ? static_cast<double>(a.weights[sample]) : 1.0) / a.normaliser;
-  const float weight = own.is_label ? static_cast<float>(of_sample) : NAN, scale = weight / sum;
-  row.store(a.dlogits + sample * classes,
-            [&](int c, float logit) { return exponential(logit - largest) * scale - (c == own.label ? weight : 0); });
-  if (threadIdx.x == 0) a.losses[sample] = loss_of(sum, largest, own.logit);
+  const double sample_weight = (a.weights ? static_cast<double>(a.weights[sample]) : 1.0) / a.normaliser;
+  const float weight = target.is_valid ? static_cast<float>(sample_weight) : NAN, scale = weight / sum;
+  row.store(a.dlogits + sample * classes, [&](int c, float logit) {
+    return exponential(logit - largest) * scale - (c == target.label ? weight : 0);
+  });
+  if (threadIdx.x == 0) a.losses[sample] = cross_entropy(sum, largest, target.logit);
 }
 
 // ahead [n] gets the number of classes that rank ahead of the label.
 template <int version>
 __device__ void evaluate_sample(const Evaluate& a, float* losses, float* ahead) {
-  const int64_t sample = sample_of_thread<version>();
+  const int64_t sample = sample_index<version>();
   if (sample >= a.n) return;
   const int classes = static_cast<int>(a.classes);
   const float* const logits = a.logits + sample * classes;
-  const Own own(a.labels, sample, classes, logits);
+  const Target target(a.labels, sample, classes, logits);
   const Row<version> row(logits, classes);
   const float largest = row.maximum(), sum = row.sum_of_exponentials(largest);
-  const int before = row.places_before(own);
+  const int before = row.target_rank(target);
   if (threadIdx.x > 0) return;
-  losses[sample] = loss_of(sum, largest, own.logit);
+  losses[sample] = cross_entropy(sum, largest, target.logit);
   ahead[sample] = static_cast<float>(before);
 }
 
-__device__ int thread_of_block() { return static_cast<int>(threadIdx.y * blockDim.x + threadIdx.x); }
+__device__ int thread_index() { return static_cast<int>(threadIdx.y * blockDim.x + threadIdx.x); }
 
-// Sums over the block. `of_warps` has one element per warp and must not be reused.
-__device__ double block_sum(double value, double (&of_warps)[kWarps]) {
+// Sums over the block. `warp_sums` has one element per warp and must not be reused.
+__device__ double block_sum(double value, double (&warp_sums)[kWarps]) {
   for (int other = kWarp / 2; other > 0; other /= 2) value += __shfl_down_sync(0xffffffff, value, other);
-  if (thread_of_block() % kWarp == 0) of_warps[thread_of_block() / kWarp] = value;
+  if (thread_index() % kWarp == 0) warp_sums[thread_index() / kWarp] = value;
   __syncthreads();  // all warp sums are ready
-  double sum = of_warps[0];
-  for (int warp = 1; warp < kWarps; ++warp) sum += of_warps[warp];
+  double sum = warp_sums[0];
+  for (int warp = 1; warp < kWarps; ++warp) sum += warp_sums[warp];
   return sum;
 }
 
@@ -207,14 +209,14 @@ template <int version>
 __global__ void loss_and_gradient_kernel(LossAndGradient a, unsigned* counter) {
   loss_and_gradient_of_sample<version>(a);
   if (!device::is_last_block(counter, gridDim.x)) return;
-  __shared__ double of_warps[kWarps];
-  const int thread = thread_of_block();
+  __shared__ double warp_sums[kWarps];
+  const int thread = thread_index();
   double sum = 0;
 #pragma unroll 1
   for (int64_t i = thread; i < a.n; i += kBlock)
     sum += (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser *
-           static_cast<double>(device::load_part(a.losses + i).of[0]);
-  sum = block_sum(sum, of_warps);
+           static_cast<double>(device::load_part(a.losses + i).values[0]);
+  sum = block_sum(sum, warp_sums);
   if (thread > 0) return;
   *a.total = sum;
 }
@@ -223,21 +225,21 @@ template <int version>
 __global__ void evaluate_kernel(Evaluate a, float* losses, float* ahead, unsigned* counter) {
   evaluate_sample<version>(a, losses, ahead);
   if (!device::is_last_block(counter, gridDim.x)) return;
-  __shared__ double of_losses[kWarps], of_first[kWarps], of_top[kWarps];
-  const int thread = thread_of_block();
-  double loss = 0, first = 0, top = 0;  // counts are exact integers below 2^53
+  __shared__ double warp_losses[kWarps], warp_top1[kWarps], warp_top5[kWarps];
+  const int thread = thread_index();
+  double loss = 0, top1 = 0, top5 = 0;  // counts are exact integers below 2^53
 #pragma unroll 1
   for (int64_t i = thread; i < a.n; i += kBlock) {
-    loss += static_cast<double>(device::load_part(losses + i).of[0]);
-    const float before = device::load_part(ahead + i).of[0];
-    first += before == 0 ? 1 : 0;
-    top += before < kTop ? 1 : 0;
+    loss += static_cast<double>(device::load_part(losses + i).values[0]);
+    const float before = device::load_part(ahead + i).values[0];
+    top1 += before == 0 ? 1 : 0;
+    top5 += before < kTop ? 1 : 0;
   }
-  loss = block_sum(loss, of_losses);
-  first = block_sum(first, of_first);
-  top = block_sum(top, of_top);
+  loss = block_sum(loss, warp_losses);
+  top1 = block_sum(top1, warp_top1);
+  top5 = block_sum(top5, warp_top5);
   if (thread > 0) return;
-  *a.result = {loss, static_cast<int64_t>(first), static_cast<int64_t>(top)};
+  *a.result = {loss, static_cast<int64_t>(top1), static_cast<int64_t>(top5)};
 }
 
 template <int version>

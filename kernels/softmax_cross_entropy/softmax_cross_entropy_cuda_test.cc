@@ -332,18 +332,20 @@ TEST(SoftmaxCrossEntropyCuda, RejectsInvalidArguments) {
   DeviceArray<float> a(64);
   DeviceArray<int32_t> labels(1);
   DeviceArray<double> total(1);
-  const auto refused = [&](std::size_t version, int64_t n, int64_t classes, const float* logits) {
+  const auto rejection_message = [&](std::size_t version, int64_t n, int64_t classes, const float* logits) {
     const LossAndGradient arguments{n, classes, logits, labels.data(), nullptr, 1, a.data(), a.data(), total.data()};
     return refusal([&] { device::launch(loss_and_gradient_versions()[version], "loss", arguments, nullptr, nullptr); });
   };
-  EXPECT_EQ(refused(0, 0, 3, a.data()), "loss v1 thread_per_sample: 0 samples of 3 classes: sizes must be positive");
-  EXPECT_EQ(refused(0, 1, 1 << 30 | 1, a.data()),
+  EXPECT_EQ(rejection_message(0, 0, 3, a.data()),
+            "loss v1 thread_per_sample: 0 samples of 3 classes: sizes must be positive");
+  EXPECT_EQ(rejection_message(0, 1, 1 << 30 | 1, a.data()),
             "loss v1 thread_per_sample: 1073741825 classes: the limit is 268435456");
-  EXPECT_EQ(refused(1, int64_t{1} << 31, 4, a.data()),
+  EXPECT_EQ(rejection_message(1, int64_t{1} << 31, 4, a.data()),
             "loss v2 warp_per_sample: 2147483648 samples of 4 classes: too many for a grid");
-  EXPECT_EQ(refused(2, 1, 10, a.data()), "loss v3 row_in_registers: 10 classes are not a multiple of 4");
-  EXPECT_EQ(refused(2, 1, 1028, a.data()), "loss v3 row_in_registers: 1028 classes: the registers of a warp hold 1024");
-  EXPECT_NE(refused(2, 1, 4, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
+  EXPECT_EQ(rejection_message(2, 1, 10, a.data()), "loss v3 row_in_registers: 10 classes are not a multiple of 4");
+  EXPECT_EQ(rejection_message(2, 1, 1028, a.data()),
+            "loss v3 row_in_registers: 1028 classes: the registers of a warp hold 1024");
+  EXPECT_NE(rejection_message(2, 1, 4, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 
 }  // namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_cuda_test

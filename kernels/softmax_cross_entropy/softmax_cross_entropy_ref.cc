@@ -51,11 +51,11 @@ void run_ref(const BasicEvaluate<T>& a) {
   Evaluation evaluation;
   for (int64_t i = 0; i < a.n; ++i) {
     const T* row = a.logits + i * a.classes;
-    const T own = row[a.labels[i]];
-    evaluation.loss_sum += log_sum_exp(a.classes, row) - own;
+    const T target_logit = row[a.labels[i]];
+    evaluation.loss_sum += log_sum_exp(a.classes, row) - target_logit;
     int64_t ahead = 0, numbers = 0;
     for (int64_t c = 0; c < a.classes; ++c) {
-      ahead += row[c] > own || (row[c] == own && c < a.labels[i]);
+      ahead += row[c] > target_logit || (row[c] == target_logit && c < a.labels[i]);
       numbers += !std::isnan(row[c]);
     }
     evaluation.correct += numbers == a.classes && ahead == 0;

@@ -1,6 +1,6 @@
 // Squared distance between two vectors, as a two-level reduction.
 //
-// Idea       Each block writes a partial sum without waiting for the others. A second, single-block kernel adds them.
+// Method     Each block writes a partial sum without waiting for the others. A second, single-block kernel adds them.
 // Mapping    Grid-stride loop with 256 threads per block.
 //            Both kernels reduce warps with shuffles and blocks through shared memory.
 // Traffic    Compulsory, plus 16 bytes per block for its sum.
@@ -17,9 +17,9 @@ namespace {
 constexpr int kWarps = kBlock / device::kWarp;
 
 struct Sum {
-  double of;
-  __device__ void merge(const Sum& other) { of += other.of; }
-  __device__ Sum down(int offset) const { return {__shfl_down_sync(0xffffffffu, of, offset)}; }
+  double value;
+  __device__ void merge(const Sum& other) { value += other.value; }
+  __device__ Sum down(int offset) const { return {__shfl_down_sync(0xffffffffu, value, offset)}; }
 };
 
 __global__ void distance_v1_kernel(int64_t count, const float* a, const float* b, double* sums) {
@@ -27,19 +27,19 @@ __global__ void distance_v1_kernel(int64_t count, const float* a, const float* b
   Sum sum{};
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += int64_t{gridDim.x} * kBlock) {
     const double difference = static_cast<double>(a[i]) - static_cast<double>(b[i]);
-    sum.of += difference * difference;
+    sum.value += difference * difference;
   }
   device::reduce_whole_block(sum, slots);
-  if (threadIdx.x == 0) sums[blockIdx.x] = sum.of;
+  if (threadIdx.x == 0) sums[blockIdx.x] = sum.value;
 }
 
 __global__ void distance_total_v1_kernel(int blocks, const double* sums, double* out) {
   __shared__ Sum slots[kWarps];
   Sum sum{};
 #pragma unroll 1
-  for (int i = static_cast<int>(threadIdx.x); i < blocks; i += kBlock) sum.of += sums[i];
+  for (int i = static_cast<int>(threadIdx.x); i < blocks; i += kBlock) sum.value += sums[i];
   device::reduce_whole_block(sum, slots);
-  if (threadIdx.x == 0) *out = sum.of;
+  if (threadIdx.x == 0) *out = sum.value;
 }
 
 }  // namespace

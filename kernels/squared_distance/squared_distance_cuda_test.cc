@@ -29,7 +29,7 @@ void expect_exact(std::span<const int64_t> counts, int limit) {
                  b = test_arrays::small_integers<float>(count, limit, 2);
       double want = 0;
       run_ref(Distance{count, a.data(), b.data(), &want});
-      EXPECT_EQ(run(version, a, b), want) << version.idea << ", " << count;
+      EXPECT_EQ(run(version, a, b), want) << version.name << ", " << count;
     }
 }
 
@@ -48,7 +48,7 @@ TEST(SquaredDistanceCuda, AnyNumbersWithinTheBound) {
       double want = 0;
       run_ref(Distance{count, a.data(), b.data(), &want});
       const double first = run(version, a, b);
-      EXPECT_NEAR(first, want, static_cast<double>(count + 30) * 0x1p-53 * want) << version.idea << ", " << count;
+      EXPECT_NEAR(first, want, static_cast<double>(count + 30) * 0x1p-53 * want) << version.name << ", " << count;
       EXPECT_EQ(first, run(version, a, b)) << "two runs";
     }
 }
@@ -57,11 +57,11 @@ TEST(SquaredDistanceCuda, EqualAndNonFiniteVectors) {
   NEEDS_DEVICE();
   for (const auto& version : distance_versions()) {
     auto a = test_arrays::normals<float>(300, 7), b = a;
-    EXPECT_EQ(run(version, a, b), 0) << version.idea;
+    EXPECT_EQ(run(version, a, b), 0) << version.name;
     b[299] = std::nextafter(b[299], 9.0f);
-    EXPECT_GT(run(version, a, b), 0) << version.idea;
+    EXPECT_GT(run(version, a, b), 0) << version.name;
     b[0] = NAN;
-    EXPECT_TRUE(std::isnan(run(version, a, b))) << version.idea;
+    EXPECT_TRUE(std::isnan(run(version, a, b))) << version.name;
     EXPECT_NE(version.why_not({0, nullptr, nullptr, nullptr}), "") << "no elements";
   }
 }

@@ -4,13 +4,13 @@
 namespace skewbench::squared_distance {
 namespace {
 
-std::string any(const Distance& a) {
+std::string why_not_general(const Distance& a) {
   return a.count < 1 ? fmt::format("{} elements: there must be at least one", a.count) : "";
 }
 
-int64_t sum_of_each_block(const Distance& a) { return int64_t{a.blocks()} * static_cast<int64_t>(sizeof(double)); }
+int64_t block_sums_bytes(const Distance& a) { return int64_t{a.blocks()} * static_cast<int64_t>(sizeof(double)); }
 
-const device::Version<Distance> kDistance[] = {{1, "block_sums", any, sum_of_each_block, launch<1>}};
+const device::Version<Distance> kDistance[] = {{1, "block_sums", why_not_general, block_sums_bytes, launch<1>}};
 
 }  // namespace
 

@@ -78,7 +78,7 @@ class DeviceArray {
 
 /// Name generator for INSTANTIATE_TEST_SUITE_P over an operation's versions.
 inline constexpr auto version_name = [](const auto& info) {
-  return fmt::format("v{}_{}", info.param.number, info.param.idea);
+  return fmt::format("v{}_{}", info.param.number, info.param.name);
 };
 
 /// Fixture for tests that run on every version of an operation. Skips without a device.

@@ -108,7 +108,7 @@ std::vector<float> run(const Version<Arguments>& version, const Case& at, const 
 
 template <class Arguments>
 bool is_tf32(const Version<Arguments>& version) {
-  return std::string_view(version.idea) == "tf32";
+  return std::string_view(version.name) == "tf32";
 }
 
 /// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product
@@ -122,7 +122,7 @@ constexpr double kFloat = 4, kTruncatedSums = 2 * 6, kThreeTf32 = kFloat + 4 + k
                  kTf32 = kFloat + 16384 + kTruncatedSums;
 template <class Arguments>
 double bound_of(const Version<Arguments>& version) {
-  return is_tf32(version) ? kTf32 : std::string_view(version.idea) == "3xtf32" ? kThreeTf32 : kFloat;
+  return is_tf32(version) ? kTf32 : std::string_view(version.name) == "3xtf32" ? kThreeTf32 : kFloat;
 }
 
 template <class Arguments, class Case>
@@ -258,7 +258,7 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     ::testing::RegisterTest(suite.c_str(), name.c_str(), nullptr, nullptr, file, line, [=] { return new Made(test); });
   };
   for (const auto& version : versions) {
-    const std::string name = fmt::format("/v{}_{}", version.number, version.idea);
+    const std::string name = fmt::format("/v{}_{}", version.number, version.name);
     add("ExactOnIntegers" + name, [=] { exact_on_integers(version, shapes.all); });
     add("ExactWithEveryExtra" + name, [=] { exact_with_every_extra(version, shapes.extra); });
     add("ExactOnThirteenBits" + name, [=] { exact_on_thirteen_bits(version, shapes.quads); });

@@ -76,7 +76,7 @@ AlignedVector<T> normals(int64_t size, uint32_t stream) {
 }
 
 /// Integers in [-limit, limit]: sums of products of them are exact in float below 2^24,
-/// so any order of summation and any use of fused multiply-adds must give the same bits.
+/// so any order of summation and any use of fused multiply-adds must give bit-identical results.
 template <class T>
 AlignedVector<T> small_integers(int64_t size, int limit, uint32_t stream) {
   AlignedVector<T> values(static_cast<std::size_t>(size));

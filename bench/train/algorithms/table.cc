@@ -24,7 +24,7 @@ const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string&
   if (over == entry.parameters.end()) return nullptr;
   const std::string text = "," + argument + ",", start = fmt::format(",{}=", kOver);
   const std::size_t at = text.find(start), begin = at + start.size();
-  const std::string name = at == text.npos ? over->standard : text.substr(begin, text.find(',', begin) - begin);
+  const std::string name = at == text.npos ? over->default_value : text.substr(begin, text.find(',', begin) - begin);
   const auto below = std::ranges::find(table(), name, &AlgorithmEntry::name);
   return below == table().end() || below->tunable.values.empty() ? nullptr : &*below;
 }
@@ -57,7 +57,7 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
       if (parameter.name == below->tunable.parameter)
         parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
       if (below->tunable.defaults.contains(parameter.name))
-        parameter.standard = below->tunable.defaults.at(parameter.name);
+        parameter.default_value = below->tunable.defaults.at(parameter.name);
       parameters.push_back(std::move(parameter));
     }
     return {entry, Parameters(entry.name, parameters, typed.argument), below};

@@ -211,7 +211,7 @@ class BasicNetwork : public Task<T> {
   std::vector<T> weights_;               // of the latest Batch
   Buffer<T> part_;                       // the gradient of a micro-batch, until it is added
   std::vector<std::unique_ptr<BasicNetwork>> replicas_;  // one per additional thread
-  const std::size_t stream_ = memory().on_device() ? memory().queue().turn() : 0;
+  const std::size_t stream_ = memory().on_device() ? memory().queue().stream_index() : 0;
   std::map<std::size_t, std::unique_ptr<BasicNetwork>> on_other_streams_;
   device::Routines routines_;
   std::vector<LayerSeconds> seconds_;

@@ -55,7 +55,7 @@ void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
 /// Returns the copy of the network that belongs to the queue's current stream.
 template <class T>
 BasicNetwork<T>& BasicNetwork<T>::on_stream() {
-  const std::size_t turn = transfers_ ? memory().queue().turn() : 0;
+  const std::size_t turn = transfers_ ? memory().queue().stream_index() : 0;
   if (turn == stream_) return *this;
   if (!on_other_streams_.contains(turn)) {
     auto copy = std::make_unique<BasicNetwork>(architecture_, transform_, backend_);

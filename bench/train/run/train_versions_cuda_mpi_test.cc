@@ -65,7 +65,7 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
   const exchange::Communicator alone(MPI_COMM_SELF);
   int number = 0;
   for (const auto& [operation, summary] : device::operations())
-    for (const std::string& idea : summary.ideas) {
+    for (const std::string& idea : summary.names) {
       if (number++ % world.size() != world.rank()) continue;
       if (idea.ends_with("tf32") && !device::why_no_tf32().empty()) continue;
       const std::string name = operation + "=" + idea;

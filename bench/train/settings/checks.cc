@@ -165,8 +165,8 @@ void check_precision(const Settings& settings) {
   REQUIRE(kernels != "ref", "--precision {} does not apply to --kernels ref, which computes on the host", precision);
   REQUIRE(precision == "tf32" || !(settings.task || settings.kernels.vendor),
           "--precision {} is not available in {}; use fp32 or tf32", precision, settings.task ? "PyTorch" : "cuDNN");
-  for (const auto& pinned : settings.kernels.ideas) {
-    const std::vector<std::string>& ideas = device::operations().at(pinned.first).ideas;
+  for (const auto& pinned : settings.kernels.names) {
+    const std::vector<std::string>& ideas = device::operations().at(pinned.first).names;
     REQUIRE(std::find(ideas.begin(), ideas.end(), precision) == ideas.end(),
             "--precision {} and --kernels {} both choose the version of {}", precision, kernels, pinned.first);
   }

@@ -168,7 +168,7 @@ std::string list_text() {
   add("model", list_all_models());
   add("norm", norm_table());
   for (const auto& [name, operation] : device::operations())
-    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.ideas, ", "),
+    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.names, ", "),
                         operation.has_vendor ? "; cuDNN" : "");
   for (const OptionGroup& group : case_options_and({kExecution}))
     for (const auto& [name, value, help, is_common] : group.options)

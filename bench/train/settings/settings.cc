@@ -58,9 +58,9 @@ void pin(const std::string& wanted, device::Choice& choice) {
     known.push_back(full_name);
     if (full_name != name && !full_name.starts_with(name + "_")) continue;
     is_known = true;
-    if (std::find(operation.ideas.begin(), operation.ideas.end(), idea) == operation.ideas.end())
-      fail_unknown("version of " + full_name, idea, operation.ideas);
-    REQUIRE(choice.ideas.emplace(full_name, idea).second, "--kernels names {} twice", full_name);
+    if (std::find(operation.names.begin(), operation.names.end(), idea) == operation.names.end())
+      fail_unknown("version of " + full_name, idea, operation.names);
+    REQUIRE(choice.names.emplace(full_name, idea).second, "--kernels names {} twice", full_name);
   }
   if (!is_known) fail_unknown("operation of --kernels", name, known);
 }
@@ -76,10 +76,10 @@ device::Choice parse_kernels(const std::string& text, bool on_device) {
   REQUIRE(on_device || std::find(of_host.begin(), of_host.end(), name) != of_host.end(),
           "--kernels {} requires --device cuda; the host supports auto and ref", name);
   REQUIRE(!has_versions || name == "hand", "--kernels {}: only hand takes versions", text);
-  device::Choice choice{.vendor = name == "vendor", .ideas = {}};
+  device::Choice choice{.vendor = name == "vendor", .names = {}};
   std::stringstream parts(versions);
   for (std::string part; std::getline(parts, part, ',');) pin(part, choice);
-  REQUIRE(!has_versions || !choice.ideas.empty(),
+  REQUIRE(!has_versions || !choice.names.empty(),
           "--kernels {}: the versions are missing; expected OPERATION=VERSION,...", text);
   return choice;
 }

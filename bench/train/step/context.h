@@ -166,7 +166,7 @@ class Context {
   const T* initial() const { return initial_.data(); }
   /// Returns a scratch vector. Workers that run in parallel get different ones, so ask for it inside their loop.
   T* gradient() {
-    const std::size_t turn = memory().on_device() ? memory().queue().turn() : 0;
+    const std::size_t turn = memory().on_device() ? memory().queue().stream_index() : 0;
     while (gradients_.size() <= turn) gradients_.emplace_back(memory());
     return gradients_[turn].at_least(layout_.size());
   }

@@ -112,7 +112,7 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
     changes.push_back({mirror, number(down), number(right), number(height), number(width)});
   if (is_left_to_task) return changes;
   auto* images = reinterpret_cast<uint8_t*>(samples.data());
-  if (images_.stretches()) {
+  if (images_.resizes()) {
     stretched_.resize(changes.size() * static_cast<std::size_t>(images_.image_bytes()));
     auto* out = reinterpret_cast<uint8_t*>(stretched_.data());
     for (const augment::Change& change : changes) {

@@ -157,8 +157,8 @@ std::vector<Named> list_all_datasets() {
   std::vector<Named> table = partitions::list_datasets();
   const auto add = [&](const char* name, std::string description, const std::vector<Parameter>& parameters) {
     for (const Parameter& parameter : parameters)
-      description +=
-          fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.description);
+      description += fmt::format("; {}={} in {}: {}", parameter.name, parameter.default_value, parameter.range,
+                                 parameter.description);
     table.push_back({name, description});
   };
   table.push_back({"collaboration:NAME",

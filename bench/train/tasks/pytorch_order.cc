@@ -76,7 +76,7 @@ class PytorchOrder : public Task<float> {
 
   /// Workers that run side by side on a device get different vectors.
   Scratch& scratch() {
-    const std::size_t turn = memory().on_device() ? memory().queue().turn() : 0;
+    const std::size_t turn = memory().on_device() ? memory().queue().stream_index() : 0;
     while (scratch_.size() <= turn)
       scratch_.push_back({Buffer<float>(memory(), layout().size()), Buffer<float>(memory(), layout().size())});
     return scratch_[turn];

@@ -31,22 +31,22 @@ std::vector<std::string> variations(const Entry& entry) {
     // Each fragment needs more steps than the delay.
     if (entry.name == "streaming_diloco" && count.name == "every") return "8";
     if (entry.name == "powersgd") return "1";  // a higher rank compresses nothing of a small logistic model
-    return count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2";
+    return count.range == "32 .." ? "32" : count.default_value == "2" ? "3" : "2";
   };
   std::vector<std::string> all = {for_three_steps(entry.name)};
   std::string counts;
   for (const Parameter& parameter : entry.parameters)
-    if (parameter.range.ends_with("..") && parse_integer(parameter.standard, parameter.name) > 2)
+    if (parameter.range.ends_with("..") && parse_integer(parameter.default_value, parameter.name) > 2)
       counts += "," + parameter.name + "=" + small(parameter);
   const auto add = [&](const Parameter& parameter, const std::string& value, const std::string& others = "") {
-    if (value != parameter.standard) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);
+    if (value != parameter.default_value) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);
   };
   for (const Parameter& parameter : entry.parameters) {
     const std::vector<std::string> words = choices_of(parameter);
     for (const std::string& word : words) add(parameter, word, counts);
     if (!words.empty()) continue;
     if (!parameter.range.ends_with(".."))
-      add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
+      add(parameter, parameter.default_value == "0.5" ? "0.25" : "0.5", counts);
     else if (all.front() == entry.name)
       add(parameter, small(parameter));
     else if (counts.find(parameter.name) == counts.npos)
