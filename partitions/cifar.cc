@@ -9,7 +9,7 @@ namespace skewbench::partitions {
 namespace {
 
 constexpr int64_t kSide = 32, kChannels = 3, kPlane = kSide * kSide;
-constexpr int64_t kLongestRecord = 2 + kChannels * kPlane;
+constexpr int64_t kMaxRecordBytes = 2 + kChannels * kPlane;
 constexpr int kTrainFiles = 5;
 
 // A record is `labels` label bytes, the last of which is the class, followed by the colour planes.
@@ -50,8 +50,8 @@ Dataset empty_cifar(const std::filesystem::path& folder, int classes, int64_t re
   dataset.shape = {SampleType::u8, {kSide, kSide, kChannels}};
   dataset.classes = classes;
   dataset.source = folder.string();
-  dataset.train.samples.reserve(static_cast<std::size_t>(kTrainFiles * records * kLongestRecord));
-  dataset.test.samples.reserve(static_cast<std::size_t>(records * kLongestRecord));
+  dataset.train.samples.reserve(static_cast<std::size_t>(kTrainFiles * records * kMaxRecordBytes));
+  dataset.test.samples.reserve(static_cast<std::size_t>(records * kMaxRecordBytes));
   return dataset;
 }
 

@@ -47,7 +47,7 @@ struct Split {
     return shared ? shared->bytes() : samples;
   }
 
-  /// Makes these the samples 0 to count - 1, wherever the former ones were stored.
+  /// Replaces samples 0 to count - 1, and releases any mapped or shared storage.
   void replace_samples(AlignedVector<std::byte> others) {
     samples = std::move(others);
     file.reset();
@@ -90,13 +90,13 @@ struct Dataset {
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);
 
 /// Replaces the test set with a validation set of `count` samples removed from the training set.
-/// They are chosen by `seed` in the proportions of the classes, but no class goes whole.
+/// The choice is stratified by class and depends on `seed`. Every class keeps a training sample.
 /// Larger images are centre-cropped.
 /// Channel means and standard deviations are not recomputed. Throws if no training sample would remain.
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
 
-/// Moves the samples to where other processes of this host can read them, unless they are in a mapped file already.
-/// Returns a description for open_shared_dataset(). Throws if the system refuses, and the samples are then lost.
+/// Moves the samples to shared memory, unless they are in a mapped file already.
+/// Returns a description for open_shared_dataset(). Throws on failure, and the samples are then lost.
 std::string share_dataset(Dataset& dataset);
 
 /// Returns an equal dataset without a copy of the samples. The shared one must exist until this returns.

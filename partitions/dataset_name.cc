@@ -18,7 +18,7 @@ constexpr std::size_t kCrcDigits = 8, kSha1Digits = 40;
 
 struct PublicFile {
   std::string name;
-  std::string checksum;  // of the published content: its CRC-32 if we know it, else its SHA-1, else empty
+  std::string checksum;  // the published CRC-32 if known, else the SHA-1, else empty
 };
 
 struct PublicDataset {
@@ -82,7 +82,7 @@ std::string uncompressed_checksum(const std::string& path, const std::string& pu
 }
 
 /// Returns "@published" or "@1a2b3c4d", or nothing if the files cannot be read.
-std::optional<std::string> suffix_of_files(const PublicDataset& dataset, const std::string& directory) {
+std::optional<std::string> checksum_suffix(const PublicDataset& dataset, const std::string& directory) {
   std::string found, published;
   try {
     const std::filesystem::path folder = dataset.find_folder(directory);
@@ -109,7 +109,7 @@ NamedValue name_public_dataset(const PublicDataset& dataset, const std::string& 
   if (typed.empty() || !is_only_named) {
     static std::map<std::pair<std::string, std::string>, std::optional<std::string>> known;  // for the cases of a sweep
     const std::pair key{name, folder};
-    if (!known.contains(key)) known[key] = suffix_of_files(dataset, folder);
+    if (!known.contains(key)) known[key] = checksum_suffix(dataset, folder);
     suffix = known[key].value_or(typed);
   }
   REQUIRE(typed.empty() || suffix == typed, "the files in {} are {}{}, not {}; specify its folder with --data",

@@ -35,13 +35,13 @@ double log_sum(const double* values, int64_t count, int64_t stride) {
 }
 
 // Scales rows and columns alternately (iterative proportional fitting), in log space.
-void fit_to_sums(Table<double>& log_counts, const Sums& shards, const Sums& supply) {
+void fit_to_sums(Table<double>& log_counts, const Sums& shards, const Sums& class_sizes) {
   const int64_t workers = log_counts.workers, classes = log_counts.classes;
   const auto sweeps = std::clamp<int64_t>(kMaxWork / (workers * classes), 1, kMaxSweeps);
   for (int64_t sweep = 0; sweep < sweeps; ++sweep) {
     double largest_error = 0;
     for (int64_t c = 0; c < classes; ++c) {
-      const auto wanted = static_cast<double>(supply[static_cast<std::size_t>(c)]);
+      const auto wanted = static_cast<double>(class_sizes[static_cast<std::size_t>(c)]);
       const double log_total = log_sum(&log_counts.at(0, c), workers, classes);
       largest_error = std::max(largest_error, std::abs(std::exp(log_total) - wanted));
       for (int64_t w = 0; w < workers; ++w) log_counts.at(w, c) += std::log(wanted) - log_total;
@@ -56,13 +56,13 @@ void fit_to_sums(Table<double>& log_counts, const Sums& shards, const Sums& supp
 }
 
 // Rounds to integers with exact column sums, by the largest remainder method.
-Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
+Table<int64_t> round_columns(Table<double>& log_counts, const Sums& class_sizes) {
   Table<int64_t> counts{log_counts.workers, log_counts.classes};
   std::vector<double> remainder(static_cast<std::size_t>(counts.workers));
   std::vector<int64_t> by_remainder(remainder.size());
   for (int64_t c = 0; c < counts.classes; ++c) {
     const double log_total = log_sum(&log_counts.at(0, c), counts.workers, counts.classes);
-    int64_t missing = supply[static_cast<std::size_t>(c)];
+    int64_t missing = class_sizes[static_cast<std::size_t>(c)];
     const auto wanted = static_cast<double>(missing);
     for (int64_t w = 0; w < counts.workers; ++w) {
       const double exact = wanted * std::exp(log_counts.at(w, c) - log_total);
@@ -87,9 +87,9 @@ void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& 
     surplus[w] = std::accumulate(row, row + counts.classes, -shards[w]);
   }
   for (;;) {
-    const auto [receiver, giver] = std::ranges::minmax_element(surplus);
-    if (*giver <= 0) return;  // the surpluses add up to zero
-    const int64_t from = giver - surplus.begin(), to = receiver - surplus.begin();
+    const auto [receiver, donor] = std::ranges::minmax_element(surplus);
+    if (*donor <= 0) return;  // the surpluses add up to zero
+    const int64_t from = donor - surplus.begin(), to = receiver - surplus.begin();
     int64_t best = -1;
     double best_gain = 0;
     for (int64_t c = 0; c < counts.classes; ++c) {
@@ -99,16 +99,16 @@ void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& 
         best_gain = gain;
       }
     }
-    const int64_t moved = std::min({*giver, -*receiver, counts.at(from, best)});
+    const int64_t moved = std::min({*donor, -*receiver, counts.at(from, best)});
     counts.at(from, best) -= moved;
     counts.at(to, best) += moved;
-    *giver -= moved;
+    *donor -= moved;
     *receiver += moved;
   }
 }
 
 // Assigns counts.at(w, c) samples of class c to worker w, in worker order.
-Partition deal(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& buckets) {
+Partition assign_samples(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& buckets) {
   Partition partition(static_cast<std::size_t>(counts.workers));
   for (int64_t c = 0; c < counts.classes; ++c) {
     auto next = buckets[static_cast<std::size_t>(c)].begin();
@@ -123,35 +123,35 @@ Partition deal(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& 
 
 // Common input of both partitioners: the shuffled samples of each non-empty class,
 // the class sizes and equal shard sizes.
-struct Supplies {
-  Supplies(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
+struct ClassBuckets {
+  ClassBuckets(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
       : buckets(
             bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes)) {
     std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });  // an empty column cannot be scaled
-    for (const auto& bucket : buckets) supply.push_back(std::ssize(bucket));
+    for (const auto& bucket : buckets) class_sizes.push_back(std::ssize(bucket));
     for (int w = 0; w < workers; ++w) shards.push_back(equal_shard_size(std::ssize(labels), workers, w));
   }
   std::vector<std::vector<int64_t>> buckets;
-  Sums supply, shards;
+  Sums class_sizes, shards;
 };
 
 }  // namespace
 
 Partition dirichlet_partition(double alpha, std::span<const int32_t> labels, int classes, int workers, uint64_t seed) {
-  const Supplies input(labels, classes, workers, seed);
+  const ClassBuckets input(labels, classes, workers, seed);
   Table<double> log_counts{workers, std::ssize(input.buckets)};
   for (int64_t w = 0; w < workers; ++w) {
     Random random = partition_random(seed, w, Draw::proportions);
     for (int64_t c = 0; c < log_counts.classes; ++c) log_counts.at(w, c) = random.log_gamma_draw(alpha);
   }
-  fit_to_sums(log_counts, input.shards, input.supply);
-  Table<int64_t> counts = round_columns(log_counts, input.supply);
+  fit_to_sums(log_counts, input.shards, input.class_sizes);
+  Table<int64_t> counts = round_columns(log_counts, input.class_sizes);
   repair_rows(counts, log_counts, input.shards);
-  return deal(counts, input.buckets);
+  return assign_samples(counts, input.buckets);
 }
 
 Partition classes_partition(int64_t each, std::span<const int32_t> labels, int classes, int workers, uint64_t seed) {
-  const Supplies input(labels, classes, workers, seed);
+  const ClassBuckets input(labels, classes, workers, seed);
   const int64_t present = std::ssize(input.buckets);
   REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
   REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes", workers, each,
@@ -167,9 +167,9 @@ Partition classes_partition(int64_t each, std::span<const int32_t> labels, int c
       ++holders[static_cast<std::size_t>(c)];
     }
   }
-  fit_to_sums(log_counts, input.shards, input.supply);
-  Table<int64_t> counts = round_columns(log_counts, input.supply);
-  return deal(counts, input.buckets);
+  fit_to_sums(log_counts, input.shards, input.class_sizes);
+  Table<int64_t> counts = round_columns(log_counts, input.class_sizes);
+  return assign_samples(counts, input.buckets);
 }
 
 }  // namespace skewbench::partitions

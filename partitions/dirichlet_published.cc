@@ -79,7 +79,7 @@ Partition dirichlet_published_partition(double alpha, std::span<const int32_t> l
     }
     begin = end;
   }
-  return cut_equally(joined, workers);
+  return split_equally(joined, workers);
 }
 
 }  // namespace skewbench::partitions

@@ -27,13 +27,13 @@ namespace fs = std::filesystem;
 using hdf5::Handle;
 
 constexpr int64_t kCachedOnDiskFrom = 1'000'000'000;  // bytes
-constexpr int64_t kCachedInMemoryFrom = 16'000'000;   // two edits of a smaller file may get the same time
+constexpr int64_t kCachedInMemoryFrom = 16'000'000;   // two edits of a smaller file may get the same mtime
 
 /// The arrays of partition files and image files, in the order in which python/skewbench/data hashes them.
 constexpr std::array kHashedArrays = {"indices",     "offsets",     "train/labels", "train/groups",
                                       "test/labels", "test/groups", "train/images", "test/images"};
 
-uLong crc_of_bytes(const std::string& path) {
+uLong file_crc(const std::string& path) {
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
   REQUIRE(file, "{} cannot be opened: {}", path, std::strerror(errno));
   std::vector<unsigned char> buffer(1 << 18);
@@ -45,7 +45,7 @@ uLong crc_of_bytes(const std::string& path) {
 }
 
 /// Continues `crc` over an array of integers. It stops at what cannot be read, which the loaders report.
-uLong crc_of_array(uLong crc, hid_t array) {
+uLong array_crc(uLong crc, hid_t array) {
   constexpr hsize_t kBlockBytes = 1 << 24;
   const Handle type(H5Dget_type(array), H5Tclose), space(H5Dget_space(array), H5Sclose);
   std::array<hsize_t, H5S_MAX_RANK> start{}, block{};
@@ -91,10 +91,10 @@ bool has_recorded_shapes(const Handle& file) {
 
 uLong compute_crc(const std::string& path, const Handle& file) {
   const auto stored = file.is_open() ? hdf5::read_text(file, kContentDigits) : std::nullopt;
-  if (!stored || !has_recorded_shapes(file)) return crc_of_bytes(path);
+  if (!stored || !has_recorded_shapes(file)) return file_crc(path);
   uLong crc = 0;
-  for (const Handle& array : hashed_arrays(file)) crc = crc_of_array(crc, array);
-  return fmt::format("{:08x}", crc) == *stored ? crc : crc_of_bytes(path);
+  for (const Handle& array : hashed_arrays(file)) crc = array_crc(crc, array);
+  return fmt::format("{:08x}", crc) == *stored ? crc : file_crc(path);
 }
 
 /// Returns an empty path if the user has no cache folder.
@@ -123,7 +123,7 @@ uLong cached_crc(const std::string& path, const Handle& file) {
   if (stat(path.c_str(), &status) != 0 || status.st_size < kCachedInMemoryFrom) return compute_crc(path, file);
   const std::string version = fmt::format("{}-{}-{}.{}-{}.{}", status.st_ino, status.st_size, status.st_mtim.tv_sec,
                                           status.st_mtim.tv_nsec, status.st_ctim.tv_sec, status.st_ctim.tv_nsec);
-  static std::map<std::string, uLong> known;  // a sweep asks for each of its cases
+  static std::map<std::string, uLong> known;  // a sweep calls this for every case
   if (known.contains(version)) return known[version];
   const bool is_large = status.st_size >= kCachedOnDiskFrom;
   known[version] = is_large ? crc_through_disk_cache(path, file, cache_entry(version)) : compute_crc(path, file);
@@ -131,13 +131,13 @@ uLong cached_crc(const std::string& path, const Handle& file) {
 }
 
 /// Continues `crc` over an array that is behind an external link or has external storage.
-uLong crc_of_external_data(uLong crc, const Handle& file, hid_t array) {
+uLong external_data_crc(uLong crc, const Handle& file, hid_t array) {
   const Handle properties(H5Dget_create_plist(array), H5Pclose);
-  if (H5Pget_external_count(properties) > 0) return crc_of_array(crc, array);
+  if (H5Pget_external_count(properties) > 0) return array_crc(crc, array);
   const std::string owner = hdf5::file_name(array);
   if (owner == hdf5::file_name(file)) return crc;
-  const auto of_owner = static_cast<uint32_t>(cached_crc(owner, Handle(H5Iget_file_id(array), H5Fclose)));
-  return crc32_z(crc, reinterpret_cast<const Bytef*>(&of_owner), sizeof of_owner);
+  const auto owner_crc = static_cast<uint32_t>(cached_crc(owner, Handle(H5Iget_file_id(array), H5Fclose)));
+  return crc32_z(crc, reinterpret_cast<const Bytef*>(&owner_crc), sizeof owner_crc);
 }
 
 }  // namespace
@@ -146,7 +146,7 @@ std::string file_checksum(const std::string& path) {
   hdf5::silence();
   const Handle file = H5Fis_hdf5(path.c_str()) > 0 ? hdf5::open_input(path) : Handle();
   uLong crc = cached_crc(path, file);
-  for (const Handle& array : hashed_arrays(file)) crc = crc_of_external_data(crc, file, array);
+  for (const Handle& array : hashed_arrays(file)) crc = external_data_crc(crc, file, array);
   return fmt::format("{:08x}", crc);
 }
 

@@ -14,12 +14,12 @@ constexpr std::size_t kMaxRows = 40, kMaxCells = 54, kMaxClassesWithNumbers = 10
 
 int64_t sum(const std::vector<int64_t>& row) { return std::accumulate(row.begin(), row.end(), int64_t{0}); }
 
-const char* shade(double share, double even) {
-  if (share == 0.0) return " ";
-  if (share < 0.5 * even) return "·";
-  if (share < 1.5 * even) return "░";
-  if (share < 3.0 * even) return "▒";
-  return share < 6.0 * even ? "▓" : "█";
+const char* shade(double fraction, double even) {
+  if (fraction == 0.0) return " ";
+  if (fraction < 0.5 * even) return "·";
+  if (fraction < 1.5 * even) return "░";
+  if (fraction < 3.0 * even) return "▒";
+  return fraction < 6.0 * even ? "▓" : "█";
 }
 
 // Returns one line per worker. Each cell combines `fold` classes.
@@ -48,11 +48,11 @@ std::string worker_lines(const Histogram& histogram) {
       double count = 0;
       const std::size_t end = std::min((cell + 1) * fold, classes);
       for (std::size_t c = cell * fold; c < end; ++c) count += static_cast<double>(row[c]);
-      const double share = count / size;
+      const double fraction = count / size;
       if (has_numbers) {
-        fmt::format_to(out, " {}{:>3}", shade(share, even), count == 0 ? "" : fmt::format("{:.0f}", 100 * share));
+        fmt::format_to(out, " {}{:>3}", shade(fraction, even), count == 0 ? "" : fmt::format("{:.0f}", 100 * fraction));
       } else {
-        fmt::format_to(out, "{}", shade(share, even));
+        fmt::format_to(out, "{}", shade(fraction, even));
       }
     }
     fmt::format_to(out, "  {:.2f}\n", distances[w]);

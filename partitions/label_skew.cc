@@ -16,7 +16,7 @@ Partition label_partition(double percent, std::span<const int32_t> labels, int c
        bucket_by_class(std::span(order).first(static_cast<std::size_t>(sorted)), labels, classes)) {
     by_label.insert(by_label.end(), bucket.begin(), bucket.end());
   }
-  Partition partition = cut_equally(by_label, workers);
+  Partition partition = split_equally(by_label, workers);
   auto rest = order.begin() + sorted;
   for (int64_t w = 0; w < workers; ++w) {
     auto& shard = partition[static_cast<std::size_t>(w)];

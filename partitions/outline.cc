@@ -10,8 +10,8 @@
 namespace skewbench::partitions {
 namespace {
 
-Outline outline_of_file(const std::string& path) {
-  static std::map<std::string, Outline> known;  // a sweep asks for each of its cases
+DatasetInfo image_file_info(const std::string& path) {
+  static std::map<std::string, DatasetInfo> known;  // a sweep calls this for every case
   if (known.contains(path)) return known[path];
   const Dataset dataset = load_image_file(path, /*with_images=*/false);
   const std::set<int64_t> classes(dataset.train.labels.begin(), dataset.train.labels.end());
@@ -20,7 +20,7 @@ Outline outline_of_file(const std::string& path) {
   return known[path];
 }
 
-Outline outline_of_fashion_mnist(const std::string& folder) {
+DatasetInfo fashion_mnist_info(const std::string& folder) {
   static std::map<std::string, int64_t> samples;
   if (!samples.contains(folder)) samples[folder] = fashion_mnist_samples(folder);
   return {.dims = {28, 28, 1}, .samples = samples[folder], .classes = 10};
@@ -28,11 +28,11 @@ Outline outline_of_fashion_mnist(const std::string& folder) {
 
 }  // namespace
 
-Outline outline_of(const std::string& name, const std::string& folder) {
+DatasetInfo dataset_info(const std::string& name, const std::string& folder) {
   const NameWithArgument parts = split_argument(name);
-  if (parts.name == "synthetic") return outline_of_recipe(parts.has_argument ? parts.argument : kSyntheticRecipe);
-  if (parts.name == "file") return outline_of_file(path_of_file(name, folder));
-  if (name == "fashion_mnist") return outline_of_fashion_mnist(folder);
+  if (parts.name == "synthetic") return synthetic_info(parts.has_argument ? parts.argument : kSyntheticRecipe);
+  if (parts.name == "file") return image_file_info(path_of_file(name, folder));
+  if (name == "fashion_mnist") return fashion_mnist_info(folder);
   if (name == "cifar10") return {.dims = {32, 32, 3}, .samples = 50'000, .classes = 10};
   if (name == "cifar100") return {.dims = {32, 32, 3}, .samples = 50'000, .classes = 100};
   if (name == "ag_news") return {.dims = {1, 4096, 1}, .samples = 120'000, .classes = 4};

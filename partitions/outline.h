@@ -7,18 +7,18 @@
 
 namespace skewbench::partitions {
 
-struct Outline {
+struct DatasetInfo {
   std::vector<int64_t> dims;  ///< H, W, C of the model's input
-  int64_t samples = 0;        ///< for training
-  int64_t classes = 0;        ///< that have a training sample
-  int64_t groups = 0;         ///< of the training samples; 0 if they have none
+  int64_t samples = 0;        ///< number of training samples
+  int64_t classes = 0;        ///< number of classes with a training sample
+  int64_t groups = 0;         ///< number of groups in the training set, or 0
 };
 
-/// Takes a name of load_dataset(), and throws for any other. A published dataset need not be there.
-/// A file is looked up in `folder` like any other, and is read once.
-Outline outline_of(const std::string& name, const std::string& folder);
+/// Takes a name that load_dataset() accepts, and throws for any other. A public dataset need not be installed.
+/// A file is looked up in `folder`, then in the working directory, and is read only once.
+DatasetInfo dataset_info(const std::string& name, const std::string& folder);
 
-/// The same for a recipe of make_synthetic().
-Outline outline_of_recipe(const std::string& text);
+/// Returns the sizes for a recipe of make_synthetic().
+DatasetInfo synthetic_info(const std::string& text);
 
 }  // namespace skewbench::partitions

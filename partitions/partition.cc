@@ -29,7 +29,7 @@ struct Request {
 };
 
 Partition iid_partition(const Request& r) {
-  return cut_equally(permutation(std::ssize(r.labels), partition_random(r.seed, 0, Draw::order)), r.workers);
+  return split_equally(permutation(std::ssize(r.labels), partition_random(r.seed, 0, Draw::order)), r.workers);
 }
 
 Partition quantity_partition(const Request& r) {
@@ -73,7 +73,7 @@ Partition groups_partition(const Request& r) {
   Partition partition(static_cast<std::size_t>(r.workers));
   for (const auto* members : order) {
     auto& shard =
-        *std::ranges::min_element(partition, std::less<>(), [](const auto& samples_of) { return samples_of.size(); });
+        *std::ranges::min_element(partition, std::less<>(), [](const auto& candidate) { return candidate.size(); });
     shard.insert(shard.end(), members->begin(), members->end());
   }
   return partition;
@@ -93,7 +93,7 @@ Partition without_held_out(const Partition& whole, const std::vector<int64_t>& k
   return rest;
 }
 
-Partition partition_of_file(const Request& r) {
+Partition file_partition(const Request& r) {
   PartitionFile file = read_partition_file(r.text);
   REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
   REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text,
@@ -158,7 +158,7 @@ const std::vector<Partitioner>& partitioners() {
          return similar_partition(*r.samples, r.workers, r.seed);
        }},
       {"file", "PATH", 0, 0, "a partition file written by 'skewbench data split' or 'skewbench convert partition'",
-       partition_of_file},
+       file_partition},
   };
   return table;
 }
@@ -258,25 +258,25 @@ std::vector<Named> list_partitioners() {
   return list;
 }
 
-Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds,
-                     std::span<const int64_t> test_kinds, uint64_t seed) {
+Partition partition_test_set(const Partition& training, std::span<const int64_t> training_kinds,
+                             std::span<const int64_t> test_kinds, uint64_t seed) {
   std::map<int64_t, std::vector<std::size_t>> holders;  // [kind] the worker of each training sample, ascending
   for (std::size_t w = 0; w < training.size(); ++w)
     for (const int64_t i : training[w]) holders[training_kinds[static_cast<std::size_t>(i)]].push_back(w);
-  std::map<int64_t, std::vector<int64_t>> samples_of_kind;
+  std::map<int64_t, std::vector<int64_t>> samples_by_kind;
   for (const int64_t i : permutation(std::ssize(test_kinds), partition_random(seed, 0, Draw::test_order)))
-    samples_of_kind[test_kinds[static_cast<std::size_t>(i)]].push_back(i);
-  Partition dealt(training.size());
-  for (const auto& [kind, samples] : samples_of_kind) {
+    samples_by_kind[test_kinds[static_cast<std::size_t>(i)]].push_back(i);
+  Partition test_shards(training.size());
+  for (const auto& [kind, samples] : samples_by_kind) {
     const std::vector<std::size_t>& workers = holders[kind];
     if (workers.empty()) continue;
     for (std::size_t k = 0; k < samples.size(); ++k) {
-      const std::size_t middle = (2 * k + 1) * workers.size() / (2 * samples.size());  // of the k-th of equal stretches
-      dealt[workers[middle]].push_back(samples[k]);
+      const std::size_t middle = (2 * k + 1) * workers.size() / (2 * samples.size());  // centre of the k-th interval
+      test_shards[workers[middle]].push_back(samples[k]);
     }
   }
-  for (std::vector<int64_t>& shard : dealt) std::ranges::sort(shard);
-  return dealt;
+  for (std::vector<int64_t>& shard : test_shards) std::ranges::sort(shard);
+  return test_shards;
 }
 
 std::vector<std::array<int64_t, 2>> workers_of_groups(const Partition& partition, std::span<const int64_t> groups) {
@@ -320,36 +320,36 @@ double mean_skew(const Histogram& histogram) {
 
 namespace {
 
-/// Divides `count` in proportion to the sizes of the classes. Each share is rounded up or down.
-std::vector<int64_t> proportional_shares(const std::vector<int64_t>& sizes, int64_t count, uint64_t seed) {
-  std::vector<int64_t> shares(sizes.size());
+/// Divides `count` in proportion to the sizes of the classes. Each quota is rounded up or down.
+std::vector<int64_t> proportional_quotas(const std::vector<int64_t>& sizes, int64_t count, uint64_t seed) {
+  std::vector<int64_t> quotas(sizes.size());
   const auto [smallest, largest] = std::ranges::minmax(sizes);
   const bool is_balanced = smallest > 1 && largest - smallest <= 1 && count <= smallest * std::ssize(sizes);
   if (is_balanced) {
-    for (int64_t k = 0; k < count; ++k) ++shares[static_cast<std::size_t>(k) % shares.size()];
-    return shares;
+    for (int64_t k = 0; k < count; ++k) ++quotas[static_cast<std::size_t>(k) % quotas.size()];
+    return quotas;
   }
-  // Systematic sampling: many small classes together get their share too.
+  // Systematic sampling, so that many small classes are represented in proportion too.
   const int64_t total = std::accumulate(sizes.begin(), sizes.end(), int64_t{0});
   Random random(seed, 0, 1, Purpose::evaluation_subset);
   auto carried = static_cast<int64_t>(random.below(static_cast<uint64_t>(total)));
   for (std::size_t c = 0; c < sizes.size(); ++c) {
     carried += sizes[c] * count;
-    shares[c] = carried / total;
+    quotas[c] = carried / total;
     carried %= total;
   }
-  return shares;
+  return quotas;
 }
 
-/// Where a share is a whole class, one of its samples is taken from the class with the most left instead.
-void leave_one_of_each(const std::vector<int64_t>& sizes, std::vector<int64_t>& shares) {
+/// Lowers by one each quota that would take a whole class, and raises that of the class with the most samples left.
+void leave_one_of_each(const std::vector<int64_t>& sizes, std::vector<int64_t>& quotas) {
   for (std::size_t c = 0; c < sizes.size(); ++c) {
-    if (shares[c] < sizes[c]) continue;
+    if (quotas[c] < sizes[c]) continue;
     std::size_t fullest = 0;
     for (std::size_t other = 0; other < sizes.size(); ++other)
-      if (sizes[other] - shares[other] > sizes[fullest] - shares[fullest]) fullest = other;
-    --shares[c];
-    ++shares[fullest];
+      if (sizes[other] - quotas[other] > sizes[fullest] - quotas[fullest]) fullest = other;
+    --quotas[c];
+    ++quotas[fullest];
   }
 }
 
@@ -365,16 +365,16 @@ std::vector<int64_t> stratified_subset(std::span<const int32_t> labels, int clas
   std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });
   std::vector<int64_t> sizes;
   for (const auto& bucket : buckets) sizes.push_back(std::ssize(bucket));
-  std::vector<int64_t> shares = proportional_shares(sizes, count, seed);
+  std::vector<int64_t> quotas = proportional_quotas(sizes, count, seed);
   if (leaves_each_class) {
     REQUIRE(std::ssize(labels) - count >= std::ssize(sizes),
             "holding out {} of {} samples would leave some of their {} classes without one", count, labels.size(),
             sizes.size());
-    leave_one_of_each(sizes, shares);
+    leave_one_of_each(sizes, quotas);
   }
   std::vector<int64_t> chosen;
   for (std::size_t c = 0; c < buckets.size(); ++c)
-    chosen.insert(chosen.end(), buckets[c].begin(), buckets[c].begin() + shares[c]);
+    chosen.insert(chosen.end(), buckets[c].begin(), buckets[c].begin() + quotas[c]);
   std::sort(chosen.begin(), chosen.end());
   return chosen;
 }

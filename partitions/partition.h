@@ -48,11 +48,11 @@ void check_partition_spec(const std::string& spec);
 /// Returns the accepted specs, with descriptions.
 std::vector<Named> list_partitioners();
 
-/// Deals test samples to the workers whose training samples are of the same kind, such as a label or a group.
-/// A worker gets about the share of a kind that it has in `training`, and the seed picks the samples.
-/// Kinds that no worker has go to nobody, and shards may be empty. Returns ascending indices into `test_kinds`.
-Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds,
-                     std::span<const int64_t> test_kinds, uint64_t seed);
+/// Assigns test samples to the workers whose training samples are of the same kind, such as a label or a group.
+/// A worker gets about the same fraction of each kind as in `training`, and the seed picks the samples.
+/// Kinds that no worker has are dropped, and shards may be empty. Returns ascending indices into `test_kinds`.
+Partition partition_test_set(const Partition& training, std::span<const int64_t> training_kinds,
+                             std::span<const int64_t> test_kinds, uint64_t seed);
 
 /// Returns each distinct pair of a group and a worker that has samples of it, in ascending order.
 std::vector<std::array<int64_t, 2>> workers_of_groups(const Partition& partition, std::span<const int64_t> groups);

@@ -72,7 +72,7 @@ void print_counts(const Histogram& histogram) {
   for (const auto& counts : histogram) fmt::print("{}\n", fmt::join(counts, " "));
 }
 
-/// Returns the number of workers. The default gives way to a skew that cannot have that many.
+/// Returns the number of workers. A partition file or label-mod can override the default.
 int workers_for(const Options& options, const std::string& skew, const Dataset& dataset) {
   if (!options.has_default_workers) return options.workers;
   if (skew.starts_with("file:"))

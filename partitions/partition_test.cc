@@ -300,7 +300,7 @@ TEST(Quantity, SizesMatchTheDistribution) {
 
 TEST(DealAlike, GivesEachWorkerItsShareOfEachKind) {
   const std::vector<int64_t> training = {5, 5, 5, 5, -1, 8}, test = {5, -1, 5, 9, 5, 5, -1, 5, 5, 5, 5};
-  const Partition dealt = deal_alike({{0, 1, 2}, {3, 4}, {5}}, training, test, 1);
+  const Partition dealt = partition_test_set({{0, 1, 2}, {3, 4}, {5}}, training, test, 1);
   std::vector<std::multiset<int64_t>> kinds;
   for (const auto& shard : dealt) {
     kinds.emplace_back();

@@ -23,7 +23,7 @@ constexpr int64_t equal_shard_size(int64_t total, int64_t parts, int64_t part) {
 }
 
 /// Cuts `order` into consecutive equal shards (numpy.array_split).
-inline Partition cut_equally(std::span<const int64_t> order, int workers) {
+inline Partition split_equally(std::span<const int64_t> order, int workers) {
   Partition partition;
   for (int64_t w = 0, begin = 0; w < workers; ++w) {
     const int64_t size = equal_shard_size(static_cast<int64_t>(order.size()), workers, w);

@@ -1,4 +1,4 @@
-// Decoded samples that the processes of a host keep once, in an anonymous file (memfd).
+// Decoded samples that the processes of a host share through an anonymous file (memfd).
 // The file has no name and is not in /dev/shm. It disappears with the last process that uses it, also after a kill.
 #pragma once
 

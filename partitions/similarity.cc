@@ -25,11 +25,11 @@ int64_t distance(const Point& a, const Point& b) {
 
 std::size_t nearest(const Point& to, const std::vector<Point>& points) {
   std::size_t best = 0;
-  int64_t least = std::numeric_limits<int64_t>::max();
+  int64_t min_distance = std::numeric_limits<int64_t>::max();
   for (std::size_t i = 0; i < points.size(); ++i)
-    if (const int64_t d = distance(to, points[i]); d < least) {
+    if (const int64_t d = distance(to, points[i]); d < min_distance) {
       best = i;
-      least = d;
+      min_distance = d;
     }
   return best;
 }
@@ -49,17 +49,17 @@ class ProjectedSubset {
         sign = bits & 1 ? 1 : -1;
         bits >>= 1;
       }
-    numbers = permutation(dataset.train.count, partition_random(seed, 0, Draw::order));
-    numbers.resize(static_cast<std::size_t>(std::min(dataset.train.count, kMaxSubsetSize)));
-    for (const int64_t i : numbers) points.push_back(point(dataset.train, i));
+    indices = permutation(dataset.train.count, partition_random(seed, 0, Draw::order));
+    indices.resize(static_cast<std::size_t>(std::min(dataset.train.count, kMaxSubsetSize)));
+    for (const int64_t i : indices) points.push_back(point(dataset.train, i));
   }
 
   Point point(const Split& split, int64_t number) const {
     std::array<int32_t, kFeatures> sums{};
     const std::byte* value = split.sample(number, shape_);
     for (const Point& signs : signs_) {
-      const auto of = std::to_integer<int32_t>(*value++);
-      for (std::size_t f = 0; f < kFeatures; ++f) sums[f] += of * signs[f];
+      const auto pixel = std::to_integer<int32_t>(*value++);
+      for (std::size_t f = 0; f < kFeatures; ++f) sums[f] += pixel * signs[f];
     }
     Point features;
     const auto scale = static_cast<int32_t>(std::sqrt(static_cast<double>(signs_.size())));
@@ -67,7 +67,7 @@ class ProjectedSubset {
     return features;
   }
 
-  std::vector<int64_t> numbers;  // indices into the training set
+  std::vector<int64_t> indices;  // indices into the training set
   std::vector<Point> points;
 
  private:
@@ -109,22 +109,22 @@ std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Ran
 }
 
 void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
-  const std::size_t n = clusters.size(), least = std::max<std::size_t>(1, points.size() / (2 * n)),
-                    most = (2 * points.size() + n - 1) / n;
+  const std::size_t n = clusters.size(), min_size = std::max<std::size_t>(1, points.size() / (2 * n)),
+                    max_size = (2 * points.size() + n - 1) / n;
   const auto size = [](const Cluster& cluster) { return cluster.members.size(); };
   for (;;) {  // terminates because the sum of squared sizes decreases
     Cluster& smallest = *std::ranges::min_element(clusters, {}, size);
-    if (size(smallest) >= least && size(*std::ranges::max_element(clusters, {}, size)) <= most) return;
+    if (size(smallest) >= min_size && size(*std::ranges::max_element(clusters, {}, size)) <= max_size) return;
     Cluster& neighbour = *std::ranges::min_element(clusters, {}, [&](const Cluster& other) {
       return &other == &smallest ? std::numeric_limits<int64_t>::max() : distance(other.centre, smallest.centre);
     });
     neighbour.members.insert(neighbour.members.end(), smallest.members.begin(), smallest.members.end());
     smallest.members.clear();
     Cluster& largest = *std::ranges::max_element(clusters, {}, size);
-    std::vector<std::size_t> dealt;
+    std::vector<std::size_t> remaining;
     for (std::size_t k = 0; k < largest.members.size(); ++k)
-      (k % 2 ? smallest.members : dealt).push_back(largest.members[k]);
-    largest.members = std::move(dealt);
+      (k % 2 ? smallest.members : remaining).push_back(largest.members[k]);
+    largest.members = std::move(remaining);
     for (Cluster* changed : {&smallest, &neighbour, &largest}) changed->centre_on(points);
   }
 }
@@ -149,31 +149,31 @@ Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed) 
   }
   balance(clusters, subset.points);
 
-  std::vector<std::size_t> worker_of(subset.points.size());
+  std::vector<std::size_t> assignment(subset.points.size());
   std::vector<bool> is_placed(static_cast<std::size_t>(dataset.train.count));
   Partition partition;
   for (std::size_t w = 0; w < clusters.size(); ++w) {
     partition.emplace_back();
     for (const std::size_t i : clusters[w].members) {
-      worker_of[i] = w;
-      partition[w].push_back(subset.numbers[i]);
-      is_placed[static_cast<std::size_t>(subset.numbers[i])] = true;
+      assignment[i] = w;
+      partition[w].push_back(subset.indices[i]);
+      is_placed[static_cast<std::size_t>(subset.indices[i])] = true;
     }
   }
   for (int64_t i = 0; i < dataset.train.count; ++i)
     if (!is_placed[static_cast<std::size_t>(i)])
-      partition[worker_of[nearest(subset.point(dataset.train, i), subset.points)]].push_back(i);
+      partition[assignment[nearest(subset.point(dataset.train, i), subset.points)]].push_back(i);
   return partition;
 }
 
 std::vector<int32_t> best_workers(const Dataset& dataset, const Partition& partition, uint64_t seed) {
   const ProjectedSubset subset(dataset, seed);
-  std::vector<int32_t> worker_of(static_cast<std::size_t>(dataset.train.count)), best;
+  std::vector<int32_t> assignment(static_cast<std::size_t>(dataset.train.count)), best;
   for (std::size_t w = 0; w < partition.size(); ++w)
-    for (const int64_t i : partition[w]) worker_of[static_cast<std::size_t>(i)] = static_cast<int32_t>(w);
+    for (const int64_t i : partition[w]) assignment[static_cast<std::size_t>(i)] = static_cast<int32_t>(w);
   for (int64_t i = 0; i < dataset.test.count; ++i)
     best.push_back(
-        worker_of[static_cast<std::size_t>(subset.numbers[nearest(subset.point(dataset.test, i), subset.points)])]);
+        assignment[static_cast<std::size_t>(subset.indices[nearest(subset.point(dataset.test, i), subset.points)])]);
   return best;
 }
 

@@ -94,7 +94,7 @@ Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int
 
 }  // namespace
 
-Outline outline_of_recipe(const std::string& text) {
+DatasetInfo synthetic_info(const std::string& text) {
   const Recipe recipe = parse_recipe(text);
   return {{recipe.height, recipe.width, recipe.channels}, recipe.train, std::min(recipe.classes, recipe.train)};
 }

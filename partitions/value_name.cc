@@ -41,7 +41,7 @@ std::string canonicalize(std::string_view text) {
   // 0..1 is a range, not "0." and ".1".
   if (text.find("file:") != text.npos || text.find("..") != text.npos) return std::string(text);
   const char *at = text.data(), *const end = at + text.size();
-  std::string spelled;
+  std::string canonical;
   while (at != end) {
     double number = 0;
     int64_t integer = 0;
@@ -49,18 +49,18 @@ std::string canonicalize(std::string_view text) {
     const auto [integer_end, integer_error] = std::from_chars(at, end, integer);
     const bool is_integer = integer_end == number_end;
     if (is_integer && integer_error == std::errc())
-      spelled += fmt::format("{}", integer);
+      canonical += fmt::format("{}", integer);
     else if (!is_integer && error == std::errc() && std::isfinite(number))
-      spelled += fmt::format("{}", number + 0.0);  // -0 is 0
+      canonical += fmt::format("{}", number + 0.0);  // -0 is 0
     else
-      spelled.append(at, number_end);
+      canonical.append(at, number_end);
     const char* const next = std::find_if(
         number_end, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
     const char* const rest = next == end ? end : next + 1;
-    spelled.append(number_end, rest);
+    canonical.append(number_end, rest);
     at = rest;
   }
-  return spelled;
+  return canonical;
 }
 
 NamedValue name_by_content(const std::string& value, const std::string& folder, bool is_only_named) {

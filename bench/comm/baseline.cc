@@ -76,8 +76,9 @@ class AlltoallvOperation : public Operation {
     count_baseline_round(fixture_);
     for (const auto& [from, to] : fixture_.topology.graph(0).edges()) {
       if (fixture_.placement.hosts(from) || !fixture_.placement.hosts(to)) continue;
-      const std::string wrong = fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.count);
-      if (!wrong.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, wrong);
+      const std::string mismatch =
+          fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.count);
+      if (!mismatch.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, mismatch);
     }
     return "";
   }

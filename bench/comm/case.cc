@@ -58,22 +58,22 @@ double available_memory() {
 }
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
-int64_t min_host_vectors(const Case& each, const exchange::Placement& placement, const topology::Graph& graph) {
-  const bool has_codec = split_argument(each.operation).has_argument;
-  int64_t vectors = 1 + (has_codec ? 2 * each.workers : 0);  // the input sequence; a codec's reference
-  if (each.memory == "device") return vectors;
-  const bool only_sends = each.operation == "exchange" || each.operation == kOverlap;
-  vectors += (only_sends || is_all_reduce(each.operation) ? 1 : 2) * placement.local();  // sources, results
+int64_t min_host_vectors(const Case& config, const exchange::Placement& placement, const topology::Graph& graph) {
+  const bool has_codec = split_argument(config.operation).has_argument;
+  int64_t vectors = 1 + (has_codec ? 2 * config.workers : 0);  // the input sequence; a codec's reference
+  if (config.memory == "device") return vectors;
+  const bool only_sends = config.operation == "exchange" || config.operation == kOverlap;
+  vectors += (only_sends || is_all_reduce(config.operation) ? 1 : 2) * placement.local();  // sources, results
   std::set<int> remote_senders;
   for (const auto& [from, to] : graph.edges()) {
     if (!placement.hosts(to)) continue;
-    if (each.operation == "relay_sum" || (each.is_baseline() && each.operation == "gossip"))
+    if (config.operation == "relay_sum" || (config.is_baseline() && config.operation == "gossip"))
       vectors += 2;
     else if (!placement.hosts(from))
       remote_senders.insert(from);
   }
-  const bool reads_in_place = !each.is_baseline() && exchange::uses_arena(each.transport);
-  const bool copies_vectors = !reads_in_place && !has_codec && !is_all_reduce(each.operation);
+  const bool reads_in_place = !config.is_baseline() && exchange::uses_arena(config.transport);
+  const bool copies_vectors = !reads_in_place && !has_codec && !is_all_reduce(config.operation);
   return vectors + (copies_vectors ? std::ssize(remote_senders) : 0);
 }
 
@@ -119,16 +119,16 @@ std::vector<int64_t> parse_sizes(const std::string& text) {
   const NameWithArgument from = split_argument(text);
   if (!from.has_argument) return {parse_bytes(text)};
   const NameWithArgument to = split_argument(from.argument);
-  const int64_t least = parse_bytes(from.name), most = parse_bytes(to.name);
+  const int64_t min_bytes = parse_bytes(from.name), max_bytes = parse_bytes(to.name);
   const int64_t factor = to.has_argument ? parse_integer(to.argument, "the factor of a range of sizes") : 2;
-  REQUIRE(least <= most && factor >= 2, "a range of sizes is MIN:MAX[:FACTOR], with MIN <= MAX and FACTOR >= 2, not {}",
-          text);
-  std::vector<int64_t> sizes = {least};
-  while (sizes.back() <= most / factor) sizes.push_back(sizes.back() * factor);
+  REQUIRE(min_bytes <= max_bytes && factor >= 2,
+          "a range of sizes is MIN:MAX[:FACTOR], with MIN <= MAX and FACTOR >= 2, not {}", text);
+  std::vector<int64_t> sizes = {min_bytes};
+  while (sizes.back() <= max_bytes / factor) sizes.push_back(sizes.back() * factor);
   return sizes;
 }
 
-std::vector<Case> cases_of(const Axes& axes) {
+std::vector<Case> expand_cases(const Axes& axes) {
   std::vector<int64_t> sizes;
   for (const std::string& text : axes.sizes)
     for (const int64_t bytes : parse_sizes(text)) sizes.push_back(bytes);
@@ -140,19 +140,20 @@ std::vector<Case> cases_of(const Axes& axes) {
           for (const std::string& transport : axes.transports)
             for (const std::string& operation : axes.operations)
               for (const int64_t size : sizes) {
-                Case each{is_all_reduce(operation) ? "complete" : topology,
-                          workers,
-                          ranks,
-                          memory,
-                          transport,
-                          operation,
-                          size};
+                Case config{is_all_reduce(operation) ? "complete" : topology,
+                            workers,
+                            ranks,
+                            memory,
+                            transport,
+                            operation,
+                            size};
                 if (axes.has_default_workers)
-                  each.workers = topology::fixed_size(topology.substr(0, topology.rfind('@'))).value_or(workers);
-                if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
+                  config.workers = topology::fixed_size(topology.substr(0, topology.rfind('@'))).value_or(workers);
+                if (std::ranges::find(cases, config.name(), &Case::name) == cases.end()) cases.push_back(config);
               }
   // Keep the rows of one heading together.
-  std::stable_partition(cases.begin(), cases.end(), [](const Case& each) { return !is_all_reduce(each.operation); });
+  std::stable_partition(cases.begin(), cases.end(),
+                        [](const Case& config) { return !is_all_reduce(config.operation); });
   return cases;
 }
 
@@ -169,10 +170,10 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory) {
   std::vector<Case> cases;
   const auto add = [&](Axes axes) {
     axes.memory = {memory};
-    for (const Case& each : cases_of(axes))
-      if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
+    for (const Case& config : expand_cases(axes))
+      if (std::ranges::find(cases, config.name(), &Case::name) == cases.end()) cases.push_back(config);
   };
-  const auto axes_of = [&](const std::string& topology, int count, const Names& operations) {
+  const auto make_axes = [&](const std::string& topology, int count, const Names& operations) {
     return Axes{.topologies = {topology},
                 .workers = {count},
                 .ranks = {std::min(count, ranks)},
@@ -180,20 +181,20 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory) {
                 .operations = operations};
   };
 
-  Axes by_size = axes_of("ring", workers, {"gossip", "all_reduce", "all_reduce_library"});
+  Axes by_size = make_axes("ring", workers, {"gossip", "all_reduce", "all_reduce_library"});
   by_size.sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
   add(by_size);
   by_size.operations = {"gossip"};
   by_size.transports = on_device ? Names{"auto"} : Names{"neighbours", "mpi", kBaseline};
   add(by_size);
 
-  add(axes_of("ring", workers, {"exchange", "push_sum"}));
-  add(axes_of("social_network", *topology::fixed_size("social_network"), {"gossip"}));
-  add(axes_of("binary_tree", workers, {"gossip", "relay_sum"}));
-  add(axes_of("exponential", workers, {"gossip"}));
-  add(axes_of("complete", capped_workers, {"gossip"}));
+  add(make_axes("ring", workers, {"exchange", "push_sum"}));
+  add(make_axes("social_network", *topology::fixed_size("social_network"), {"gossip"}));
+  add(make_axes("binary_tree", workers, {"gossip", "relay_sum"}));
+  add(make_axes("exponential", workers, {"gossip"}));
+  add(make_axes("complete", capped_workers, {"gossip"}));
   if (!on_device) {
-    Axes overlap = axes_of("ring", workers, {"exchange", kOverlap});
+    Axes overlap = make_axes("ring", workers, {"exchange", kOverlap});
     overlap.transports = {"neighbours", "mpi"};
     add(overlap);
   }
@@ -203,7 +204,7 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory) {
   for (const auto& [topology, operation] : schemes) {
     const Names operations = with_codecs(operation);
     if (operations.size() == 1) continue;
-    add(axes_of(topology, capped_workers, operations));
+    add(make_axes(topology, capped_workers, operations));
     // One rank shows the computation alone. A device has no phase times, so its codec times come from these rows.
     add({.topologies = {topology},
          .workers = {capped_workers},
@@ -211,8 +212,9 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory) {
   }
 
   Names headings;  // in the order of their first rows
-  for (const Case& each : cases) headings.push_back(each.heading());
-  std::ranges::stable_sort(cases, {}, [&](const Case& each) { return std::ranges::find(headings, each.heading()); });
+  for (const Case& config : cases) headings.push_back(config.heading());
+  std::ranges::stable_sort(cases, {},
+                           [&](const Case& config) { return std::ranges::find(headings, config.heading()); });
   return cases;
 }
 
@@ -222,36 +224,36 @@ std::vector<int> choose_ranks(int count, int launched, bool is_spread) {
   return ranks;
 }
 
-void require_possible(const Case& each, int launched) {
-  REQUIRE(each.ranks >= 1 && each.ranks <= launched, "the case needs {} ranks, but {} were started", each.ranks,
+void validate_case(const Case& config, int launched) {
+  REQUIRE(config.ranks >= 1 && config.ranks <= launched, "the case needs {} ranks, but {} were started", config.ranks,
           launched);
-  exchange::Placement(each.workers, each.ranks, 0);
-  if (each.memory != "host" && each.memory != "device") fail_unknown("memory", each.memory, {"host", "device"});
-  const std::string no_device = each.memory == "device" ? device::why_unusable() : "";
+  exchange::Placement(config.workers, config.ranks, 0);
+  if (config.memory != "host" && config.memory != "device") fail_unknown("memory", config.memory, {"host", "device"});
+  const std::string no_device = config.memory == "device" ? device::why_unusable() : "";
   REQUIRE(no_device.empty(), "cannot use device memory: {}", no_device);
-  if (each.is_baseline())
-    REQUIRE(each.memory == "host", "the baseline needs vectors on the host");
+  if (config.is_baseline())
+    REQUIRE(config.memory == "host", "the baseline needs vectors on the host");
   else
-    exchange::require_transport(each.transport, each.memory == "device");
-  const topology::Topology topology = each.make_topology();
-  require_compatible(each, topology);
-  REQUIRE(each.count() >= topology.lanes || is_all_reduce(each.operation),
+    exchange::require_transport(config.transport, config.memory == "device");
+  const topology::Topology topology = config.make_topology();
+  require_compatible(config, topology);
+  REQUIRE(config.count() >= topology.lanes || is_all_reduce(config.operation),
           "{} splits a vector over {} graphs, so it needs at least {} B, not {} B", topology.name, topology.lanes,
-          4 * topology.lanes, each.bytes);
+          4 * topology.lanes, config.bytes);
 }
 
-std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory) {
+std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator, Memory memory) {
   using Edges = NeighbourAlltoallv::Edges;
-  const exchange::Placement placement(each.workers, communicator.size(), communicator.rank());
-  const topology::Graph graph = each.make_topology().graph(0);
-  const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
-  double needed = static_cast<double>(min_host_vectors(each, placement, graph)) * static_cast<double>(each.bytes);
+  const exchange::Placement placement(config.workers, communicator.size(), communicator.rank());
+  const topology::Graph graph = config.make_topology().graph(0);
+  const exchange::Communicator host(communicator.handle(), exchange::Ranks::local_host);
+  double needed = static_cast<double>(min_host_vectors(config, placement, graph)) * static_cast<double>(config.bytes);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
   try {
     exchange::agree(communicator, [&] {
-      if (each.is_baseline())
-        NeighbourAlltoallv::require_sizes(placement, graph, each.count(),
-                                          each.operation == "exchange" ? Edges::between_ranks : Edges::all);
+      if (config.is_baseline())
+        NeighbourAlltoallv::require_sizes(placement, graph, config.count(),
+                                          config.operation == "exchange" ? Edges::between_ranks : Edges::all);
       const double available = available_memory();
       REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
               quantity_text(needed, kSizes), quantity_text(available, kSizes));
@@ -259,7 +261,7 @@ std::string exceeded_limit(const Case& each, const exchange::Communicator& commu
   } catch (const Error& limit) {
     return limit.what();
   }
-  return each.is_baseline() ? "" : exchange::why_unavailable(communicator, memory, each.transport);
+  return config.is_baseline() ? "" : exchange::why_unavailable(communicator, memory, config.transport);
 }
 
 }  // namespace skewbench::bench_comm

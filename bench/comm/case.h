@@ -37,15 +37,15 @@ Case parse_case(const std::string& name);
 /// Throws unless the sizes are positive multiples of 4 B.
 std::vector<int64_t> parse_sizes(const std::string& text);
 
-/// cases_of() returns every combination, with sizes innermost.
+/// expand_cases() returns every combination, with sizes innermost.
 /// all_reduce has no topology and appears once, under `complete`.
 struct Axes {
   std::vector<std::string> topologies = {"ring"};
   std::vector<int> workers = {16}, ranks = {1};
   std::vector<std::string> memory = {"host"}, transports = {"auto"}, operations = {"gossip"}, sizes = {"1MB"};
-  bool has_default_workers = false;  ///< a graph of fixed size then gives their number
+  bool has_default_workers = false;  ///< if true, a graph of fixed size sets the number of workers
 };
-std::vector<Case> cases_of(const Axes& axes);
+std::vector<Case> expand_cases(const Axes& axes);
 
 /// The default cases for `ranks` ranks with vectors in `memory`: sizes, transports, topologies, operations and codecs.
 /// On a device, they time both MPI and NCCL.
@@ -55,10 +55,10 @@ std::vector<Case> survey_cases(int ranks, const std::string& memory);
 std::vector<int> choose_ranks(int count, int launched, bool is_spread);
 
 /// Throws if the case is invalid with `launched` ranks. Does not communicate.
-void require_possible(const Case& each, int launched);
+void validate_case(const Case& config, int launched);
 
 /// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string.
 /// Allocates no vectors.
-std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory);
+std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::bench_comm

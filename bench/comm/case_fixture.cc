@@ -13,7 +13,7 @@ constexpr int64_t kFloatsPerCacheLine = kAlignment / 4;
 
 /// Chooses enough slots that a sample of short rounds takes about 0.1 ms,
 /// while the vectors still fit in a core's cache.
-int slots_of(const Case& each) {
+int slot_count(const Case& each) {
   constexpr int64_t kBytes = 1 << 18, kMax = 64;
   return static_cast<int>(
       std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMax));
@@ -28,7 +28,7 @@ CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& commun
       state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
       exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport),
                placement, topology, meter, state),
-      slots(may_batch ? slots_of(given) : 1), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
+      slots(may_batch ? slot_count(given) : 1), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_),
       results_(state.memory(), slots * placement.local() * stride_) {
   for (int64_t k = 0; k < stride_ + kPeriod; ++k)

@@ -32,7 +32,7 @@ class CaseFixture {
   exchange::Exchange exchange;
   const int slots;
   const int64_t count;         ///< elements of a vector
-  double compute_seconds = 0;  ///< how long an exchange computes while its messages travel
+  double compute_seconds = 0;  ///< duration of the computation that overlaps an exchange
 
   Memory memory() const { return exchange.memory(); }
   exchange::VectorOf<float> sources(int slot) { return vectors_in(sources_, slot); }
@@ -52,7 +52,7 @@ class CaseFixture {
   /// Copies the first `floats` of all slots' sources to their results.
   void copy(int64_t floats) { memory().copy(results_.data(), sources_.data(), 4 * floats); }
   /// Copies with a one-input mix. Unlike memcpy, this avoids reading the destination even where caches are large.
-  void copy_past_caches(int64_t floats) {
+  void copy_non_temporal(int64_t floats) {
     const mix::Input<float> input{sources_.data(), 1, 1};
     mix::mix<float>(memory(), {&input, 1}, floats, results_.data(), 1);
   }

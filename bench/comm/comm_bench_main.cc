@@ -6,7 +6,7 @@
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region.
-// An incorrect row shows no time and makes every rank exit with 1. README.md describes the measurements.
+// An incorrect row shows no time and makes every rank exit with 1. See docs/comm_benchmark.md.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -127,15 +127,16 @@ harness::Columns describe(const exchange::Communicator& communicator, const harn
   // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
   topology::Link link{Row::kNone, Row::kNone};
   if (communicator.size() > 1) link = measure_link(communicator);
-  harness::Columns facts;
+  harness::Columns attributes;
   if (communicator.rank() == 0)
-    for (auto& [name, text] : harness::describe_environment(cores, argv)) facts.emplace_back(name, text);
-  facts.insert(facts.end(), {{"device", device}, {"latency_s", link.latency}, {"bandwidth_limit", link.bandwidth}});
-  return facts;
+    for (auto& [name, text] : harness::describe_environment(cores, argv)) attributes.emplace_back(name, text);
+  attributes.insert(attributes.end(),
+                    {{"device", device}, {"latency_s", link.latency}, {"bandwidth_limit", link.bandwidth}});
+  return attributes;
 }
 
-void print_heading(const harness::Columns& facts) {
-  std::map<std::string, harness::Value> known(facts.begin(), facts.end());
+void print_heading(const harness::Columns& attributes) {
+  std::map<std::string, harness::Value> known(attributes.begin(), attributes.end());
   const auto text = [&](const char* name) { return std::get<std::string>(known.at(name)); };
   fmt::print("# {}, {} cores; {}\n# ranks on {}; vectors on: {}\n", text("cpu"), text("cores"),
              text("mpi").substr(0, text("mpi").find(',')), text("placement"), text("device"));
@@ -153,7 +154,7 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
     Row& row = rows.emplace_back(Row{each});
     const auto see = [&](const auto& values) { seen = seen * 31 + fingerprint(std::as_bytes(std::span(values))); };
     try {
-      require_possible(each, communicator.size());
+      validate_case(each, communicator.size());
       for (const topology::Graph& graph : each.make_topology().graphs) see(graph.edges());
     } catch (const Error& error) {
       row.verdict = "SKIPPED";
@@ -206,7 +207,7 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   std::vector<Case> cases;
   for (const std::string& name : line.cases) cases.push_back(parse_case(name));
   if (line.has_axes)
-    for (const Case& each : cases_of(line.axes)) cases.push_back(each);
+    for (const Case& each : expand_cases(line.axes)) cases.push_back(each);
   const bool is_survey = cases.empty();
   if (is_survey)
     for (const std::string& memory : line.axes.memory)
@@ -216,22 +217,22 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   std::unique_ptr<device::Queue> queue;
   if (std::ranges::any_of(rows,
                           [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
-    device::select(exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank());
+    device::select(exchange::Communicator(communicator.handle(), exchange::Ranks::local_host).rank());
     queue = std::make_unique<device::Queue>();
   }
   const harness::Cores cores = harness::count_cores(communicator.handle());
-  harness::Columns facts = describe(communicator, cores, queue ? device::properties().name : "host", argv);
+  harness::Columns attributes = describe(communicator, cores, queue ? device::properties().name : "host", argv);
   const std::string network = line.out.empty() ? "" : record_network(communicator, cores, line.out);
-  facts.emplace_back("network", network);
+  attributes.emplace_back("network", network);
   std::optional<harness::Results> results;
   exchange::agree(communicator, [&] {
-    if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, facts);
+    if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, attributes);
   });
   line.has_started = true;
-  if (communicator.rank() == 0) print_heading(facts);
+  if (communicator.rank() == 0) print_heading(attributes);
   Table table;
-  int is_wrong = 0;
-  auto series = rows.begin();  // the first row of the current one
+  int has_failed = 0;
+  auto series = rows.begin();  // the first row of the current series
   for (auto next = rows.begin(); next != rows.end();) {
     Row& row = *next++;
     if (row.verdict == "PASSED") {
@@ -240,10 +241,10 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
       run_row(row, communicator, ranks, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(),
               line.budget);
     }
-    is_wrong |= !row.has_times() && row.verdict != "SKIPPED";
+    has_failed |= !row.has_times() && row.verdict != "SKIPPED";
     if (communicator.rank() != 0) continue;
     if (next == rows.end() || !is_same_series(row.config, next->config)) {
-      row.fit = fit_of_series({series, next});
+      row.fit = fit_series({series, next});
       series = next;
     }
     table.print(row);
@@ -251,8 +252,8 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   }
   if (results) results->finish();
   mark_noisy_network(line.out, network, rows);
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &is_wrong, 1, MPI_INT, MPI_MAX, communicator.handle()));
-  return !is_wrong;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &has_failed, 1, MPI_INT, MPI_MAX, communicator.handle()));
+  return !has_failed;
 }
 
 }  // namespace

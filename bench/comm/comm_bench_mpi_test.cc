@@ -21,7 +21,7 @@ Row row_of(const std::string& topology, const std::string& transport, const std:
            const MakeOperation& make = make_operation) {
   Case each{
       .topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
-  require_possible(each, all().size());
+  validate_case(each, all().size());
   return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(),
                  {.seconds = 1e-6}, make);
 }
@@ -39,7 +39,7 @@ TEST(Links, EveryPairOfHostsMeetsOnceAndNoHostTwiceInARound) {
   for (const int count : {1, 2, 5, 64}) {
     std::vector<std::string> hosts;  // dealt in turn; only the first host has two ranks
     for (int rank = 0; rank <= count; ++rank) hosts.push_back(std::to_string(rank % count));
-    const auto rounds = rounds_of_pairs(hosts);
+    const auto rounds = schedule_pairs(hosts);
     EXPECT_EQ(std::ssize(rounds), count);
     std::multiset<RankPair> met, expected = {{0, count}};
     for (const std::vector<RankPair>& round : rounds) {
@@ -199,7 +199,7 @@ TEST(Survey, CoversEverySchemeOnAnyNumberOfRanks) {
     std::set<std::string> names, on_most_ranks;
     const std::vector<Case> cases = survey_cases(ranks, "host");
     for (const Case& each : cases) {
-      EXPECT_NO_THROW(require_possible(each, ranks)) << each.name();
+      EXPECT_NO_THROW(validate_case(each, ranks)) << each.name();
       EXPECT_TRUE(names.insert(each.name()).second) << each.name();
       if (each.ranks >= std::min(ranks, 32)) on_most_ranks.insert(each.topology + "/" + each.operation);
     }
@@ -271,23 +271,23 @@ std::vector<Row> series_of(const std::string& sizes) {
   return rows;
 }
 
-TEST(Fit, IsNotDominatedByTheLargestSize) {
+TEST(LinearFit, IsNotDominatedByTheLargestSize) {
   std::vector<Row> rows = series_of("4:16M:4");
-  EXPECT_NEAR(fit_of_series(rows)->latency, 1e-5, 5e-8);
-  EXPECT_NEAR(fit_of_series(rows)->bandwidth, 1e9, 5e6);
+  EXPECT_NEAR(fit_series(rows)->latency, 1e-5, 5e-8);
+  EXPECT_NEAR(fit_series(rows)->bandwidth, 1e9, 5e6);
   rows.back().seconds.p50 *= 2;  // plain least squares would halve the bandwidth
-  EXPECT_NEAR(fit_of_series(rows)->latency, 1e-5, 3e-7);
-  EXPECT_NEAR(fit_of_series(rows)->bandwidth, 1e9, 1.5e8);
-  EXPECT_NEAR(fit_of_series(rows)->worst_factor, 1.8, 0.1);
+  EXPECT_NEAR(fit_series(rows)->latency, 1e-5, 3e-7);
+  EXPECT_NEAR(fit_series(rows)->bandwidth, 1e9, 1.5e8);
+  EXPECT_NEAR(fit_series(rows)->worst_factor, 1.8, 0.1);
 }
 
-TEST(Fit, ReportsOnlyWhatTheSizesShow) {
-  EXPECT_TRUE(std::isnan(fit_of_series(series_of("4:64"))->bandwidth));
-  EXPECT_TRUE(std::isnan(fit_of_series(series_of("1M:16M"))->latency));
-  EXPECT_FALSE(fit_of_series(series_of("4:8")));
+TEST(LinearFit, ReportsOnlyWhatTheSizesShow) {
+  EXPECT_TRUE(std::isnan(fit_series(series_of("4:64"))->bandwidth));
+  EXPECT_TRUE(std::isnan(fit_series(series_of("1M:16M"))->latency));
+  EXPECT_FALSE(fit_series(series_of("4:8")));
   std::vector<Row> rows = series_of("4:1M");
   rows.back().bandwidth = Row::kNone;
-  EXPECT_FALSE(fit_of_series(rows));
+  EXPECT_FALSE(fit_series(rows));
 }
 
 /// Applies `corrupt` to the last worker's result in round 5.

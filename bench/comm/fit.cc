@@ -8,7 +8,7 @@ namespace skewbench::bench_comm {
 namespace {
 
 /// The best line among those that reach half of their bandwidth at `half_size` bytes, which is latency times bandwidth.
-Fit line_with_half_size(std::span<const Timing> timings, double half_size) {
+LinearFit line_with_half_size(std::span<const Timing> timings, double half_size) {
   double sum_of_logarithms = 0;
   for (const auto& [bytes, seconds] : timings) sum_of_logarithms += std::log((half_size + bytes) / seconds);
   const double bandwidth = std::exp(sum_of_logarithms / static_cast<double>(timings.size()));
@@ -17,11 +17,11 @@ Fit line_with_half_size(std::span<const Timing> timings, double half_size) {
 
 }  // namespace
 
-Fit fit_line(std::span<const Timing> timings) {
-  Fit best{};
+LinearFit fit_line(std::span<const Timing> timings) {
+  LinearFit best{};
   double least_squares = std::numeric_limits<double>::infinity();
   for (double half_size = 1e-2; half_size < 1e12; half_size *= 1.005) {
-    Fit line = line_with_half_size(timings, half_size);
+    LinearFit line = line_with_half_size(timings, half_size);
     double squares = 0;
     for (const auto& [bytes, seconds] : timings) {
       const double ratio = line.seconds(bytes) / seconds;

@@ -68,7 +68,7 @@ void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, con
 NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement,
                                        const topology::Graph& graph, int64_t count, Edges edges)
     : count_(count) {
-  const auto remote_of = [&](const topology::Edge& edge, bool sent) {
+  const auto peer_rank = [&](const topology::Edge& edge, bool sent) {
     return placement.rank_of(sent ? edge.to : edge.from);
   };
   std::set<int> neighbours;  // in both directions, because MPICH 4.0 loses messages if in-degree and out-degree differ
@@ -77,7 +77,7 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
     for (const bool sent : {true, false}) {
       if (!placement.hosts(sent ? edge.from : edge.to)) continue;
       (sent ? out_ : in_).edges.push_back(edge);
-      neighbours.insert(remote_of(edge, sent));
+      neighbours.insert(peer_rank(edge, sent));
     }
   }
   exchange::agree(communicator, [&] {
@@ -86,11 +86,11 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
       Direction& direction = sent ? out_ : in_;
       // The sender orders by the receiver's rank, the receiver by the sender's: between two ranks both see (from, to).
       std::ranges::sort(direction.edges, {},
-                        [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
+                        [&](const topology::Edge& edge) { return std::tuple(peer_rank(edge, sent), edge); });
       int64_t before = 0;
       for (const int rank : neighbours) {
         const int64_t part = count * std::ranges::count(direction.edges, rank, [&](const topology::Edge& edge) {
-                               return remote_of(edge, sent);
+                               return peer_rank(edge, sent);
                              });
         direction.counts.push_back(static_cast<int>(part));
         direction.displacements.push_back(static_cast<int>(before));

@@ -27,7 +27,7 @@ class PingPong {
 };
 
 /// Collective. Ranks with the same `group` run `action` together.
-/// Those with MPI_UNDEFINED or that are done sleep until all are done.
+/// Finished ranks, and those that pass MPI_UNDEFINED, sleep until all groups have finished.
 void run_in_groups(const exchange::Communicator& all, int group,
                    const std::function<void(const exchange::Communicator&)>& action);
 

@@ -17,49 +17,48 @@ namespace {
 
 constexpr int kFewTries = 3, kManyTries = 11;
 
-/// Collective. Returns the least one-way time of a short message between the first and the last rank.
+/// Collective. Returns the minimum one-way time of a short message between the first and the last rank.
 /// A sample has `rounds` round trips.
 double min_latency(const exchange::Communicator& communicator, int rounds, int samples) {
   PingPong link(communicator, 0, communicator.size() - 1, /*bytes=*/4);
-  double least = std::numeric_limits<double>::infinity();
+  double minimum = std::numeric_limits<double>::infinity();
   for (int sample = 0; sample < samples; ++sample) {
     MPI_CALL(MPI_Barrier(communicator.handle()));
     const double start = MPI_Wtime();
     for (int k = 0; k < rounds; ++k) link.round();
-    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
+    minimum = std::min(minimum, (MPI_Wtime() - start) / (2 * rounds));
   }
-  MPI_CALL(MPI_Bcast(&least, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
-  return least;
+  MPI_CALL(MPI_Bcast(&minimum, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
+  return minimum;
 }
 
-/// Sends or receives a message in pieces, which all start at once.
-/// So a library that shakes hands before each of them waits only once.
-void transfer_in_pieces(const exchange::Communicator& communicator, int other, bool is_sender,
+/// Sends or receives a message in chunks. All start at once, so their rendezvous handshakes overlap.
+void transfer_in_chunks(const exchange::Communicator& communicator, int other, bool is_sender,
                         std::span<char> message) {
   std::vector<MPI_Request> requests;
-  for (int64_t begin = 0; begin < std::ssize(message); begin += exchange::kUsualPieceBytes) {
-    char* const piece = message.data() + begin;
-    const int bytes = static_cast<int>(std::min<int64_t>(exchange::kUsualPieceBytes, std::ssize(message) - begin));
+  for (int64_t begin = 0; begin < std::ssize(message); begin += exchange::kDefaultChunkBytes) {
+    char* const chunk = message.data() + begin;
+    const int bytes = static_cast<int>(std::min<int64_t>(exchange::kDefaultChunkBytes, std::ssize(message) - begin));
     MPI_Request& request = requests.emplace_back();
     if (is_sender)
-      MPI_CALL(MPI_Isend(piece, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
+      MPI_CALL(MPI_Isend(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
     else
-      MPI_CALL(MPI_Irecv(piece, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
+      MPI_CALL(MPI_Irecv(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
   }
   MPI_CALL(MPI_Waitall(static_cast<int>(requests.size()), requests.data(), MPI_STATUSES_IGNORE));
 }
 
-/// Collective. Returns the seconds until the first rank has sent `bytes` to the last, and has an empty answer.
-double seconds_until_answer(const exchange::Communicator& communicator, int64_t bytes, std::vector<char>& buffer) {
+/// Collective. Returns the seconds to send `bytes` from the first rank to the last and receive an empty reply.
+double round_trip_seconds(const exchange::Communicator& communicator, int64_t bytes, std::vector<char>& buffer) {
   const int rank = communicator.rank(), last = communicator.size() - 1;
   if (rank == 0 || rank == last) buffer.resize(static_cast<std::size_t>(bytes));
   MPI_CALL(MPI_Barrier(communicator.handle()));
   const double start = MPI_Wtime();
   if (rank == 0) {
-    transfer_in_pieces(communicator, last, /*is_sender=*/true, buffer);
+    transfer_in_chunks(communicator, last, /*is_sender=*/true, buffer);
     MPI_CALL(MPI_Recv(nullptr, 0, MPI_BYTE, last, 0, communicator.handle(), MPI_STATUS_IGNORE));
   } else if (rank == last) {
-    transfer_in_pieces(communicator, 0, /*is_sender=*/false, buffer);
+    transfer_in_chunks(communicator, 0, /*is_sender=*/false, buffer);
     MPI_CALL(MPI_Send(nullptr, 0, MPI_BYTE, 0, 0, communicator.handle()));
   }
   double seconds = MPI_Wtime() - start;
@@ -86,8 +85,9 @@ std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& host
 std::vector<std::string> site_names(std::vector<std::string> hosts) {
   const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
   std::vector<topology::Site> sites;
-  for (const std::vector<int>& of_host : ranks) sites.push_back({hosts[static_cast<std::size_t>(of_host.front())]});
-  if (std::ranges::is_sorted(topology::order_of_sites(sites))) return hosts;
+  for (const std::vector<int>& host_ranks : ranks)
+    sites.push_back({hosts[static_cast<std::size_t>(host_ranks.front())]});
+  if (std::ranges::is_sorted(topology::site_order(sites))) return hosts;
   for (std::size_t site = 0; site < ranks.size(); ++site)
     for (const int rank : ranks[site]) hosts[static_cast<std::size_t>(rank)] += fmt::format("/{}", site);
   return hosts;
@@ -110,19 +110,19 @@ double estimate_bandwidth(double latency, const std::function<double(int64_t byt
   }
 }
 
-/// Long messages go one way only. In a ping-pong each direction rests half of the time, and TCP starts slowly after
-/// every rest.
+/// Long messages go one way only. In a ping-pong each direction is idle half of the time,
+/// and TCP re-enters slow start after every idle period.
 topology::Link measure_link(const exchange::Communicator& communicator) {
   constexpr double kBatchSeconds = 1e-3, kMaxPingPongs = 30;
-  const double roughly = min_latency(communicator, /*rounds=*/1, kFewTries);
-  const auto rounds = static_cast<int>(std::clamp(kBatchSeconds / roughly, 1.0, kMaxPingPongs));
+  const double rough_latency = min_latency(communicator, /*rounds=*/1, kFewTries);
+  const auto rounds = static_cast<int>(std::clamp(kBatchSeconds / rough_latency, 1.0, kMaxPingPongs));
   const double latency = min_latency(communicator, rounds, kManyTries);
   std::vector<char> message;
-  const auto time_message = [&](int64_t bytes) { return seconds_until_answer(communicator, bytes, message); };
+  const auto time_message = [&](int64_t bytes) { return round_trip_seconds(communicator, bytes, message); };
   return {latency, estimate_bandwidth(latency, time_message)};
 }
 
-std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string>& hosts) {
+std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>& hosts) {
   const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
   std::vector<std::vector<RankPair>> rounds(ranks.size());  // hosts a and b meet in round (a + b) mod hosts
   for (std::size_t a = 0; a < ranks.size(); ++a) {
@@ -135,22 +135,23 @@ std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string
 
 std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts) {
   std::vector<std::pair<RankPair, topology::Link>> links;
-  for (const std::vector<RankPair>& pairs : rounds_of_pairs(hosts)) {
+  for (const std::vector<RankPair>& pairs : schedule_pairs(hosts)) {
     if (pairs.empty()) continue;
     int own = MPI_UNDEFINED;
     for (std::size_t k = 0; k < pairs.size(); ++k)
       if (pairs[k].first == all.rank() || pairs[k].second == all.rank()) own = static_cast<int>(k);
-    std::vector<double> figures(2 * pairs.size());  // [pair][latency, bandwidth]
+    std::vector<double> measurements(2 * pairs.size());  // [pair][latency, bandwidth]
     run_in_groups(all, own, [&](const exchange::Communicator& pair) {
       const topology::Link link = measure_link(pair);
-      figures[2 * static_cast<std::size_t>(own)] = link.latency;
-      figures[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
+      measurements[2 * static_cast<std::size_t>(own)] = link.latency;
+      measurements[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
     });
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, figures.data(), static_cast<int>(figures.size()), MPI_DOUBLE, MPI_MAX,
-                           all.handle()));
-    for (std::size_t k = 0; k < pairs.size(); ++k) links.push_back({pairs[k], {figures[2 * k], figures[2 * k + 1]}});
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, measurements.data(), static_cast<int>(measurements.size()), MPI_DOUBLE,
+                           MPI_MAX, all.handle()));
+    for (std::size_t k = 0; k < pairs.size(); ++k)
+      links.push_back({pairs[k], {measurements[2 * k], measurements[2 * k + 1]}});
   }
-  // The order of the rows is that of the sites, unless their names give another.
+  // The row order determines the site order, unless the site names are numbered.
   std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
 
   const std::vector<std::string> sites = site_names(hosts);

@@ -15,9 +15,8 @@ namespace skewbench::bench_comm {
 
 using RankPair = std::pair<int, int>;
 
-/// Returns a link's bytes per second. `time_message` returns the seconds until a message of that size has been
-/// answered, which include two latencies. The message grows until bursts and TCP's start hardly count, so a slow or a
-/// near link gets a short one.
+/// Returns a link's bytes per second. `time_message` returns the seconds until a message of that size is acknowledged,
+/// including two latencies. The message grows until bursts and TCP slow start are negligible.
 double estimate_bandwidth(double latency, const std::function<double(int64_t bytes)>& time_message);
 
 /// Collective over at least two ranks. Measures the link from the first to the last.
@@ -25,7 +24,7 @@ topology::Link measure_link(const exchange::Communicator& communicator);
 
 /// Returns rounds of pairs of ranks: one pair for any two hosts, and one within each host that has two ranks. A host
 /// occurs at most once in a round, and there are as many rounds as hosts. `hosts` has the host name of each rank.
-std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string>& hosts);
+std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>& hosts);
 
 /// Collective. Measures the link of each of those pairs, and returns the text of a network file
 /// with one site per host.

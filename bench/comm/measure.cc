@@ -14,10 +14,10 @@ namespace {
 
 constexpr int kMinSamples = 7, kMaxSamples = 500, kExtraLimitSamples = 50;
 /// Reading can be faster than copying, so a round may beat its limit.
-/// By more than this factor, one of the two times is wrong.
-constexpr double kMaxLimitShare = 2;
-/// Waiting ranks spin, so a rank with a core of its own has a CPU share of 1, and one that shares it about 0.5.
-constexpr double kMinCpuShare = 0.75;
+/// If it does so by more than this factor, one of the two times is wrong.
+constexpr double kMaxLimitFraction = 2;
+/// Ranks busy-wait, so CPU utilisation is 1 on a dedicated core and about 0.5 on a shared one.
+constexpr double kMinCpuUtilisation = 0.75;
 constexpr double kMaxMedianOverMinimum = 3;
 
 double thread_cpu_seconds() {
@@ -33,14 +33,14 @@ void reduce(std::vector<T>& values, MPI_Datatype type, MPI_Op operation, const e
 }
 
 /// Collective. Takes each sample from the rank on which it took longest.
-harness::Spread of_slowest_rank(std::vector<double> samples, const exchange::Communicator& communicator) {
+harness::SampleStats slowest_rank_stats(std::vector<double> samples, const exchange::Communicator& communicator) {
   reduce(samples, MPI_DOUBLE, MPI_MAX, communicator);
   return harness::summarise(std::move(samples));
 }
 
 /// Collective. Returns the bytes of an average round.
-Load load_of(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator,
-             int64_t rounds) {
+Load bytes_per_round(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator,
+                     int64_t rounds) {
   const exchange::ByteLedger& ledger = fixture.meter.ledger;
   std::vector<int64_t> received(static_cast<std::size_t>(fixture.config.workers));
   std::vector<int64_t> received_by_rank(static_cast<std::size_t>(communicator.size()));
@@ -71,10 +71,10 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
-/// Collective. Returns the most bytes that a host sends to other hosts in an average round.
+/// Collective. Returns the maximum over hosts of the bytes sent to other hosts in an average round.
 /// `hosts` names the host of each rank.
-int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Communicator& communicator,
-                              const std::vector<std::string>& hosts, int64_t rounds) {
+int64_t max_host_bytes(const CaseFixture& fixture, const exchange::Communicator& communicator,
+                       const std::vector<std::string>& hosts, int64_t rounds) {
   const std::span<const std::string> used(hosts.data(), static_cast<std::size_t>(communicator.size()));
   const std::string& own = used[static_cast<std::size_t>(communicator.rank())];
   int64_t on_edges = 0, to_all = 0;
@@ -123,21 +123,21 @@ class Sampler {
     const double seconds = MPI_Wtime() - start;
     for (int slot = 0; slot < fixture_.slots; ++slot) {
       const std::string found = operation_.check(rounds_ + slot, slot);
-      if (wrong_.empty()) wrong_ = found;
+      if (mismatch_.empty()) mismatch_ = found;
     }
     rounds_ += fixture_.slots;
     return seconds / fixture_.slots;
   }
 
   int64_t rounds() const { return rounds_; }
-  const std::string& wrong() const { return wrong_; }
+  const std::string& mismatch() const { return mismatch_; }
 
  private:
   CaseFixture& fixture_;
   Operation& operation_;
   const exchange::Communicator& communicator_;
   int64_t rounds_ = 0;
-  std::string wrong_;
+  std::string mismatch_;
 };
 
 /// Measures the time for the bytes that a round must touch:
@@ -153,49 +153,50 @@ class Limit {
     floats_ = std::min(wanted, fixture.slots * fixture.local_bytes() / 4);
     if (floats_ > 0) copies_per_round_ = static_cast<double>(wanted) / static_cast<double>(floats_ * fixture.slots);
 
-    const int64_t sent = bytes_of_busiest_host(fixture, communicator, hosts, sampler.rounds());
+    const int64_t sent = max_host_bytes(fixture, communicator, hosts, sampler.rounds());
     int other = 0;
     while (other < communicator.size() && hosts[static_cast<std::size_t>(other)] == hosts[0]) ++other;
-    constexpr int64_t kLongest = 1 << 30;
+    constexpr int64_t kMaxMessageBytes = 1 << 30;
     if (other == communicator.size() || sent == 0) return;
-    link_.emplace(communicator, 0, other, std::min(sent, kLongest));
-    messages_ = static_cast<double>(sent) / static_cast<double>(std::min(sent, kLongest));
+    link_.emplace(communicator, 0, other, std::min(sent, kMaxMessageBytes));
+    messages_ = static_cast<double>(sent) / static_cast<double>(std::min(sent, kMaxMessageBytes));
   }
 
   void sample() {
     if (touches_bytes_) {
       sampler_.fill();
-      copies_.push_back(seconds_of_copy(&CaseFixture::copy));
-      sums_.push_back(seconds_of_copy(&CaseFixture::copy_past_caches));
+      copy_seconds_.push_back(time_copy(&CaseFixture::copy));
+      non_temporal_seconds_.push_back(time_copy(&CaseFixture::copy_non_temporal));
     }
-    if (link_) crossings_.push_back(seconds_of([this] { link_->round(); }) / 2 * messages_);
+    if (link_) link_seconds_.push_back(time_action([this] { link_->round(); }) / 2 * messages_);
   }
 
   /// seconds() is collective and returns the median and minimum of the samples, or NaN if no bound applies.
   struct Seconds {
-    double median = Row::kNone, least = Row::kNone;
+    double median = Row::kNone, minimum = Row::kNone;
   };
   Seconds seconds() {
-    const auto of = [this](const std::vector<double>& samples) -> Seconds {
+    const auto reduce_samples = [this](const std::vector<double>& samples) -> Seconds {
       if (samples.empty()) return {};
-      const harness::Spread spread = of_slowest_rank(samples, communicator_);
-      return {spread.p50, spread.minimum};
+      const harness::SampleStats stats = slowest_rank_stats(samples, communicator_);
+      return {stats.p50, stats.minimum};
     };
-    const Seconds copy = of(copies_), past_caches = of(sums_), crossing = of(crossings_);
-    return {std::fmax(std::fmin(copy.median, past_caches.median), crossing.median),
-            std::fmax(std::fmin(copy.least, past_caches.least), crossing.least)};
+    const Seconds copy = reduce_samples(copy_seconds_), non_temporal = reduce_samples(non_temporal_seconds_),
+                  transfer = reduce_samples(link_seconds_);
+    return {std::fmax(std::fmin(copy.median, non_temporal.median), transfer.median),
+            std::fmax(std::fmin(copy.minimum, non_temporal.minimum), transfer.minimum)};
   }
 
  private:
   template <class Action>
-  double seconds_of(Action action) const {
+  double time_action(Action action) const {
     MPI_CALL(MPI_Barrier(communicator_.handle()));
     const double start = MPI_Wtime();
     action();
     return MPI_Wtime() - start;
   }
-  double seconds_of_copy(void (CaseFixture::*copy)(int64_t)) const {
-    return copies_per_round_ * seconds_of([&] {
+  double time_copy(void (CaseFixture::*copy)(int64_t)) const {
+    return copies_per_round_ * time_action([&] {
              if (floats_ > 0) (fixture_.*copy)(floats_);
              fixture_.memory().wait();
            });
@@ -205,43 +206,43 @@ class Limit {
   Sampler& sampler_;
   const exchange::Communicator& communicator_;
   const bool touches_bytes_;  // on any rank
-  int64_t floats_ = 0;        // of one copy
+  int64_t floats_ = 0;        // length of one copy
   double copies_per_round_ = 0;
   double messages_ = 1;
   std::optional<PingPong> link_;
-  std::vector<double> copies_, sums_, crossings_;  // [sample]
+  std::vector<double> copy_seconds_, non_temporal_seconds_, link_seconds_;  // [sample]
 };
 
-/// Collective. Fills in the times of an exchange during a computation of the same length, and the share of it that is
-/// hidden, as OSU's benchmarks of non-blocking collectives do. Rounds with and without the computation take turns.
+/// Collective. Times an exchange during a computation of the same length, and computes the overlap as OSU's
+/// benchmarks of non-blocking collectives do. Rounds with and without the computation alternate.
 void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples,
                   const exchange::Communicator& communicator) {
   std::vector<double> first, alone, together;  // [sample]
   for (int k = 0; k < kMinSamples; ++k) first.push_back(sampler.sample());
-  row.compute = of_slowest_rank(first, communicator).p50;
+  row.compute = slowest_rank_stats(first, communicator).p50;
   for (int k = 0; k < samples; ++k) {
     fixture.compute_seconds = 0;
     alone.push_back(sampler.sample());
     fixture.compute_seconds = row.compute;
     together.push_back(sampler.sample());
   }
-  row.seconds = of_slowest_rank(together, communicator);
+  row.seconds = slowest_rank_stats(together, communicator);
   const double exposed = row.seconds.p50 - row.compute;
-  row.hidden_share = std::max(0.0, 1 - exposed / of_slowest_rank(alone, communicator).p50);
+  row.hidden_share = std::max(0.0, 1 - exposed / slowest_rank_stats(alone, communicator).p50);
 }
 
 /// Collective. Returns the limit divided by the `median` time of a round, or NaN if there is no limit.
-double share_of_limit(Limit& limit, double median) {
+double limit_fraction(Limit& limit, double median) {
   Limit::Seconds seconds = limit.seconds();
   // The machine may have been busy during all samples of the limit so far.
-  for (int more = 0; more < kExtraLimitSamples && seconds.least > median; ++more) {
+  for (int more = 0; more < kExtraLimitSamples && seconds.minimum > median; ++more) {
     limit.sample();
     seconds = limit.seconds();
   }
-  return (seconds.median > median ? seconds.least : seconds.median) / median;
+  return (seconds.median > median ? seconds.minimum : seconds.median) / median;
 }
 
-/// Collective. Fills in the times of a round and its phases, the bandwidth and the share of the limit.
+/// Collective. Fills in the times of a round and its phases, the bandwidth and the fraction of the limit.
 void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples,
                  const exchange::Communicator& communicator) {
   std::vector<double> seconds, processing, phase_seconds[4];  // [sample]
@@ -255,12 +256,12 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
     processing.push_back(phase_seconds[0].back() + phase_seconds[2].back() + phase_seconds[3].back());
     limit.sample();
   }
-  row.seconds = of_slowest_rank(seconds, communicator);
+  row.seconds = slowest_rank_stats(seconds, communicator);
   if (row.load.touched > 0) row.bandwidth = static_cast<double>(row.load.busiest_worker) / row.seconds.p50;
-  row.limit_share = share_of_limit(limit, row.seconds.p50);
+  row.limit_share = limit_fraction(limit, row.seconds.p50);
   // Kernels run asynchronously, so on a device the phase timers see only their launches.
   if (row.config.is_baseline() || fixture.memory().on_device()) return;
-  row.processing = of_slowest_rank(processing, communicator).p50 / fixture.slots;
+  row.processing = slowest_rank_stats(processing, communicator).p50 / fixture.slots;
   double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
   for (int k = 0; k < 4; ++k) {
     reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);
@@ -269,10 +270,10 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
 }
 
 /// `cost` is the seconds of one sample, with its inputs and checks.
-int sample_count(const Case& each, Budget budget, double cost) {
+int sample_count(const Case& config, Budget budget, double cost) {
   if (budget.iterations > 0) return budget.iterations;
   int samples = static_cast<int>(std::min<double>(budget.seconds / cost, kMaxSamples));
-  if (each.operation == kOverlap) samples /= 3;  // a turn takes up to three times as long as an exchange
+  if (config.operation == kOverlap) samples /= 3;  // a pair of rounds takes up to three times as long as one exchange
   return std::max(samples, kMinSamples);
 }
 
@@ -280,17 +281,18 @@ int sample_count(const Case& each, Budget budget, double cost) {
 
 std::string why_noisy(const Row& row) {
   if (row.is_oversubscribed) return "more ranks than cores";
-  if (row.cpu_share < kMinCpuShare) return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);
+  if (row.cpu_share < kMinCpuUtilisation)
+    return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);
   const double ratio = row.seconds.p50 / row.seconds.minimum;
   if (ratio > kMaxMedianOverMinimum) return fmt::format("the median is {:.1f} times the minimum", ratio);
   return "";
 }
 
-Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
             Memory memory, Budget budget, const MakeOperation& make) {
-  Row row{each};
+  Row row{config};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
-  row.reason = exceeded_limit(each, communicator, memory);
+  row.reason = exceeded_limit(config, communicator, memory);
   if (!row.reason.empty()) {
     row.verdict = "SKIPPED";
     return row;
@@ -298,7 +300,7 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   std::unique_ptr<CaseFixture> fixture;
   std::unique_ptr<Operation> operation;
   try {
-    fixture = std::make_unique<CaseFixture>(each, communicator, memory, /*may_batch=*/budget.iterations == 0);
+    fixture = std::make_unique<CaseFixture>(config, communicator, memory, /*may_batch=*/budget.iterations == 0);
     operation = make(*fixture);
   } catch (const Error& error) {  // set-up is collective, so every rank gets here
     row.verdict = "FAILED";
@@ -311,14 +313,14 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   sampler.sample();
   cost[0] = MPI_Wtime() - cost[0];
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
-  const int samples = sample_count(each, budget, cost[0]);
+  const int samples = sample_count(config, budget, cost[0]);
   row.rounds_per_sample = fixture->slots;
   // The graphs of a period carry different loads.
   while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();
-  row.load = load_of(*fixture, *operation, communicator, sampler.rounds());
+  row.load = bytes_per_round(*fixture, *operation, communicator, sampler.rounds());
 
   const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
-  if (each.operation == kOverlap) {
+  if (config.operation == kOverlap) {
     time_overlap(row, *fixture, sampler, samples, communicator);
   } else {
     Limit limit(*fixture, sampler, *operation, row.load, communicator, hosts);
@@ -327,14 +329,14 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   row.cpu_share = (thread_cpu_seconds() - cpu_start) / (MPI_Wtime() - start);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.cpu_share, 1, MPI_DOUBLE, MPI_MIN, communicator.handle()));
   try {
-    exchange::agree(communicator, [&] { REQUIRE(sampler.wrong().empty(), "{}", sampler.wrong()); });
+    exchange::agree(communicator, [&] { REQUIRE(sampler.mismatch().empty(), "{}", sampler.mismatch()); });
   } catch (const Error& error) {
     row.verdict = "INCORRECT";
     row.reason = error.what();
     return row;
   }
   if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
-  if (row.limit_share > kMaxLimitShare)
+  if (row.limit_share > kMaxLimitFraction)
     row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
   if (!row.reason.empty()) {
     row.verdict = "MISTRUSTED";

@@ -22,7 +22,7 @@ struct Budget {
 std::string why_noisy(const Row& row);
 
 /// Collective over the case's ranks, which all get the row. `hosts` has the host name of each rank.
-Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
             Memory memory, Budget budget, const MakeOperation& make = make_operation);
 
 }  // namespace skewbench::bench_comm

@@ -146,10 +146,12 @@ class ExchangeOperation : public Operation {
     for (int to = fixture_.placement.first(); to < fixture_.placement.last(); ++to)
       for (const int from : fixture_.topology.graph(round).in(to)) {
         const exchange::Slice got = fixture_.exchange.received(channels_[static_cast<std::size_t>(slot)], from, to);
-        const std::string wrong = got.count != fixture_.count
-                                      ? fmt::format("{} elements", got.count)
-                                      : fixture_.compare(got.as<float>(), fixture_.input(from, round), fixture_.count);
-        if (!wrong.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, wrong);
+        const std::string mismatch =
+            got.count != fixture_.count
+                ? fmt::format("{} elements", got.count)
+                : fixture_.compare(got.as<float>(), fixture_.input(from, round), fixture_.count);
+        if (!mismatch.empty())
+          return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, mismatch);
       }
     return "";
   }
@@ -174,7 +176,7 @@ class ExchangeOperation : public Operation {
 
 constexpr uint64_t kSeed = 1;
 
-Layout layout_of(const CaseFixture& fixture) {
+Layout single_tensor_layout(const CaseFixture& fixture) {
   Layout layout;
   layout.add("vector", TensorKind::weight, 1, fixture.count);
   return layout;
@@ -207,7 +209,7 @@ class EncodedGossipOperation : public EncodedOperation {
 class EncodedRelaySumOperation : public EncodedOperation {
  public:
   EncodedRelaySumOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : EncodedOperation(fixture, choice), layout_(layout_of(fixture)),
+      : EncodedOperation(fixture, choice), layout_(single_tensor_layout(fixture)),
         relay_(fixture.exchange, choice, layout_, fixture.count, kSeed), reference_(fixture.topology, encoding_) {}
   void run(int64_t, int slot) override {
     relay_.begin(fixture_.sources(slot));
@@ -254,12 +256,12 @@ class EncodedAllReduceOperation : public EncodedOperation {
 class CodecOperation : public PeriodicOperation {
  public:
   CodecOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : PeriodicOperation(fixture), layout_(layout_of(fixture)),
+      : PeriodicOperation(fixture), layout_(single_tensor_layout(fixture)),
         compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed),
         codec_(choice, layout_, fixture.count, Memory(), kSeed) {
     if (choice.has_feedback())
-      kept_.assign(static_cast<std::size_t>(fixture.config.workers),
-                   std::vector<float>(static_cast<std::size_t>(fixture.count)));
+      residual_.assign(static_cast<std::size_t>(fixture.config.workers),
+                       std::vector<float>(static_cast<std::size_t>(fixture.count)));
   }
   void prepare(int64_t, int slot) override {
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
@@ -272,7 +274,7 @@ class CodecOperation : public PeriodicOperation {
   /// The source is read. The result, the message and the residual of error feedback are read and written.
   int64_t touched_bytes() const override {
     const int64_t messages = fixture_.placement.local() * 4 * codec_.words();
-    const int64_t residuals = kept_.empty() ? 0 : fixture_.local_bytes();
+    const int64_t residuals = residual_.empty() ? 0 : fixture_.local_bytes();
     return fixture_.local_bytes() + 2 * (fixture_.local_bytes() + messages + residuals);
   }
 
@@ -281,7 +283,7 @@ class CodecOperation : public PeriodicOperation {
   Vectors reference(int64_t round, const Vectors& x) override {
     Vectors want(static_cast<std::size_t>(fixture_.config.workers),
                  std::vector<float>(static_cast<std::size_t>(fixture_.count)));
-    compressed::compressed_ref<float>(codec_, round, fixture_.topology.mixing(round), x, kept_, want);
+    compressed::compressed_ref<float>(codec_, round, fixture_.topology.mixing(round), x, residual_, want);
     return want;
   }
 
@@ -289,7 +291,7 @@ class CodecOperation : public PeriodicOperation {
   Layout layout_;
   compressed::Compressed<float> compressed_;
   codec::Codec<float> codec_;
-  Vectors kept_;  // [worker]
+  Vectors residual_;  // [worker]
 };
 
 template <class T>
@@ -329,7 +331,7 @@ const OperationEntry& find_operation(const std::string& operation) {
 }
 
 /// Returns an empty string if the operation has no codec.
-std::string codec_of(const Case& each) { return split_argument(each.operation).argument; }
+std::string codec_name(const Case& each) { return split_argument(each.operation).argument; }
 
 /// Decides both which cases are valid and which codec rows the survey has.
 bool takes_codec(const std::string& operation, const codec::Choice& choice) {
@@ -356,11 +358,11 @@ std::vector<std::string> with_codecs(const std::string& operation) {
 void require_compatible(const Case& each, const topology::Topology& topology) {
   const OperationEntry& entry = find_operation(each.operation);
   const bool has_codec = each.operation != entry.named.name;
-  REQUIRE(!has_codec || takes_codec(entry.named.name, codec::Choice(codec_of(each))), "{} does not take the codec {}",
-          entry.named.name, codec_of(each));
+  REQUIRE(!has_codec || takes_codec(entry.named.name, codec::Choice(codec_name(each))), "{} does not take the codec {}",
+          entry.named.name, codec_name(each));
   if (entry.needs_weights) topology.mixing(0);
   if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
-  const bool encodes_whole_vectors = has_codec && !codec::Choice(codec_of(each)).is_low_precision();
+  const bool encodes_whole_vectors = has_codec && !codec::Choice(codec_name(each)).is_low_precision();
   REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || encodes_whole_vectors),
           "{} sends whole vectors, but {} splits them over {} graphs", each.operation, topology.name, topology.lanes);
   REQUIRE(!each.is_baseline() ||
@@ -372,7 +374,7 @@ std::unique_ptr<Operation> make_operation(CaseFixture& fixture) {
   if (fixture.config.is_baseline()) return make_baseline(fixture);
   const OperationEntry& entry = find_operation(fixture.config.operation);
   if (fixture.config.operation == entry.named.name) return entry.make(fixture);
-  const codec::Choice choice(codec_of(fixture.config));
+  const codec::Choice choice(codec_name(fixture.config));
   if (entry.named.name == "relay_sum") return std::make_unique<EncodedRelaySumOperation>(fixture, choice);
   if (entry.named.name == "all_reduce") return std::make_unique<EncodedAllReduceOperation>(fixture, choice);
   if (choice.is_low_precision()) return std::make_unique<EncodedGossipOperation>(fixture, choice);

@@ -36,8 +36,9 @@ class PeriodicOperation : public Operation {
   std::string check(int64_t round, int slot) override {
     const Vectors want = reference(round, fixture_.inputs(round, period()));
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i) {
-      const std::string wrong = fixture_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), period());
-      if (!wrong.empty()) return fmt::format("round {}, worker {}: {}", round, i, wrong);
+      const std::string mismatch =
+          fixture_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), period());
+      if (!mismatch.empty()) return fmt::format("round {}, worker {}: {}", round, i, mismatch);
     }
     return "";
   }
@@ -76,7 +77,7 @@ std::vector<std::string> with_codecs(const std::string& operation);
 /// Throws if the case's operation cannot run on this topology.
 void require_compatible(const Case& each, const topology::Topology& topology);
 
-/// Collective. The case must have passed require_possible().
+/// Collective. The case must have passed validate_case().
 std::unique_ptr<Operation> make_operation(CaseFixture& fixture);
 std::unique_ptr<Operation> make_baseline(CaseFixture& fixture);
 

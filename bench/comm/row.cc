@@ -8,7 +8,7 @@
 namespace skewbench::bench_comm {
 namespace {
 
-constexpr std::size_t kIndent = 32;  // of the table's times
+constexpr std::size_t kIndent = 32;  // column at which the times start
 constexpr int64_t kMinSamplesForP99 = 100, kMinSamplesForInterval = 6;
 
 constexpr const char* kLegend = R"(#
@@ -19,7 +19,7 @@ constexpr const char* kLegend = R"(#
 )";
 
 /// Three digits at any speed, such as 11.9MB/s.
-std::string text_of_speed(double bytes_per_second) {
+std::string format_bandwidth(double bytes_per_second) {
   std::string text = quantity_text(bytes_per_second, kSpeeds);
   std::erase(text, ' ');
   return text;
@@ -28,8 +28,8 @@ std::string text_of_speed(double bytes_per_second) {
 /// The columns to the right of the times.
 std::string text_after_times(const Row& row) {
   if (!std::isnan(row.hidden_share))
-    return fmt::format("  {:.0f}% of {} hidden", 100 * row.hidden_share, harness::text_of_seconds(row.compute));
-  const std::string bandwidth = std::isnan(row.bandwidth) ? "-" : text_of_speed(row.bandwidth);
+    return fmt::format("  {:.0f}% of {} hidden", 100 * row.hidden_share, harness::format_seconds(row.compute));
+  const std::string bandwidth = std::isnan(row.bandwidth) ? "-" : format_bandwidth(row.bandwidth);
   const std::string limit = std::isnan(row.limit_share) ? "-" : fmt::format("{:.0f}%", 100 * row.limit_share);
   std::string text = fmt::format("{:>9}{:>6}", bandwidth, limit);
   const double percent = (row.encode + row.exchange + row.decode + row.mix) / 100;
@@ -39,15 +39,15 @@ std::string text_after_times(const Row& row) {
   return text;
 }
 
-void print_fit(const Fit& fit) {
-  const std::string latency = std::isnan(fit.latency) ? "not resolved" : harness::text_of_seconds(fit.latency);
-  const std::string bandwidth = std::isnan(fit.bandwidth) ? "not resolved" : text_of_speed(fit.bandwidth);
+void print_fit(const LinearFit& fit) {
+  const std::string latency = std::isnan(fit.latency) ? "not resolved" : harness::format_seconds(fit.latency);
+  const std::string bandwidth = std::isnan(fit.bandwidth) ? "not resolved" : format_bandwidth(fit.bandwidth);
   fmt::print("# fit: latency {}, bandwidth {}; rows within a factor of {:.2f}\n", latency, bandwidth, fit.worst_factor);
 }
 
 }  // namespace
 
-std::optional<Fit> fit_of_series(std::span<const Row> series) {
+std::optional<LinearFit> fit_series(std::span<const Row> series) {
   std::vector<Timing> timings;
   for (const Row& row : series) {
     if (!row.has_times()) continue;
@@ -57,20 +57,20 @@ std::optional<Fit> fit_of_series(std::span<const Row> series) {
   if (timings.size() < 3) return {};
   const auto [smallest, largest] = std::ranges::minmax(timings, {}, &Timing::bytes);
   if (smallest.bytes == largest.bytes) return {};
-  const Fit line = fit_line(timings);
-  Fit fit = line;
-  constexpr double kMinShare = 0.25;  // a term that explains less of every time cannot be told from noise
-  if (line.latency < kMinShare * line.seconds(smallest.bytes)) fit.latency = Row::kNone;
-  if (largest.bytes / line.bandwidth < kMinShare * line.seconds(largest.bytes)) fit.bandwidth = Row::kNone;
+  const LinearFit line = fit_line(timings);
+  LinearFit fit = line;
+  constexpr double kMinFraction = 0.25;  // a smaller term is indistinguishable from noise
+  if (line.latency < kMinFraction * line.seconds(smallest.bytes)) fit.latency = Row::kNone;
+  if (largest.bytes / line.bandwidth < kMinFraction * line.seconds(largest.bytes)) fit.bandwidth = Row::kNone;
   return fit;
 }
 
 double Row::p99() const { return rounds_per_sample == 1 && seconds.samples >= kMinSamplesForP99 ? seconds.p99 : kNone; }
 
 harness::Columns Row::columns() const {
-  const Fit line = fit.value_or(Fit{kNone, kNone, kNone});
+  const LinearFit line = fit.value_or(LinearFit{kNone, kNone, kNone});
   const auto timed = [&](double value) { return has_times() ? value : kNone; };
-  const harness::Spread& t = seconds;
+  const harness::SampleStats& t = seconds;
   const bool has_interval = t.samples >= kMinSamplesForInterval;
   return {{"case", config.name()},
           {"verdict", verdict},
@@ -112,7 +112,7 @@ harness::Columns Row::columns() const {
 }
 
 void Table::print(const Row& row) {
-  using harness::text_of_seconds;
+  using harness::format_seconds;
   if (heading_.empty()) fmt::print("{}", kLegend);
   if (row.config.heading() != heading_) {
     heading_ = row.config.heading();
@@ -129,9 +129,9 @@ void Table::print(const Row& row) {
       fmt::print("{}\n", label);
       label.clear();
     }
-    const std::string p99 = std::isnan(row.p99()) ? "-" : text_of_seconds(row.p99());
+    const std::string p99 = std::isnan(row.p99()) ? "-" : format_seconds(row.p99());
     fmt::print("{}{:>{}}{:>7}{:>7}{:>7}{}\n", label, samples, kIndent - label.size(),
-               text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50), p99, text_after_times(row));
+               format_seconds(row.seconds.minimum), format_seconds(row.seconds.p50), p99, text_after_times(row));
   }
   if (row.fit) print_fit(*row.fit);
   std::fflush(stdout);

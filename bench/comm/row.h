@@ -16,9 +16,9 @@ namespace skewbench::bench_comm {
 /// Bytes of a round.
 struct Load {
   int64_t payload = 0, wire = 0;  ///< summed over workers
-  int64_t busiest_worker = 0;     ///< the most payload that a worker sends or receives
-  int64_t busiest_rank = 0;       ///< the most wire bytes that a rank sends
-  int64_t busiest_link = 0;       ///< the most wire bytes that a rank sends or receives
+  int64_t busiest_worker = 0;     ///< maximum payload that a worker sends or receives
+  int64_t busiest_rank = 0;       ///< maximum wire bytes that a rank sends
+  int64_t busiest_link = 0;       ///< maximum wire bytes that a rank sends or receives
   int64_t touched = 0;            ///< Operation::touched_bytes(), summed over ranks
 };
 
@@ -27,15 +27,15 @@ struct Row {
   Case config;
   /// PASSED, NOISY (correct, but its timing was disturbed), INCORRECT, MISTRUSTED, FAILED or SKIPPED.
   std::string verdict = "PASSED", reason{};
-  harness::Spread seconds{};   ///< time per round on the slowest rank
+  harness::SampleStats seconds{};  ///< time per round on the slowest rank
   double bandwidth = kNone;    ///< at the busiest worker's links, bytes per second; none if only pointers are passed
   double limit_share = kNone;  ///< the time for the bytes that a round must touch, divided by the median
   /// Seconds per round, averaged over ranks. The baseline and devices have none.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
   double processing = kNone;  ///< encode + decode + mix, on the rank where that takes longest
-  /// Of `overlap`: seconds of computation, and the share of the exchange behind it.
+  /// For `overlap`: the seconds of computation, and the fraction of the exchange that it hides.
   double compute = kNone, hidden_share = kNone;
-  std::optional<Fit> fit{};  ///< in the last row of a series of sizes
+  std::optional<LinearFit> fit{};  ///< in the last row of a series of sizes
   Load load{};
   bool is_oversubscribed = false;  ///< more ranks than cores, so times are unreliable
   int rounds_per_sample = 0;
@@ -48,7 +48,7 @@ struct Row {
 
 /// Fits the median times of the rows that have times to the busiest worker's bytes. Returns nothing for fewer than
 /// three such rows, or if one has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
-std::optional<Fit> fit_of_series(std::span<const Row> series);
+std::optional<LinearFit> fit_series(std::span<const Row> series);
 
 /// Prints rows in 80 columns, grouped under headings. Heading and row label, joined by "/", rerun the case.
 class Table {

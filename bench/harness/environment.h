@@ -15,7 +15,7 @@ struct Cores {
   int cores = 1;
   bool is_oversubscribed = false;       ///< some host has more threads than cores, so times are unreliable
   std::vector<std::string> hosts = {};  ///< [rank]
-  std::string model = {};               ///< of the processors, as text_of_ranks() gives it; empty: that of this host
+  std::string model = {};               ///< CPU model, from format_by_rank(); empty for this host's model
 };
 
 /// Collective. `threads` is the number per rank. A host's cores are the union of its ranks' affinity masks,
@@ -32,7 +32,7 @@ Cores cores_from(const exchange::PropertiesByRank& properties);
 std::string placement_text(const std::vector<std::string>& hosts);
 
 /// Returns the text if all ranks have the same, and otherwise each text with its ranks: "AVX-512: 0 2, AVX2: 1".
-std::string text_of_ranks(const std::vector<std::string>& texts);
+std::string format_by_rank(const std::vector<std::string>& texts);
 
 /// The name and version of the compiler that built this program.
 std::string compiler();

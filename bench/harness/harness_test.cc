@@ -13,22 +13,22 @@
 
 namespace skewbench::harness::harness_test {
 
-TEST(Spread, Percentiles) {
+TEST(SampleStats, Percentiles) {
   std::vector<double> samples(100);
   std::iota(samples.rbegin(), samples.rend(), 1.0);
-  const Spread spread = summarise(samples);
-  EXPECT_EQ(spread.minimum, 1);
-  EXPECT_EQ(spread.p50, 50);
-  EXPECT_EQ(spread.p95, 95);
-  EXPECT_EQ(spread.p99, 99);
-  EXPECT_NEAR(spread.mean, 50.5, 1e-9);
-  EXPECT_NEAR(spread.cv, std::sqrt(101 * 100 / 12.0) / 50.5, 1e-9);
+  const SampleStats stats = summarise(samples);
+  EXPECT_EQ(stats.minimum, 1);
+  EXPECT_EQ(stats.p50, 50);
+  EXPECT_EQ(stats.p95, 95);
+  EXPECT_EQ(stats.p99, 99);
+  EXPECT_NEAR(stats.mean, 50.5, 1e-9);
+  EXPECT_NEAR(stats.cv, std::sqrt(101 * 100 / 12.0) / 50.5, 1e-9);
   EXPECT_EQ(summarise({2.0}).p95, 2);
   EXPECT_EQ(summarise({2.0}).cv, 0);
 }
 
 /// Binomial tables give the 40th of 100 and the 6th of 20 samples, from either end.
-TEST(Spread, ConfidenceIntervalOfTheMedian) {
+TEST(SampleStats, ConfidenceIntervalOfTheMedian) {
   for (const auto& [count, low] : {std::pair{100, 40}, {20, 6}, {6, 1}, {3, 1}, {1, 1}}) {
     std::vector<double> samples(static_cast<std::size_t>(count));
     std::iota(samples.begin(), samples.end(), 1.0);
@@ -38,12 +38,12 @@ TEST(Spread, ConfidenceIntervalOfTheMedian) {
 }
 
 TEST(Share, OnlyPaddingMayExceedThePeak) {
-  EXPECT_EQ(why_mistrusted(0.55, 0.5), "");
-  EXPECT_EQ(why_mistrusted(1.1, 0.99), "");
-  EXPECT_EQ(why_mistrusted(1.74, 1.48),
+  EXPECT_EQ(why_timing_invalid(0.55, 0.5), "");
+  EXPECT_EQ(why_timing_invalid(1.1, 0.99), "");
+  EXPECT_EQ(why_timing_invalid(1.74, 1.48),
             "174.0 % of the peak, 148.0 % without the work that it may skip: the measured peak is too low");
-  EXPECT_EQ(why_mistrusted(1.03, 1.03), "103.0 % of the peak: the measured peak is too low");
-  EXPECT_NE(why_mistrusted(1, std::numeric_limits<double>::quiet_NaN()), "");
+  EXPECT_EQ(why_timing_invalid(1.03, 1.03), "103.0 % of the peak: the measured peak is too low");
+  EXPECT_NE(why_timing_invalid(1, std::numeric_limits<double>::quiet_NaN()), "");
 }
 
 TEST(Results, EveryFormatHasTheColumns) {

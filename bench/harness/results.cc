@@ -32,7 +32,7 @@ std::string number(const Value& value) {
   return std::isfinite(real) ? fmt::format("{:.17g}", real) : "";
 }
 
-std::string text_of(const Value& value) {
+std::string format_value(const Value& value) {
   const auto* const text = std::get_if<std::string>(&value);
   return text ? *text : number(value);
 }
@@ -40,7 +40,7 @@ std::string text_of(const Value& value) {
 std::string to_csv(const Columns& columns, bool is_heading) {
   std::string line;
   for (const auto& [name, value] : columns) {
-    std::string cell = is_heading ? name : text_of(value);
+    std::string cell = is_heading ? name : format_value(value);
     if (cell.find_first_of(",\"\n") != std::string::npos) {
       for (std::size_t at = cell.find('"'); at != std::string::npos; at = cell.find('"', at + 2))
         cell.insert(at, 1, '"');
@@ -89,17 +89,17 @@ std::string to_json(const Columns& columns) {
   return fmt::format("{{{}}}", body);
 }
 
-Results::Results(std::string name, Columns facts) : name_(std::move(name)), facts_(std::move(facts)) {
-  facts_.insert(facts_.begin(), {"schema", int64_t{1}});
+Results::Results(std::string name, Columns attributes) : name_(std::move(name)), attributes_(std::move(attributes)) {
+  attributes_.insert(attributes_.begin(), {"schema", int64_t{1}});
   const std::filesystem::path folder = std::filesystem::absolute(name_).parent_path();
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "the folder {} cannot be written: {}", folder.string(), error.message());
-  // The HDF5 file is written last, and an interrupted run must not leave the one before.
+  // The HDF5 file is written last, so an interrupted run would otherwise leave a stale one.
   std::filesystem::remove(name_ + ".h5", error);
   lines_ = open(name_ + ".jsonl");
   table_ = open(name_ + ".csv");
-  fmt::print(lines_, "{}\n", to_json(facts_));
+  fmt::print(lines_, "{}\n", to_json(attributes_));
 }
 
 Results::~Results() {
@@ -121,7 +121,7 @@ void Results::finish() const {
   const std::string path = name_ + ".h5";
   const Handle file = take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, hdf5::access_without_lock()), H5Fclose,
                            "{} cannot be written", path);
-  for (const auto& [name, value] : facts_) hdf5::write_text(file, name, text_of(value));
+  for (const auto& [name, value] : attributes_) hdf5::write_text(file, name, format_value(value));
   const Handle group =
       take(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "the group rows");
   for (std::size_t c = 0; !rows_.empty() && c < rows_[0].size(); ++c)

@@ -22,8 +22,8 @@ std::string to_json(const Columns& columns);
 class Results {
  public:
   /// Creates the folder of `name` and throws if it is not writable.
-  /// `facts` are the global attributes, such as the environment.
-  Results(std::string name, Columns facts);
+  /// `attributes` are the global attributes, such as the environment.
+  Results(std::string name, Columns attributes);
   ~Results();
   Results(const Results&) = delete;
   Results& operator=(const Results&) = delete;
@@ -35,7 +35,7 @@ class Results {
 
  private:
   std::string name_;
-  Columns facts_;
+  Columns attributes_;
   std::vector<Columns> rows_;
   std::FILE *lines_ = nullptr, *table_ = nullptr;
 };

@@ -41,16 +41,16 @@ std::string compare_array(const Array& array, const std::vector<std::byte>& got,
   return "";
 }
 
-Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, device::Stream stream)
-    : contest_(contest), contestant_(contestant), stream_(stream) {
+Arena::Arena(const Benchmark& bench, const Variant& variant, int copies, device::Stream stream)
+    : bench_(bench), variant_(variant), stream_(stream) {
   std::vector<int64_t> offsets;
   int64_t set_bytes = 0;
   const auto reserve = [&](int64_t bytes) {
     offsets.push_back(set_bytes);
     set_bytes += round_up(bytes, kArrayAlignment);
   };
-  for (const Array& array : contest.arrays) reserve(array.bytes);
-  const int64_t workspace_bytes = contestant.workspace_bytes();
+  for (const Array& array : bench.arrays) reserve(array.bytes);
+  const int64_t workspace_bytes = variant.workspace_bytes();
   if (workspace_bytes > 0) reserve(workspace_bytes);
   std::byte* const memory = allocate(set_bytes * copies);
   for (int copy = 0; copy < copies; ++copy) {
@@ -61,18 +61,18 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
       workspace = addresses.back();
       addresses.pop_back();
     }
-    contest.bind(sets_.emplace_back(std::move(addresses), workspace));
+    bench.bind(sets_.emplace_back(std::move(addresses), workspace));
   }
-  for (std::size_t i = 0; i < contest.arrays.size(); ++i)
-    if (!contest.arrays[i].before.empty())
-      move(memory + offsets[i], contest.arrays[i].before.data(), contest.arrays[i].bytes, device::copy_to_device);
+  for (std::size_t i = 0; i < bench.arrays.size(); ++i)
+    if (!bench.arrays[i].before.empty())
+      move(memory + offsets[i], bench.arrays[i].before.data(), bench.arrays[i].bytes, device::copy_to_device);
   reset();
   for (int64_t done = set_bytes; done < set_bytes * copies; done *= 2)
     move(memory + done, memory, std::min(done, set_bytes * copies - done), device::copy_on_device);
 }
 
 std::byte* Arena::allocate(int64_t bytes) {
-  if (!contestant_.on_device) {
+  if (!variant_.on_device) {
     on_host_ = AlignedVector<std::byte>(static_cast<std::size_t>(bytes));
     return on_host_.data();
   }
@@ -82,7 +82,7 @@ std::byte* Arena::allocate(int64_t bytes) {
 
 void Arena::move(void* to, const void* from, int64_t bytes, DeviceCopy on_device) const {
   if (bytes == 0) return;  // an empty array may have no address
-  if (!contestant_.on_device) {
+  if (!variant_.on_device) {
     std::memcpy(to, from, static_cast<std::size_t>(bytes));
     return;
   }
@@ -97,8 +97,8 @@ std::vector<std::byte> Arena::get(const void* from, int64_t bytes) const {
 }
 
 void Arena::reset() {
-  for (std::size_t i = 0; i < contest_.arrays.size(); ++i) {
-    const Array& array = contest_.arrays[i];
+  for (std::size_t i = 0; i < bench_.arrays.size(); ++i) {
+    const Array& array = bench_.arrays[i];
     if (!array.is_written) continue;
     const std::vector<std::byte> poison(array.before.empty() ? static_cast<std::size_t>(array.bytes) : 0,
                                         std::byte{0xFF});  // NaN
@@ -108,8 +108,8 @@ void Arena::reset() {
 }
 
 std::string Arena::check() const {
-  for (std::size_t i = 0; i < contest_.arrays.size(); ++i) {
-    const Array& array = contest_.arrays[i];
+  for (std::size_t i = 0; i < bench_.arrays.size(); ++i) {
+    const Array& array = bench_.arrays[i];
     if (!array.is_checked || array.bytes == 0) continue;
     const std::vector<std::byte> got = get(sets_[0].at<void>(static_cast<int>(i)), array.bytes);
     if (!array.is_written) {
@@ -117,15 +117,15 @@ std::string Arena::check() const {
         return fmt::format("{} is an input and was overwritten", array.name);
       continue;
     }
-    const double tolerance = std::max(array.tolerance * contestant_.tolerance_factor, contestant_.min_tolerance);
+    const double tolerance = std::max(array.tolerance * variant_.tolerance_factor, variant_.min_tolerance);
     if (const std::string difference = compare_array(array, got, tolerance); !difference.empty()) return difference;
   }
   return "";
 }
 
-int cold_copies(const Contest& contest, int64_t cache_bytes) {
+int cold_copies(const Benchmark& bench, int64_t cache_bytes) {
   int64_t bytes = 0;
-  for (const Array& array : contest.arrays) bytes += round_up(array.bytes, kArrayAlignment);
+  for (const Array& array : bench.arrays) bytes += round_up(array.bytes, kArrayAlignment);
   return static_cast<int>(std::max<int64_t>(2 * cache_bytes / std::max<int64_t>(bytes, 1) + 1, 2));
 }
 

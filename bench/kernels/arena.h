@@ -1,4 +1,4 @@
-// A contestant's memory: one or more copies of the arrays, on the host or on the device.
+// A variant's memory: one or more copies of the arrays, on the host or on the device.
 #pragma once
 
 #include <string>
@@ -11,8 +11,8 @@ namespace skewbench::bench_kernels {
 
 class Arena {
  public:
-  /// Allocates and initialises `copies` sets of the arrays. contest.fill() must have run. Throws if memory runs out.
-  Arena(const Contest& contest, const Contestant& contestant, int copies, device::Stream stream);
+  /// Allocates and initialises `copies` sets of the arrays. benchmark.fill() must have run. Throws if memory runs out.
+  Arena(const Benchmark& bench, const Variant& variant, int copies, device::Stream stream);
 
   int copies() const { return static_cast<int>(sets_.size()); }
   const Addresses& addresses(int copy) const { return sets_[static_cast<std::size_t>(copy)]; }
@@ -29,8 +29,8 @@ class Arena {
   void move(void* to, const void* from, int64_t bytes, DeviceCopy on_device) const;
   std::vector<std::byte> get(const void* from, int64_t bytes) const;
 
-  const Contest& contest_;
-  const Contestant& contestant_;
+  const Benchmark& bench_;
+  const Variant& variant_;
   device::Stream stream_;
   AlignedVector<std::byte> on_host_;  // either this or on_device_ holds all copies
   device::Array<std::byte> on_device_;
@@ -38,7 +38,7 @@ class Arena {
 };
 
 /// Returns the number of copies, at least 2, that exceed twice the cache size.
-int cold_copies(const Contest& contest, int64_t cache_bytes);
+int cold_copies(const Benchmark& bench, int64_t cache_bytes);
 
 /// Returns "" if `got` matches array.want, and otherwise describes the difference. NaN never matches.
 std::string compare_array(const Array& array, const std::vector<std::byte>& got, double tolerance);

@@ -3,8 +3,8 @@
 // It sweeps operation, direction, layer (shapes/*.txt), batch size, implementation and cache state.
 //
 //   build/bin/bench_kernels --only 'conv2d/forward/resnet20.conv16/n:32/'
-//   build/bin/bench_kernels --networks lenet --batches 1,32 --place host --out build/bench/lenet
-//   build/cuda_on_cpu/bin/bench_kernels --place device     kernels translated for the CPU: counts instead of times
+//   build/bin/bench_kernels --models lenet --batches 1,32 --place host --out build/bench/lenet
+//   build/cuda_on_cpu/bin/bench_kernels --place device     emulated kernels: counts instead of times
 //
 // README.md explains the output.
 #include <benchmark/benchmark.h>
@@ -40,7 +40,7 @@ std::string default_shapes() {
 
 struct CommandLine {
   std::string shapes = default_shapes(), place = "all", cache = "all", out, counts;
-  std::vector<std::string> networks;
+  std::vector<std::string> models;
   std::vector<int64_t> batches = {1, 8, 32, 128};
   RunOptions run;
   bool is_list = false, needs_gpu = false;
@@ -48,7 +48,7 @@ struct CommandLine {
 
 /// Translates a filter of Google Benchmark into a regular expression.
 /// There, "all" selects every row and "-X" those that X does not.
-std::string regex_of_filter(const std::string& filter) {
+std::string filter_to_regex(const std::string& filter) {
   if (filter == "all") return "";
   if (filter.starts_with('-')) return fmt::format("^(?!.*(?:{}))", filter.substr(1));
   return filter;
@@ -71,7 +71,7 @@ void require_known_benchmark_option(const CLI::App& app, const std::string& word
 
 void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
-  app.add_option("--networks", line.networks, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
+  app.add_option("--networks", line.models, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
   app.add_option("--batches", line.batches, "Batch sizes")
       ->delimiter(',')
       ->check(CLI::PositiveNumber)
@@ -86,7 +86,7 @@ void describe(CLI::App& app, CommandLine& line) {
       ->capture_default_str();
   app.add_option("--only,--benchmark_filter", line.run.only,
                  "Run only rows that match this regex;\n-REGEX leaves them out")
-      ->transform(regex_of_filter);
+      ->transform(filter_to_regex);
   app.add_option("--min-time,--benchmark_min_time", line.run.min_time_s, "Sampling time per row, in seconds")
       ->transform(without_unit)
       ->check(CLI::PositiveNumber)
@@ -100,28 +100,28 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
 }
 
-/// Returns "" if there is a real GPU. Translated CUDA does not count.
+/// Returns "" if there is a real GPU. Emulated CUDA does not count.
 std::string why_no_gpu() {
   const std::string reason = device::why_unusable();
   if (!reason.empty()) return reason;
   return device::properties().is_on_cpu ? "these kernels run translated on the CPU" : "";
 }
 
-harness::Columns facts_of(const Peaks& host, const Peaks& on_device, const std::string& device_name,
-                          const std::string& argv) {
+harness::Columns result_attributes(const Peaks& host, const Peaks& on_device, const std::string& device_name,
+                                   const std::string& argv) {
   const auto cores = static_cast<int>(sysconf(_SC_NPROCESSORS_ONLN));
-  harness::Columns facts;
+  harness::Columns attributes;
   for (auto& [name, text] : harness::describe_environment({1, cores, false, {host_name()}}, argv))
-    facts.emplace_back(name, text);
-  facts.emplace_back("onednn", dnnl_support::onednn_version());
-  facts.emplace_back("instruction_set", dnnl_support::instruction_set());
-  facts.insert(facts.end(), {{"device", device_name},
-                             {"host_peak_bytes_per_second", host.bytes_per_second},
-                             {"host_peak_flops_per_second", host.flops_per_second},
-                             {"device_peak_bytes_per_second", on_device.bytes_per_second},
-                             {"device_peak_flops_per_second", on_device.flops_per_second},
-                             {"device_peak_tensor_flops_per_second", on_device.tensor_flops_per_second}});
-  return facts;
+    attributes.emplace_back(name, text);
+  attributes.emplace_back("onednn", dnnl_support::onednn_version());
+  attributes.emplace_back("instruction_set", dnnl_support::instruction_set());
+  attributes.insert(attributes.end(), {{"device", device_name},
+                                       {"host_peak_bytes_per_second", host.bytes_per_second},
+                                       {"host_peak_flops_per_second", host.flops_per_second},
+                                       {"device_peak_bytes_per_second", on_device.bytes_per_second},
+                                       {"device_peak_flops_per_second", on_device.flops_per_second},
+                                       {"device_peak_tensor_flops_per_second", on_device.tensor_flops_per_second}});
+  return attributes;
 }
 
 void print_peaks(const CommandLine& line, const Peaks& host, const Peaks& on_device, const std::string& device_name) {
@@ -138,19 +138,18 @@ void print_peaks(const CommandLine& line, const Peaks& host, const Peaks& on_dev
                1e-9 * on_device.tensor_flops_per_second);
 }
 
-void add_contests(Runner& runner, const CommandLine& line) {
+void register_benchmarks(Runner& runner, const CommandLine& line) {
   const std::vector<Shape> shapes = read_shapes(line.shapes);
   std::vector<std::string> known;
   for (const Shape& shape : shapes)
-    if (known.empty() || known.back() != shape.network) known.push_back(shape.network);
-  for (const std::string& network : line.networks)
-    if (std::ranges::count(known, network) == 0) fail_unknown("network", network, known);
+    if (known.empty() || known.back() != shape.model) known.push_back(shape.model);
+  for (const std::string& model : line.models)
+    if (std::ranges::count(known, model) == 0) fail_unknown("network", model, known);
   for (const Shape& shape : shapes) {
-    if (!line.networks.empty() &&
-        std::find(line.networks.begin(), line.networks.end(), shape.network) == line.networks.end())
+    if (!line.models.empty() && std::find(line.models.begin(), line.models.end(), shape.model) == line.models.end())
       continue;
     for (const int64_t n : line.batches)
-      for (Contest& contest : contests_of(shape, n)) runner.add(std::move(contest));
+      for (Benchmark& bench : make_benchmarks(shape, n)) runner.add(std::move(bench));
   }
 }
 
@@ -168,13 +167,14 @@ int run(CommandLine line, const std::string& argv) {
   if (!line.is_list && line.run.on_device && no_gpu.empty()) on_device = train::device_peaks();
   const std::string device_name = !no_device.empty() ? no_device : device::properties().name;
   std::optional<harness::Results> results;
-  if (!line.out.empty() && !line.is_list) results.emplace(line.out, facts_of(host, on_device, device_name, argv));
+  if (!line.out.empty() && !line.is_list)
+    results.emplace(line.out, result_attributes(host, on_device, device_name, argv));
   std::vector<Row> rows;
   Runner runner(line.run, host, on_device, [&](const Row& row) {
     rows.push_back(row);
-    if (results) results->add(columns_of(row));
+    if (results) results->add(result_columns(row));
   });
-  add_contests(runner, line);
+  register_benchmarks(runner, line);
   REQUIRE(!runner.names().empty(), "no row matches; --list prints their names");
   if (line.is_list) {
     for (const std::string& name : runner.names()) fmt::print("{}\n", name);
@@ -182,10 +182,10 @@ int run(CommandLine line, const std::string& argv) {
   }
   print_peaks(line, host, on_device, device_name);
   fmt::print("# {} rows; --only HEADING/ROW reruns one\n", runner.names().size());
-  const bool is_right = runner.run();
+  const bool is_correct = runner.run();
   if (results) results->finish();
   if (!line.counts.empty()) write_counts(line.counts, rows);
-  return is_right ? 0 : 1;
+  return is_correct ? 0 : 1;
 }
 
 }  // namespace

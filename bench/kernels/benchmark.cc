@@ -20,13 +20,13 @@ constexpr double kTransformed = 1 << 8;
 
 }  // namespace
 
-std::string Contestant::name() const {
+std::string Variant::name() const {
   return fmt::format("{}/{}{}{}", on_device ? "device" : "host", back_end, version.empty() ? "" : ".", version);
 }
 
-std::string Contest::name() const { return fmt::format("{}/{}/n:{}", operation, shape, n); }
+std::string Benchmark::name() const { return fmt::format("{}/{}/n:{}", operation, shape, n); }
 
-Addresses Contest::generate_inputs() {
+Addresses Benchmark::generate_inputs() {
   std::vector<void*> pointers;
   for (Array& array : arrays) {
     if (array.content != Array::none) array.before.resize(static_cast<std::size_t>(array.bytes));
@@ -44,7 +44,7 @@ Addresses Contest::generate_inputs() {
   return addresses;
 }
 
-Addresses Contest::allocate_expected() {
+Addresses Benchmark::allocate_expected() {
   std::vector<void*> pointers;
   for (Array& array : arrays) {
     if (array.is_written) {
@@ -58,26 +58,27 @@ Addresses Contest::allocate_expected() {
   return addresses;
 }
 
-void Contest::on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run) {
-  Contestant contestant{false, back_end};
-  contestant.idea = idea;
-  contestant.run = [run = std::move(run)](const Addresses& at, device::Stream) { run(at); };
-  contestants.push_back(std::move(contestant));
+void Benchmark::on_host(const std::string& back_end, const std::string& variant_name,
+                        std::function<void(const Addresses&)> run) {
+  Variant variant{false, back_end};
+  variant.variant_name = variant_name;
+  variant.run = [run = std::move(run)](const Addresses& at, device::Stream) { run(at); };
+  variants.push_back(std::move(variant));
 }
 
-Contestant& Contest::add_onednn(const std::string& idea, std::function<void(const Addresses&)> run) {
-  on_host("onednn", idea, std::move(run));
-  std::rotate(contestants.begin(), contestants.end() - 1, contestants.end());
-  return contestants.front();
+Variant& Benchmark::add_onednn(const std::string& variant_name, std::function<void(const Addresses&)> run) {
+  on_host("onednn", variant_name, std::move(run));
+  std::rotate(variants.begin(), variants.end() - 1, variants.end());
+  return variants.front();
 }
 
-Contestant& Contest::on_device(int version, const std::string& idea) {
-  contestants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", idea});
-  Contestant& added = contestants.back();
-  if (idea.starts_with("cudnn_")) added.version = idea.substr(idea.find('_') + 1);
-  added.may_transform = idea.starts_with("cudnn_fastest");
+Variant& Benchmark::on_device(int version, const std::string& variant_name) {
+  variants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", variant_name});
+  Variant& added = variants.back();
+  if (variant_name.starts_with("cudnn_")) added.version = variant_name.substr(variant_name.find('_') + 1);
+  added.may_transform = variant_name.starts_with("cudnn_fastest");
   if (added.may_transform) added.tolerance_factor = kTransformed;
-  if (idea == "tf32" || idea.ends_with("_tf32")) added.tolerance_factor = kPlainTf32;
+  if (variant_name == "tf32" || variant_name.ends_with("_tf32")) added.tolerance_factor = kPlainTf32;
   return added;
 }
 

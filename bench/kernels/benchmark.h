@@ -1,6 +1,6 @@
-// A contest is one problem together with all implementations that can solve it, the contestants.
+// A benchmark is one problem together with all its implementations, the variants.
 //
-// All contestants run on the same data and are checked against the same reference, so their times are comparable.
+// All variants run on the same data and are checked against the same reference, so their times are comparable.
 #pragma once
 
 #include <any>
@@ -17,7 +17,7 @@
 
 namespace skewbench::bench_kernels {
 
-/// The addresses of one set of arrays, indexed like Contest::arrays. The default object returns aligned placeholders,
+/// The addresses of one set of arrays, indexed like Benchmark::arrays. The default object returns aligned placeholders,
 /// which are only good for querying sizes and support.
 class Addresses {
  public:
@@ -55,35 +55,35 @@ struct Array {
   std::vector<std::byte> want{};    ///< the reference's result
 };
 
-struct Contestant {
+struct Variant {
   bool on_device;
   std::string back_end;   ///< device: hand, vendor; host: onednn, own, suite (run_host() calling oneDNN)
   std::string version{};  ///< "v2", or "" if there is only one
-  std::string idea{};
+  std::string variant_name{};
   std::string why_not{};  ///< why it rejects this problem, or ""
   /// Called only for rows that run, because cuDNN may time its algorithms first.
   std::function<int64_t()> workspace_bytes = [] { return int64_t{0}; };
   std::function<void(const Addresses&, device::Stream)> run{};
   double tolerance_factor = 1;  ///< widens the tolerances for deliberately coarse arithmetic
   double min_tolerance = 0;     ///< lower bound of all tolerances, if one output inherits another's error
-  bool may_transform = false;   ///< may use FFT or Winograd, which save an unknown share of the multiplications
+  bool may_transform = false;   ///< may use FFT or Winograd, which skip an unknown number of multiplications
 
   std::string name() const;  ///< "device/hand.v2"
 };
 
-struct Contest {
+struct Benchmark {
   std::string operation;       ///< "group_norm/forward"
   std::string shape;           ///< "resnet20.norm16"
   std::string dimensions;      ///< "h32w32c16g2"
   int64_t n = 1;               ///< batch
   double flops = 0;            ///< 2 x multiply-adds of convolutions and linear layers, taps on the padding included
-  double skippable_flops = 0;  ///< those on the padding
-  double skippable_host_flops = 0;            ///< or those that Winograd's algorithm saves
+  double skippable_flops = 0;  ///< FLOPs on the padding
+  double skippable_host_flops = 0;            ///< FLOPs on the padding, or saved by Winograd's algorithm
   int64_t bytes_read = 0, bytes_written = 0;  ///< minimum memory traffic
   std::vector<Array> arrays;
-  std::vector<Contestant> contestants;  ///< the first on the host and the first on the device are the baselines
-  /// Fills `before` and `want`. It is called just before the contest runs, so listing contests is cheap.
-  std::function<void(Contest&)> fill;
+  std::vector<Variant> variants;  ///< the first on the host and the first on the device are the baselines
+  /// Fills `before` and `want`. It is called just before the benchmark runs, so listing benchmarks is cheap.
+  std::function<void(Benchmark&)> fill;
   std::function<void(Addresses&)> bind = [](Addresses&) {};  ///< sets Addresses::arguments
 
   /// "group_norm/forward/resnet20.norm16/n:32"
@@ -92,10 +92,10 @@ struct Contest {
   Addresses generate_inputs();    ///< fills `before` and returns its addresses
   Addresses allocate_expected();  ///< returns addresses on which the reference reads `before` and writes `want`
 
-  void on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run);
-  /// Becomes the host's baseline.
-  Contestant& add_onednn(const std::string& idea, std::function<void(const Addresses&)> run);
-  Contestant& on_device(int version, const std::string& idea);  ///< version 0 is the vendor's
+  void on_host(const std::string& back_end, const std::string& variant_name, std::function<void(const Addresses&)> run);
+  /// Adds a oneDNN variant and makes it the host's baseline.
+  Variant& add_onednn(const std::string& variant_name, std::function<void(const Addresses&)> run);
+  Variant& on_device(int version, const std::string& variant_name);  ///< version 0 is the vendor's
 };
 
 }  // namespace skewbench::bench_kernels

@@ -1,4 +1,4 @@
-// Contests of the codecs, which must match the reference bit for bit. Those for gradients run only for batch size 1.
+// Benchmarks of the codecs, which must match the reference bit for bit. Those for gradients run only for batch size 1.
 #include "bench/kernels/operations.h"
 #include "kernels/quantize/image_levels.h"
 #include "kernels/quantize/scaled_sign.h"
@@ -20,82 +20,83 @@ std::vector<T> sawtooth(int64_t count) {
   return values;
 }
 
-void qsgd_contests(Contests& contests, const Shape& s, int64_t n) {
+void qsgd_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Qsgd p{s.of("count"), s.of("bucket"), static_cast<int32_t>(s.of("levels")), Norm::two};
-  contests.add("encode", [=](Arrays& a) {
+  const Qsgd p{s.extent("count"), s.extent("bucket"), static_cast<int32_t>(s.extent("levels")), Norm::two};
+  benchmarks.add("encode", [=](Arrays& a) {
     return QsgdEncode{p, kDraws, a.in("x", p.count), a.exact_out<uint32_t>("message", p.message_words())};
   });
   const auto decode = [=](Arrays& a) {
     return QsgdDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
   };
-  contests.add("decode", decode, [](const QsgdDecode& a) {
+  benchmarks.add("decode", decode, [](const QsgdDecode& a) {
     run_ref(QsgdEncode{a.problem, kDraws, sawtooth<float>(a.problem.count).data(), writable(a.message)});
   });
 }
 
-void scaled_sign_contests(Contests& contests, const Shape& s, int64_t n) {
+void scaled_sign_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const ScaledSign p{s.of("count")};
-  contests.add("encode", [=](Arrays& a) {
+  const ScaledSign p{s.extent("count")};
+  benchmarks.add("encode", [=](Arrays& a) {
     return ScaledSignEncode{p, a.in("x", p.count), a.in_out("memory", p.count, 0),
                             a.exact_out<uint32_t>("message", p.message_words())};
   });
   const auto decode = [=](Arrays& a) {
     return ScaledSignDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
   };
-  contests.add("decode", decode, [](const ScaledSignDecode& a) {
+  benchmarks.add("decode", decode, [](const ScaledSignDecode& a) {
     run_ref(ScaledSignEncode{a.problem, sawtooth<float>(a.problem.count).data(), nullptr, writable(a.message)});
   });
 }
 
 // In training, workers agree on a scale between the two steps. Here the encoder uses the worker's own.
-void ternary_contests(Contests& contests, const Shape& s, int64_t n) {
+void ternary_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Ternary p{s.of("count"), 2.5f};
-  contests.add("scale", [=](Arrays& a) { return TernaryScale{p, a.in("x", p.count), a.exact_out("scale", 1)}; });
+  const Ternary p{s.extent("count"), 2.5f};
+  benchmarks.add("scale", [=](Arrays& a) { return TernaryScale{p, a.in("x", p.count), a.exact_out("scale", 1)}; });
   const auto encode = [=](Arrays& a) {
     const float* const scale = a.in("scale", 1);
     return TernaryEncode{p,     kDraws, a.in("x", p.count),
                          scale, scale,  a.exact_out<uint32_t>("message", p.message_words())};
   };
-  contests.add("encode", encode,
-               [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
+  benchmarks.add("encode", encode,
+                 [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
 }
 
-void image_levels_contests(Contests& contests, const Shape& s, int64_t n) {
-  const ImageLevels p{n * s.of("count"), static_cast<int32_t>(s.of("bits")), 0, 255, Rounding::stochastic};
-  contests.add("encode", [=](Arrays& a) {
+void image_levels_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const ImageLevels p{n * s.extent("count"), static_cast<int32_t>(s.extent("bits")), 0, 255, Rounding::stochastic};
+  benchmarks.add("encode", [=](Arrays& a) {
     return ImageLevelsEncode{p, kDraws, a.in<uint8_t>("images", p.count),
                              a.exact_out<uint32_t>("message", p.message_words())};
   });
   const auto decode = [=](Arrays& a) {
     return ImageLevelsToBytes{p, a.in<uint32_t>("message", p.message_words()), a.exact_out<uint8_t>("images", p.count)};
   };
-  contests.add("decode", decode, [](const ImageLevelsToBytes& a) {
+  benchmarks.add("decode", decode, [](const ImageLevelsToBytes& a) {
     run_ref(ImageLevelsEncode{a.problem, kDraws, sawtooth<uint8_t>(a.problem.count).data(), writable(a.message)});
   });
 }
 
-void top_k_contests(Contests& contests, const Shape& s, int64_t n) {
+void top_k_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Sparse p{s.of("count"), s.of("k")};
-  contests.add("select", [=](Arrays& a) { return TopK{p, a.in("x", p.count), a.exact_out<int32_t>("indices", p.k)}; });
+  const Sparse p{s.extent("count"), s.extent("k")};
+  benchmarks.add("select",
+                 [=](Arrays& a) { return TopK{p, a.in("x", p.count), a.exact_out<int32_t>("indices", p.k)}; });
 }
 
-void random_k_contests(Contests& contests, const Shape& s, int64_t n) {
+void random_k_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Sparse p{s.of("count"), s.of("k")};
-  contests.add("select", [=](Arrays& a) { return RandomK{p, kDraws, a.exact_out<int32_t>("indices", p.k)}; });
+  const Sparse p{s.extent("count"), s.extent("k")};
+  benchmarks.add("select", [=](Arrays& a) { return RandomK{p, kDraws, a.exact_out<int32_t>("indices", p.k)}; });
 }
 
-void sparse_contests(Contests& contests, const Shape& s, int64_t n) {
+void sparse_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Sparse p{s.of("count"), s.of("k")};
+  const Sparse p{s.extent("count"), s.extent("k")};
   const float ratio = static_cast<float>(p.count) / static_cast<float>(p.k);
   // Selects about k coordinates: the ratio of two normals exceeds T with a probability of about 2 / (pi T).
   const Significance significance{p.count, 0.64f * ratio};
-  contests.add("significant", [=](Arrays& a) {
+  benchmarks.add("significant", [=](Arrays& a) {
     return Significant<float>{significance, a.in("v", p.count), a.in("w", p.count),
                               a.unchecked_out<int32_t>("indices", p.count), a.exact_out<int64_t>("found", 1)};
   });
@@ -113,16 +114,16 @@ void sparse_contests(Contests& contests, const Shape& s, int64_t n) {
   const auto scatter = [=](Arrays& a) {
     return Scatter<float>{p, a.in<int32_t>("indices", p.k), a.in("values", p.k), a.exact_out("out", p.count), false};
   };
-  contests.add("gather", gather, spread_indices);
-  contests.add("take", take, spread_indices);
-  contests.add("scatter", scatter, spread_indices);
+  benchmarks.add("gather", gather, spread_indices);
+  benchmarks.add("take", take, spread_indices);
+  benchmarks.add("scatter", scatter, spread_indices);
 }
 
 }  // namespace
 
-const ContestTable kCodecContests = {{"qsgd", qsgd_contests},       {"scaled_sign", scaled_sign_contests},
-                                     {"ternary", ternary_contests}, {"image_levels", image_levels_contests},
-                                     {"top_k", top_k_contests},     {"random_k", random_k_contests},
-                                     {"sparse", sparse_contests}};
+const BenchmarkTable kCodecBenchmarks = {{"qsgd", qsgd_benchmarks},       {"scaled_sign", scaled_sign_benchmarks},
+                                         {"ternary", ternary_benchmarks}, {"image_levels", image_levels_benchmarks},
+                                         {"top_k", top_k_benchmarks},     {"random_k", random_k_benchmarks},
+                                         {"sparse", sparse_benchmarks}};
 
 }  // namespace skewbench::bench_kernels

@@ -1,4 +1,4 @@
-// Contests of the single-pass operations on activations, images and parameter vectors.
+// Benchmarks of the single-pass operations on activations, images and parameter vectors.
 // Those on parameters do not depend on the batch size and run only for n = 1.
 #include <deque>
 
@@ -17,40 +17,41 @@ namespace {
 
 using namespace elementwise;
 
-void relu_contests(Contests& contests, const Shape& s, int64_t n) {
-  const int64_t count = n * s.of("count");
+void relu_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const int64_t count = n * s.extent("count");
   const auto forward = [=](Arrays& a) { return ReluForward{count, a.in("x", count), a.exact_out("y", count)}; };
-  contests.add("forward", forward).add_onednn("eltwise", onednn::relu(count));
-  contests.add("backward", [=](Arrays& a) {
+  benchmarks.add("forward", forward).add_onednn("eltwise", onednn::relu(count));
+  benchmarks.add("backward", [=](Arrays& a) {
     return ReluBackward{count, a.in("y", count), a.in("dy", count), a.exact_out("dx", count)};
   });
 }
 
-void add_contests(Contests& contests, const Shape& s, int64_t n) {
-  const int64_t count = n * s.of("count");
+void add_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const int64_t count = n * s.extent("count");
   const auto forward = [=](Arrays& a) {
     return Add{count, a.in("a", count), a.in("b", count), a.exact_out("out", count)};
   };
-  contests.add("forward", forward).add_onednn("binary", onednn::add(count));
+  benchmarks.add("forward", forward).add_onednn("binary", onednn::add(count));
 }
 
-void dropout_contests(Contests& contests, const Shape& s, int64_t n) {
-  const Mask mask(s.of("size"), 0.5, {1, 0, 0, Purpose::dropout});
-  contests.add("forward",
-               [=](Arrays& a) { return Dropout{mask, n, a.in("x", n * mask.size), a.exact_out("y", n * mask.size)}; });
+void dropout_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const Mask mask(s.extent("size"), 0.5, {1, 0, 0, Purpose::dropout});
+  benchmarks.add("forward", [=](Arrays& a) {
+    return Dropout{mask, n, a.in("x", n * mask.size), a.exact_out("y", n * mask.size)};
+  });
 }
 
 // Extracts c channels from the gradient of a concatenation.
-void copy_channels_contests(Contests& contests, const Shape& s, int64_t n) {
-  const int64_t pixels = n * s.of("pixels"), c = s.of("c"), all = s.of("of");
-  contests.add("backward", [=](Arrays& a) {
+void copy_channels_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const int64_t pixels = n * s.extent("pixels"), c = s.extent("c"), all = s.extent("of");
+  benchmarks.add("backward", [=](Arrays& a) {
     return CopyChannels{pixels, c, a.in("x", pixels * all), all, a.exact_out("y", pixels * c), c};
   });
 }
 
-void image_to_real_contests(Contests& contests, const Shape& s, int64_t n) {
-  const int64_t pixels = n * s.of("pixels"), c = s.of("c");
-  contests.add("forward", [=](Arrays& a) {
+void image_to_real_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const int64_t pixels = n * s.extent("pixels"), c = s.extent("c");
+  benchmarks.add("forward", [=](Arrays& a) {
     return ImageToReal{pixels,
                        c,
                        a.in<uint8_t>("images", pixels * c),
@@ -61,31 +62,31 @@ void image_to_real_contests(Contests& contests, const Shape& s, int64_t n) {
 }
 
 // Mirrors every other image and crops with four pixels of padding.
-void augment_contests(Contests& contests, const Shape& s, int64_t n) {
-  const augment::Problem p{s.of("h"), s.of("w"), s.of("bytes")};
+void augment_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const augment::Problem p{s.extent("h"), s.extent("w"), s.extent("bytes")};
   const int64_t bytes = n * p.image_bytes();
   const auto forward = [=](Arrays& a) {
     return augment::Augment{p, n, a.in<uint8_t>("images", bytes), a.in<augment::Change>("changes", n),
                             a.exact_out<uint8_t>("out", bytes)};
   };
-  contests.add("forward", forward, [](const augment::Augment& a) {
+  benchmarks.add("forward", forward, [](const augment::Augment& a) {
     for (int32_t i = 0; i < a.n; ++i) writable(a.changes)[i] = {i % 2, i % 9 - 4, (i + 3) % 9 - 4};
   });
 }
 
-void pooling_contests(Contests& contests, const Shape& s, int64_t n) {
+void pooling_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace pooling;
-  Problem p{Kind::global_average, s.of("h"), s.of("w"), s.of("c")};
-  if (!s.of("global", 0))
-    p = {s.of("max") ? Kind::max : Kind::average,
+  Problem p{Kind::global_average, s.extent("h"), s.extent("w"), s.extent("c")};
+  if (!s.extent("global", 0))
+    p = {s.extent("max") ? Kind::max : Kind::average,
          p.h,
          p.w,
          p.c,
-         s.of("window"),
-         s.of("stride"),
-         s.of("pad"),
-         s.of("ceil") == 1};
-  contests.add("forward", [=](Arrays& a) {
+         s.extent("window"),
+         s.extent("stride"),
+         s.extent("pad"),
+         s.extent("ceil") == 1};
+  benchmarks.add("forward", [=](Arrays& a) {
     return Forward{p, n, a.in("x", p.x_size(n)), a.out("y", p.y_size(n), sum_tolerance(p.h * p.w)),
                    a.exact_out<uint8_t>("winners", p.workspace_bytes(n))};
   });
@@ -93,7 +94,7 @@ void pooling_contests(Contests& contests, const Shape& s, int64_t n) {
     return Backward{p, n, a.in("dy", p.y_size(n)), a.in<uint8_t>("winners", p.workspace_bytes(n)),
                     a.out("dx", p.x_size(n), kRoundings)};
   };
-  contests.add("backward", backward, [](const Backward& a) {
+  benchmarks.add("backward", backward, [](const Backward& a) {
     std::vector<float> x(static_cast<std::size_t>(a.problem.x_size(a.n))),
         y(static_cast<std::size_t>(a.problem.y_size(a.n)));
     for (std::size_t i = 0; i < x.size(); ++i) x[i] = a.dy[i % y.size()];
@@ -101,9 +102,9 @@ void pooling_contests(Contests& contests, const Shape& s, int64_t n) {
   });
 }
 
-void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t n) {
+void softmax_cross_entropy_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace softmax_cross_entropy;
-  const int64_t classes = s.of("classes");
+  const int64_t classes = s.extent("classes");
   const auto loss = [=](Arrays& a) {
     return LossAndGradient{n,
                            classes,
@@ -115,7 +116,7 @@ void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t 
                            a.out("dlogits", n * classes, sum_tolerance(classes)),
                            a.unchecked_out<double>("total", 1)};
   };
-  contests.add("loss_and_gradient", loss, [](const LossAndGradient& a) {
+  benchmarks.add("loss_and_gradient", loss, [](const LossAndGradient& a) {
     for (int64_t i = 0; i < a.n * a.classes; ++i) writable(a.logits)[i] *= 3;
     for (int64_t i = 0; i < a.n; ++i) writable(a.labels)[i] = static_cast<int32_t>(7 * i % a.classes);
   });
@@ -125,7 +126,7 @@ void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t 
     return Evaluate{n, classes, a.in("logits", n * classes), a.in<int32_t>("labels", n),
                     a.exact_out<Evaluation>("result", 1)};
   };
-  contests.add("evaluate", evaluate, [](const Evaluate& a) {
+  benchmarks.add("evaluate", evaluate, [](const Evaluate& a) {
     for (int64_t i = 0; i < a.n; ++i) {
       for (int64_t c = 0; c < a.classes; ++c) writable(a.logits)[i * a.classes + c] = c == 5 * i % a.classes ? 200 : 0;
       writable(a.labels)[i] = static_cast<int32_t>((i % 3 == 0 ? 5 * i : 7 * i) % a.classes);
@@ -134,9 +135,9 @@ void softmax_cross_entropy_contests(Contests& contests, const Shape& s, int64_t 
 }
 
 // The weights are unequal and sum to one. The tolerance allows for oneDNN's order of operations.
-void mix_contests(Contests& contests, const Shape& s, int64_t n) {
+void mix_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const int64_t count = s.of("count"), vectors = s.of("vectors");
+  const int64_t count = s.extent("count"), vectors = s.extent("vectors");
   std::vector<float> weights;
   for (int64_t i = 1; i <= vectors; ++i)
     weights.push_back(2.0f * static_cast<float>(i) / static_cast<float>(vectors * (vectors + 1)));
@@ -147,14 +148,14 @@ void mix_contests(Contests& contests, const Shape& s, int64_t n) {
     for (const float weight : weights) inputs.push_back({a.in("x", count), 1, weight});
     return mix::Mix<float>{inputs, count, a.out("out", count, kRoundings), 1};
   };
-  contests.add("forward", forward).add_onednn("sum", onednn::sum(count, weights));
+  benchmarks.add("forward", forward).add_onednn("sum", onednn::sum(count, weights));
 }
 
 // A single tensor holds all parameters, because per-tensor multipliers do not change the memory traffic.
-void sgd_contests(Contests& contests, const Shape& s, int64_t n) {
+void sgd_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
   const auto layout = std::make_shared<Layout>();
-  layout->add("all", TensorKind::weight, 1, s.of("count"));
+  layout->add("all", TensorKind::weight, 1, s.extent("count"));
   const auto tensors = std::make_shared<sgd::DeviceLayout>(*layout, device::why_unusable().empty());
   const sgd::Options options{.lr = 1e-3, .momentum = 0.9, .weight_decay = 1e-4};
   for (const bool is_adam : {false, true}) {
@@ -164,20 +165,20 @@ void sgd_contests(Contests& contests, const Shape& s, int64_t n) {
       float* const second_moment = a.in_out("second_moment", is_adam ? size : 0, kRoundings);
       return sgd::Step{tensors->table(), options, x, a.in("gradient", size), momentum, x, true, second_moment};
     };
-    contests.add(is_adam ? "adam" : "step", step, [](const sgd::Step& a) {
+    benchmarks.add(is_adam ? "adam" : "step", step, [](const sgd::Step& a) {
       for (int64_t i = 0; a.second_moment && i < a.table.size; ++i) a.second_moment[i] = std::fabs(a.second_moment[i]);
     });
   }
 }
 
 // The inputs are multiples of 1/16, so the sum of squares is exact in any order.
-void squared_distance_contests(Contests& contests, const Shape& s, int64_t n) {
+void squared_distance_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const int64_t count = s.of("count");
+  const int64_t count = s.extent("count");
   const auto forward = [=](Arrays& a) {
     return squared_distance::Distance{count, a.in("a", count), a.in("b", count), a.exact_out<double>("out", 1)};
   };
-  contests.add("forward", forward, [](const squared_distance::Distance& d) {
+  benchmarks.add("forward", forward, [](const squared_distance::Distance& d) {
     for (int64_t i = 0; i < d.count; ++i) {
       writable(d.a)[i] = float(i % 97 - 48) / 16;
       writable(d.b)[i] = float(i % 89 - 44) / 16;
@@ -187,16 +188,16 @@ void squared_distance_contests(Contests& contests, const Shape& s, int64_t n) {
 
 }  // namespace
 
-const ContestTable kElementwiseContests = {{"relu", relu_contests},
-                                           {"add", add_contests},
-                                           {"dropout", dropout_contests},
-                                           {"copy_channels", copy_channels_contests},
-                                           {"image_to_real", image_to_real_contests},
-                                           {"augment", augment_contests},
-                                           {"pooling", pooling_contests},
-                                           {"softmax_cross_entropy", softmax_cross_entropy_contests},
-                                           {"mix", mix_contests},
-                                           {"sgd", sgd_contests},
-                                           {"squared_distance", squared_distance_contests}};
+const BenchmarkTable kElementwiseBenchmarks = {{"relu", relu_benchmarks},
+                                               {"add", add_benchmarks},
+                                               {"dropout", dropout_benchmarks},
+                                               {"copy_channels", copy_channels_benchmarks},
+                                               {"image_to_real", image_to_real_benchmarks},
+                                               {"augment", augment_benchmarks},
+                                               {"pooling", pooling_benchmarks},
+                                               {"softmax_cross_entropy", softmax_cross_entropy_benchmarks},
+                                               {"mix", mix_benchmarks},
+                                               {"sgd", sgd_benchmarks},
+                                               {"squared_distance", squared_distance_benchmarks}};
 
 }  // namespace skewbench::bench_kernels

@@ -1,4 +1,4 @@
-// Contests of the normalisations. Backward passes get their y and statistics from the reference's forward pass.
+// Benchmarks of the normalisations. Backward passes get their y and statistics from the reference's forward pass.
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
 #include "kernels/batch_norm/batch_norm.h"
@@ -16,13 +16,13 @@ void make_positive(const float* variance, int64_t count) {
   for (int64_t i = 0; i < count; ++i) writable(variance)[i] = 0.5f + variance[i] * variance[i];
 }
 
-void group_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+void group_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace group_norm;
-  const Problem p{s.of("pixels"),      s.of("c"),         s.of("groups"),  1e-5f,
-                  s.of("affine") == 1, s.of("relu") == 1, s.of("add") == 1};
+  const Problem p{s.extent("pixels"),      s.extent("c"),         s.extent("groups"),  1e-5f,
+                  s.extent("affine") == 1, s.extent("relu") == 1, s.extent("add") == 1};
   const int64_t size = n * p.pixels * p.c, groups = n * p.groups, residual = p.add ? size : 0,
                 parameters = p.affine ? p.c : 0;
-  contests.add("forward", [=](Arrays& a) {
+  benchmarks.add("forward", [=](Arrays& a) {
     return Forward{p,
                    n,
                    a.in("x", size),
@@ -47,17 +47,17 @@ void group_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                     a.out("dgamma", parameters, sum_tolerance(n * p.pixels)),
                     a.out("dbeta", parameters, sum_tolerance(n * p.pixels))};
   };
-  contests.add("backward", backward, [](const Backward& a) {
+  benchmarks.add("backward", backward, [](const Backward& a) {
     const auto zero = zeros(a.size());
     run_ref(Forward{a.problem, a.n, a.x, a.gamma, zero.data(), zero.data(), writable(a.y), writable(a.mean),
                     writable(a.rstd)});
   });
 }
 
-void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+void batch_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace batch_norm;
-  const Problem p{.c = s.of("c"), .relu = s.of("relu") == 1};
-  const int64_t rows = n * s.of("pixels"), size = rows * p.c;
+  const Problem p{.c = s.extent("c"), .relu = s.extent("relu") == 1};
+  const int64_t rows = n * s.extent("pixels"), size = rows * p.c;
   const double column_sum = sum_tolerance(rows);
   const auto forward = [=](Arrays& a) {
     return ForwardTraining{p,
@@ -71,7 +71,7 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                            a.out("variance", p.c, column_sum)};
   };
   // oneDNN 2.6 sums the statistics in float32, and y inherits their error: 6e-5 at 1.6 million rows.
-  contests.add("forward", forward)
+  benchmarks.add("forward", forward)
       .add_onednn("batch_normalization", onednn::batch_norm(rows, p.c, static_cast<float>(p.eps), p.relu))
       .min_tolerance = column_sum;
   // The given statistics differ from the batch's, which exposes a version that uses the wrong ones.
@@ -86,7 +86,7 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                             nullptr,
                             a.out("y", size, sum_tolerance(4))};
   };
-  contests.add("inference", inference, [](const ForwardInference& a) { make_positive(a.variance, a.problem.c); });
+  benchmarks.add("inference", inference, [](const ForwardInference& a) { make_positive(a.variance, a.problem.c); });
   for (const bool frozen : {false, true}) {
     const auto backward = [=](Arrays& a) {
       return Backward{p,
@@ -103,7 +103,7 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                       a.out("dbeta", p.c, column_sum),
                       frozen};
     };
-    contests.add(frozen ? "backward_frozen" : "backward", backward, [](const Backward& a) {
+    benchmarks.add(frozen ? "backward_frozen" : "backward", backward, [](const Backward& a) {
       const auto beta = zeros(a.problem.c);
       float* const y = writable(a.y);
       make_positive(a.variance, a.problem.c);
@@ -116,9 +116,9 @@ void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
   }
 }
 
-void renormalise_contests(Contests& contests, const Shape& s, int64_t n) {
+void renormalise_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;  // independent of the batch size
-  const int64_t c = s.of("c");
+  const int64_t c = s.extent("c");
   const auto forward = [=](Arrays& a) {
     return batch_norm::Renormalise{c,
                                    1e-5,
@@ -134,21 +134,21 @@ void renormalise_contests(Contests& contests, const Shape& s, int64_t n) {
                                    a.out("scale", c, kRoundings),
                                    a.out("shift", c, kRoundings)};
   };
-  contests.add("forward", forward, [](const auto& a) {
+  benchmarks.add("forward", forward, [](const auto& a) {
     make_positive(a.variance, a.c);
     make_positive(a.running_variance, a.c);
   });
-  contests.add("backward", [=](Arrays& a) {
+  benchmarks.add("backward", [=](Arrays& a) {
     return batch_norm::RenormaliseBackward{
         c, a.in("r", c), a.in("d", c), a.in("dscale", c), a.in("dshift", c), a.out("dgamma", c, kRoundings)};
   });
 }
 
-void evo_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+void evo_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace evo_norm;
-  const Problem p{s.of("pixels"), s.of("c"), s.of("groups")};
+  const Problem p{s.extent("pixels"), s.extent("c"), s.extent("groups")};
   const int64_t size = n * p.pixels * p.c, groups = n * p.groups;
-  contests.add("forward", [=](Arrays& a) {
+  benchmarks.add("forward", [=](Arrays& a) {
     return Forward{p,
                    n,
                    a.in("x", size),
@@ -170,21 +170,21 @@ void evo_norm_contests(Contests& contests, const Shape& s, int64_t n) {
                     a.out("dgamma", p.c, sum_tolerance(n * p.pixels)),
                     a.out("dbeta", p.c, sum_tolerance(n * p.pixels))};
   };
-  contests.add("backward", backward, [](const Backward& a) {
+  benchmarks.add("backward", backward, [](const Backward& a) {
     run_ref(Forward{a.problem, a.n, a.x, a.gamma, zeros(a.problem.c).data(), zeros(a.size()).data(), writable(a.mean),
                     writable(a.rstd)});
   });
 }
 
-void local_response_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+void local_response_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace local_response_norm;
-  const Problem p{.h = 1, .w = s.of("pixels"), .c = s.of("c"), .size = s.of("region")};
+  const Problem p{.h = 1, .w = s.extent("pixels"), .c = s.extent("c"), .size = s.extent("region")};
   const int64_t size = n * p.w * p.c;
   // oneDNN does not write `scale`: its backward pass has its own format.
   const auto forward = [=](Arrays& a) {
     return Forward{p, n, a.in("x", size), a.out("y", size, kRoundings), a.unchecked_out("scale", size)};
   };
-  contests.add("forward", forward)
+  benchmarks.add("forward", forward)
       .add_onednn("lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta));
   const auto backward = [=](Arrays& a) {
     return Backward{p,
@@ -195,16 +195,16 @@ void local_response_norm_contests(Contests& contests, const Shape& s, int64_t n)
                     a.in("dy", size),
                     a.out("dx", size, sum_tolerance(p.size))};
   };
-  contests.add("backward", backward,
-               [](const Backward& a) { run_ref(Forward{a.problem, a.n, a.x, writable(a.y), writable(a.scale)}); });
+  benchmarks.add("backward", backward,
+                 [](const Backward& a) { run_ref(Forward{a.problem, a.n, a.x, writable(a.y), writable(a.scale)}); });
 }
 
 }  // namespace
 
-const ContestTable kNormContests = {{"group_norm", group_norm_contests},
-                                    {"batch_norm", batch_norm_contests},
-                                    {"renormalise", renormalise_contests},
-                                    {"evo_norm", evo_norm_contests},
-                                    {"local_response_norm", local_response_norm_contests}};
+const BenchmarkTable kNormBenchmarks = {{"group_norm", group_norm_benchmarks},
+                                        {"batch_norm", batch_norm_benchmarks},
+                                        {"renormalise", renormalise_benchmarks},
+                                        {"evo_norm", evo_norm_benchmarks},
+                                        {"local_response_norm", local_response_norm_benchmarks}};
 
 }  // namespace skewbench::bench_kernels

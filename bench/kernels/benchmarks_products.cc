@@ -1,4 +1,4 @@
-// Contests of convolutions and linear layers, in all three directions.
+// Benchmarks of convolutions and linear layers, in all three directions.
 //
 // A convolution's batch repeats three samples, because the reference would take minutes for 128 ImageNet images.
 // The filter gradient of such a batch is that of the three samples, each weighted by its number of copies.
@@ -49,17 +49,17 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 }
 
 /// Names the host row after the kernel that run_host() selects. Null means oneDNN.
-Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
-  contest.contestants[0].back_end = own ? "own" : "suite";
-  contest.contestants[0].idea = own ? own->name : "onednn";
+Benchmark& label_host(Benchmark& bench, const conv2d::HostKernel* own) {
+  bench.variants[0].back_end = own ? "own" : "suite";
+  bench.variants[0].variant_name = own ? own->name : "onednn";
   // sum_tolerance() suffices up to 64.
-  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);
-  return contest;
+  if (own) bench.variants[0].tolerance_factor = std::max(1.0, own->error / 64);
+  return bench;
 }
 
-void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
-  const conv2d::Problem p{s.of("h"), s.of("w"), s.of("c"),      s.of("k"),
-                          s.of("r"), s.of("s"), s.of("stride"), s.of("pad")};
+void conv2d_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const conv2d::Problem p{s.extent("h"), s.extent("w"), s.extent("c"),      s.extent("k"),
+                          s.extent("r"), s.extent("s"), s.extent("stride"), s.extent("pad")};
   const auto plan = std::make_shared<conv2d::HostPlan>(p, false, false);
   const auto forward = [=](Arrays& a) {
     return conv2d::Forward{p,
@@ -90,19 +90,19 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
   };
   const conv2d::HostKernel* const own = host_kernel_for(p);
   const bool has_own_dx = own && (own->rotates_filter || own->backward_input);
-  label_host(contests.add("forward", forward, nullptr, repeated_forward), own)
+  label_host(benchmarks.add("forward", forward, nullptr, repeated_forward), own)
       .add_onednn("convolution", onednn::convolution(p, n));
-  label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
-  label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
-  for (Contest& contest : contests.all) {
-    contest.skippable_flops = p.flops_forward(n) - p.min_flops_forward(n);
-    contest.skippable_host_flops = p.flops_forward(n) - p.min_host_flops_forward(n);
+  label_host(benchmarks.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
+  label_host(benchmarks.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
+  for (Benchmark& bench : benchmarks.all) {
+    bench.skippable_flops = p.flops_forward(n) - p.min_flops_forward(n);
+    bench.skippable_host_flops = p.flops_forward(n) - p.min_host_flops_forward(n);
   }
 }
 
-void linear_contests(Contests& contests, const Shape& s, int64_t n) {
-  const linear::Problem p{s.of("c"), s.of("k")};
-  contests.add("forward", [=](Arrays& a) {
+void linear_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  const linear::Problem p{s.extent("c"), s.extent("k")};
+  benchmarks.add("forward", [=](Arrays& a) {
     return linear::Forward{p,
                            n,
                            a.in("x", n * p.c),
@@ -110,11 +110,11 @@ void linear_contests(Contests& contests, const Shape& s, int64_t n) {
                            a.in("bias", p.k),
                            a.out("y", n * p.k, sum_tolerance(p.c))};
   });
-  contests.add("backward_input", [=](Arrays& a) {
+  benchmarks.add("backward_input", [=](Arrays& a) {
     return linear::BackwardInput{p, n, a.in("dy", n * p.k), a.in("weights", p.k * p.c),
                                  a.out("dx", n * p.c, sum_tolerance(p.k))};
   });
-  contests.add("backward_weights", [=](Arrays& a) {
+  benchmarks.add("backward_weights", [=](Arrays& a) {
     return linear::BackwardWeights{p,
                                    n,
                                    a.in("x", n * p.c),
@@ -122,11 +122,11 @@ void linear_contests(Contests& contests, const Shape& s, int64_t n) {
                                    a.out("dweights", p.k * p.c, sum_tolerance(n)),
                                    a.out("dbias", p.k, sum_tolerance(n))};
   });
-  for (Contest& contest : contests.all) label_host(contest, nullptr);
+  for (Benchmark& bench : benchmarks.all) label_host(bench, nullptr);
 }
 
 }  // namespace
 
-const ContestTable kProductContests = {{"conv2d", conv2d_contests}, {"linear", linear_contests}};
+const BenchmarkTable kProductBenchmarks = {{"conv2d", conv2d_benchmarks}, {"linear", linear_benchmarks}};
 
 }  // namespace skewbench::bench_kernels

@@ -1,4 +1,4 @@
-// Checks the counters of translated kernels against hand-computed values, and bounds the work of convolutions.
+// Checks the counters of emulated kernels against hand-computed values, and bounds the work of convolutions.
 #include "bench/kernels/counting.h"
 
 #include "kernels/conv2d/conv2d_versions.h"
@@ -49,10 +49,10 @@ TEST(CountingCuda, InstructionsFollowTheWork) {
 template <class Arguments>
 void expect_work(const Arguments& a, double max_products, double max_bytes) {
   const gemm::Plan cut = conv2d::plan_of<4>(a);
-  for (const char* idea : {"async_copies", "tf32", "3xtf32"}) {
-    SCOPED_TRACE(fmt::format("{} {}, {} channels", versions_of(a).name(), idea, a.problem.c));
-    const auto launches =
-        count_launches([&] { test_arrays::run_version(device::find_version(versions_of(a), idea), "product", a); });
+  for (const char* variant_name : {"async_copies", "tf32", "3xtf32"}) {
+    SCOPED_TRACE(fmt::format("{} {}, {} channels", versions_of(a).name(), variant_name, a.problem.c));
+    const auto launches = count_launches(
+        [&] { test_arrays::run_version(device::find_version(versions_of(a), variant_name), "product", a); });
     ASSERT_EQ(launches.size(), 1u);
     const LaunchCount& launch = launches[0];
     EXPECT_EQ(launch.threads, cut.tile.threads);

@@ -1,5 +1,5 @@
 // oneDNN as a baseline for the host kernels.
-// Primitives work directly on the NHWC arrays and are created once per contest.
+// Primitives work directly on the NHWC arrays and are created once per benchmark.
 #pragma once
 
 #include <functional>
@@ -10,7 +10,7 @@
 
 namespace skewbench::bench_kernels::onednn {
 
-/// A call expects the contest's arrays in the order of the operation's argument struct.
+/// A call expects the benchmark's arrays in the order of the operation's argument struct.
 using Call = std::function<void(const Addresses&)>;
 
 Call relu(int64_t count);

@@ -6,24 +6,25 @@
 
 namespace skewbench::bench_kernels {
 
-std::vector<Contest> contests_of(const Shape& shape, int64_t n) {
-  for (const ContestTable* table : {&kProductContests, &kNormContests, &kElementwiseContests, &kCodecContests}) {
+std::vector<Benchmark> make_benchmarks(const Shape& shape, int64_t n) {
+  for (const BenchmarkTable* table :
+       {&kProductBenchmarks, &kNormBenchmarks, &kElementwiseBenchmarks, &kCodecBenchmarks}) {
     if (!table->contains(shape.operation)) continue;
-    Contests contests{shape, n};
-    table->at(shape.operation)(contests, shape, n);
-    return std::move(contests.all);
+    BenchmarkList benchmarks{shape, n};
+    table->at(shape.operation)(benchmarks, shape, n);
+    return std::move(benchmarks.all);
   }
   fail("{}: unknown operation {}", shape.name(), shape.operation);
 }
 
-Contest& Contests::begin(const char* direction, const Arrays& arrays) {
-  Contest& contest = all.emplace_back();
-  contest.arrays = arrays.described;
-  contest.operation = shape.operation + "/" + direction;
-  contest.shape = shape.name();
-  contest.dimensions = shape.dimensions;
-  contest.n = n;
-  return contest;
+Benchmark& BenchmarkList::begin(const char* direction, const Arrays& arrays) {
+  Benchmark& bench = all.emplace_back();
+  bench.arrays = arrays.described;
+  bench.operation = shape.operation + "/" + direction;
+  bench.shape = shape.name();
+  bench.dimensions = shape.dimensions;
+  bench.n = n;
+  return bench;
 }
 
 double sum_tolerance(int64_t length) { return 16 * 1.2e-7 * std::sqrt(static_cast<double>(length)); }

@@ -1,4 +1,4 @@
-// Builds the contests of an operation from one description of its arguments.
+// Builds the benchmarks of an operation from one description of its arguments.
 #pragma once
 
 #include <map>
@@ -8,9 +8,9 @@
 
 namespace skewbench::bench_kernels {
 
-/// Returns the contests for one line of a shape file and a batch size, one per direction.
+/// Returns the benchmarks for one line of a shape file and a batch size, one per direction.
 /// Throws for an unknown operation.
-std::vector<Contest> contests_of(const Shape& shape, int64_t n);
+std::vector<Benchmark> make_benchmarks(const Shape& shape, int64_t n);
 
 /// Relative tolerance of a float32 sum of `length` products:
 /// 32 times a random walk of `length` steps of half an epsilon.
@@ -66,47 +66,47 @@ T* writable(const T* input) {
   return const_cast<T*>(input);
 }
 
-/// Collects the contests of one shape and batch size.
-struct Contests {
+/// Collects the benchmarks of one shape and batch size.
+struct BenchmarkList {
   const Shape& shape;
   int64_t n;
-  std::vector<Contest> all{};
+  std::vector<Benchmark> all{};
 
-  /// Adds a contest between the host implementation, cuDNN and every CUDA version.
+  /// Adds a benchmark of the host implementation, cuDNN and every CUDA version.
   ///   describe(Arrays&)     returns the argument struct. It is kept, so it must capture by value.
   ///   prepare(arguments)    optional: adjusts the generated inputs.
   ///   reference(arguments)  optional: replaces run_ref().
   template <class Describe, class Arguments = std::invoke_result_t<Describe, Arrays&>>
-  Contest& add(const char* direction, Describe describe,
-               void (*prepare)(const std::type_identity_t<Arguments>&) = nullptr,
-               void (*reference)(const std::type_identity_t<Arguments>&) = nullptr) {
+  Benchmark& add(const char* direction, Describe describe,
+                 void (*prepare)(const std::type_identity_t<Arguments>&) = nullptr,
+                 void (*reference)(const std::type_identity_t<Arguments>&) = nullptr) {
     const Addresses placeholders;
     Arrays arrays(placeholders);
     const Arguments sizes = describe(arrays);
-    Contest& contest = begin(direction, arrays);
-    contest.bytes_read = sizes.bytes_read();
-    contest.bytes_written = sizes.bytes_written();
-    if constexpr (requires { sizes.flops(); }) contest.flops = sizes.flops();
-    contest.bind = [describe](Addresses& at) {
+    Benchmark& bench = begin(direction, arrays);
+    bench.bytes_read = sizes.bytes_read();
+    bench.bytes_written = sizes.bytes_written();
+    if constexpr (requires { sizes.flops(); }) bench.flops = sizes.flops();
+    bench.bind = [describe](Addresses& at) {
       Arrays bound(at);
       at.arguments = describe(bound);
     };
-    contest.fill = [=](Contest& c) {
+    bench.fill = [=](Benchmark& c) {
       const Addresses inputs = c.generate_inputs();
       if (prepare) prepare(inputs.as<Arguments>());
       const Addresses outputs = c.allocate_expected();
       reference ? reference(outputs.as<Arguments>()) : run_ref(outputs.as<Arguments>());
     };
-    contest.on_host("own", "", [](const Addresses& at) {
+    bench.on_host("own", "", [](const Addresses& at) {
       const Arguments& arguments = at.as<Arguments>();
       if constexpr (requires { arguments.plan; }) arguments.plan->parameters_changed();  // as in every training step
       run_host(arguments);
     });
     const auto add_version = [&](const device::Version<Arguments>& version) {
-      Contestant& contestant = contest.on_device(version.number, version.idea);
-      contestant.why_not = version.why_not(sizes);
-      contestant.workspace_bytes = [&version, sizes] { return version.workspace_bytes(sizes); };
-      contestant.run = [&version](const Addresses& at, device::Stream stream) {
+      Variant& variant = bench.on_device(version.number, version.name);
+      variant.why_not = version.why_not(sizes);
+      variant.workspace_bytes = [&version, sizes] { return version.workspace_bytes(sizes); };
+      variant.run = [&version](const Addresses& at, device::Stream stream) {
         version.launch(at.as<Arguments>(), at.workspace(), stream);
       };
     };
@@ -118,15 +118,15 @@ struct Contests {
     if constexpr (requires { tf32_vendor_of(sizes); })
       if (const auto* tf32 = tf32_vendor_of(sizes)) add_version(*tf32);
     for (const auto& version : versions) add_version(version);
-    return contest;
+    return bench;
   }
 
-  Contest& begin(const char* direction, const Arrays& arrays);
+  Benchmark& begin(const char* direction, const Arrays& arrays);
 };
 
-/// Maps an operation's name in the shape files to the function that adds its contests.
-/// Each contests_*.cc defines one table.
-using ContestTable = std::map<std::string, void (*)(Contests&, const Shape&, int64_t n)>;
-extern const ContestTable kProductContests, kNormContests, kElementwiseContests, kCodecContests;
+/// Maps an operation's name in the shape files to the function that adds its benchmarks.
+/// Each benchmarks_*.cc defines one table.
+using BenchmarkTable = std::map<std::string, void (*)(BenchmarkList&, const Shape&, int64_t n)>;
+extern const BenchmarkTable kProductBenchmarks, kNormBenchmarks, kElementwiseBenchmarks, kCodecBenchmarks;
 
 }  // namespace skewbench::bench_kernels

@@ -71,17 +71,17 @@ TEST(PeaksCuda, DelayKernelRunsEveryRound) {
   }
 }
 
-// Times are meaningless on translated CUDA. This checks only that the timed calls run and stay correct.
+// Times are meaningless on emulated CUDA. This checks only that the timed calls run and stay correct.
 TEST(PeaksCuda, ResultsAreCorrectBeforeAndAfterTiming) {
   NEEDS_DEVICE();
   for (const Shape& shape : read_shapes("bench/kernels/shapes")) {
     if (shape.name() != "lenet.loss") continue;
-    for (Contest& contest : contests_of(shape, 3)) {
-      contest.fill(contest);
-      for (const Contestant& contestant : contest.contestants) {
-        if (!contestant.on_device || !contestant.why_not.empty()) continue;
-        Timer timer(contest, contestant, /*is_cold=*/false);
-        EXPECT_EQ(timer.check(), "") << contest.name() << contestant.name();
+    for (Benchmark& bench : make_benchmarks(shape, 3)) {
+      bench.fill(bench);
+      for (const Variant& variant : bench.variants) {
+        if (!variant.on_device || !variant.why_not.empty()) continue;
+        Timer timer(bench, variant, /*is_cold=*/false);
+        EXPECT_EQ(timer.check(), "") << bench.name() << variant.name();
         EXPECT_GT(timer.sample(), 0);
         EXPECT_EQ(timer.check(), "");
       }

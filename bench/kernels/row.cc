@@ -13,7 +13,7 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-using harness::text_of_seconds;
+using harness::format_seconds;
 using harness::three_digits;
 
 int64_t sum(const std::vector<LaunchCount>& launches, int64_t LaunchCount::* part) {
@@ -22,29 +22,30 @@ int64_t sum(const std::vector<LaunchCount>& launches, int64_t LaunchCount::* par
   return total;
 }
 
-constexpr const char* kColumnsOfTimes = "   min    p50    p95   cv GFLOP/s  GB/s roof   ratio";
-std::string text_of_times(const Row& row) {
+constexpr const char* kTimeColumns = "   min    p50    p95   cv GFLOP/s  GB/s roof   ratio";
+std::string format_times(const Row& row) {
   const std::string cv = row.seconds.cv < 9.995 ? fmt::format("{:.0f}%", 100 * row.seconds.cv) : ">10x";
-  return fmt::format("{:>6} {:>6} {:>6} {:>4} {:>7} {:>5} {:>6}{}", text_of_seconds(row.seconds.minimum),
-                     text_of_seconds(row.seconds.p50), text_of_seconds(row.seconds.p95), cv,
+  return fmt::format("{:>6} {:>6} {:>6} {:>4} {:>7} {:>5} {:>6}{}", format_seconds(row.seconds.minimum),
+                     format_seconds(row.seconds.p50), format_seconds(row.seconds.p95), cv,
                      row.flops > 0 ? three_digits(row.gflops) : "", three_digits(row.gbps),
                      row.bound.empty() ? "" : fmt::format("{:.0f}% {}", 100 * row.roofline, row.bound.front()),
                      row.ratio > 0 ? fmt::format(" {:>5}", three_digits(row.ratio)) : "");
 }
 
-constexpr const char* kColumnsOfCounts = "    instr.      bytes  of least";
-std::string text_of_counts(const Row& row) {
-  const int64_t asked = sum(row.launches, &LaunchCount::bytes_read) + sum(row.launches, &LaunchCount::bytes_written);
-  const int64_t least = row.min_bytes_read + row.min_bytes_written;
-  return fmt::format("{:>10} {:>10} {:>8.2f}  not a GPU timing", sum(row.launches, &LaunchCount::instructions), asked,
-                     static_cast<double>(asked) / static_cast<double>(least));
+constexpr const char* kCountColumns = "    instr.      bytes  of least";
+std::string format_counts(const Row& row) {
+  const int64_t requested_bytes =
+      sum(row.launches, &LaunchCount::bytes_read) + sum(row.launches, &LaunchCount::bytes_written);
+  const int64_t min_bytes = row.min_bytes_read + row.min_bytes_written;
+  return fmt::format("{:>10} {:>10} {:>8.2f}  not a GPU timing", sum(row.launches, &LaunchCount::instructions),
+                     requested_bytes, static_cast<double>(requested_bytes) / static_cast<double>(min_bytes));
 }
 
 }  // namespace
 
-harness::Columns columns_of(const Row& row) {
+harness::Columns result_columns(const Row& row) {
   const auto timed = [&](double value) { return row.is_timed ? value : std::numeric_limits<double>::quiet_NaN(); };
-  const harness::Spread& t = row.seconds;
+  const harness::SampleStats& t = row.seconds;
   return {{"case", row.name},
           {"verdict", row.verdict},
           {"reason", row.reason},
@@ -55,7 +56,7 @@ harness::Columns columns_of(const Row& row) {
           {"place", row.place},
           {"back_end", row.back_end},
           {"version", row.version},
-          {"idea", row.idea},
+          {"idea", row.variant_name},
           {"cache", row.is_cold ? "cold" : "hot"},
           {"flops", row.flops},
           {"least_bytes_read", row.min_bytes_read},
@@ -91,7 +92,7 @@ void write_counts(const std::string& path, const std::vector<Row>& rows) {
                                                                      {"instructions", l.instructions},
                                                                      {"bytes_read", l.bytes_read},
                                                                      {"bytes_written", l.bytes_written}});
-    std::string line = harness::to_json(columns_of(row));
+    std::string line = harness::to_json(result_columns(row));
     line.pop_back();
     text += fmt::format("{}{}, \"launches\": [{}]}}", text.empty() ? "" : ",\n ", line, launches);
   }
@@ -107,32 +108,32 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
   const double by_compute = row.flops / flops_peak;
   // From Hopper on, cuDNN has faster instructions than mma.sync.
   const bool may_beat_probe = uses_tensor_cores && row.back_end == "vendor";
-  const double by_least_compute = may_beat_probe ? 0 : (row.flops - row.skippable_flops) / flops_peak;
+  const double by_min_compute = may_beat_probe ? 0 : (row.flops - row.skippable_flops) / flops_peak;
   row.gflops = 1e-9 * row.flops / row.seconds.p50;
   row.gbps = 1e-9 * bytes / row.seconds.p50;
   row.bound = by_compute > by_memory ? "compute" : by_memory > 0 ? "memory" : "";
   row.roofline = std::max(by_memory, by_compute) / row.seconds.p50;
-  return harness::why_mistrusted(row.roofline, std::max(by_memory, by_least_compute) / row.seconds.p50);
+  return harness::why_timing_invalid(row.roofline, std::max(by_memory, by_min_compute) / row.seconds.p50);
 }
 
-void Table::print(const Row& row, const std::string& contest) {
-  if (contest != contest_) {
-    fmt::print("\n# {} ({})\n", contest, row.dimensions);
-    contest_ = contest;
+void Table::print(const Row& row, const std::string& bench) {
+  if (bench != bench_) {
+    fmt::print("\n# {} ({})\n", bench, row.dimensions);
+    bench_ = bench;
     columns_ = nullptr;
   }
   const bool has_numbers = row.verdict == "PASSED" || row.verdict == "NOISY";
-  const char* const columns = row.is_timed ? kColumnsOfTimes : kColumnsOfCounts;
+  const char* const columns = row.is_timed ? kTimeColumns : kCountColumns;
   if (has_numbers && columns != columns_) {
     fmt::print("{:26} {}\n", "#", columns);
     columns_ = columns;
   }
-  std::string label = row.name.substr(contest.size() + 1);
+  std::string label = row.name.substr(bench.size() + 1);
   if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
   fmt::print("{:<6} {:<19} {}\n", row.verdict, label,
              !has_numbers   ? row.reason
-             : row.is_timed ? text_of_times(row)
-                            : text_of_counts(row));
+             : row.is_timed ? format_times(row)
+                            : format_counts(row));
   std::fflush(stdout);
 }
 

@@ -90,49 +90,49 @@ TEST(Check, ReportsDifferencesFromTheReference) {
   EXPECT_NE(compare_array(array, bytes_of({1, 2, 3.000001f}), 1e-6), "");
 }
 
-// The contestant computes y = 2 x instead of y = x, or corrupts x.
+// The variant computes y = 2 x instead of y = x, or corrupts x.
 TEST(Check, DetectsWrongOutputsAndCorruptedInputs) {
-  Contest contest;
+  Benchmark bench;
   constexpr int x = 0, y = 1;
-  contest.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
-                    {.name = "y", .bytes = 40, .is_written = true, .tolerance = 1e-6}};
-  const float* const input = contest.generate_inputs().at(x);
-  std::copy_n(input, 10, contest.allocate_expected().at(y));
+  bench.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
+                  {.name = "y", .bytes = 40, .is_written = true, .tolerance = 1e-6}};
+  const float* const input = bench.generate_inputs().at(x);
+  std::copy_n(input, 10, bench.allocate_expected().at(y));
   double factor = 1;
-  contest.on_host("own", "copy", [&](const Addresses& at) {
+  bench.on_host("own", "copy", [&](const Addresses& at) {
     for (int i = 0; i < 10; ++i) at.at(y)[i] = static_cast<float>(factor * at.at(x)[i]);
   });
-  const Contestant& contestant = contest.contestants[0];
-  Arena arena(contest, contestant, 2, nullptr);
+  const Variant& variant = bench.variants[0];
+  Arena arena(bench, variant, 2, nullptr);
   EXPECT_NE(arena.check(), "") << "nothing has run yet";
-  contestant.run(arena.addresses(0), nullptr);
+  variant.run(arena.addresses(0), nullptr);
   EXPECT_EQ(arena.check(), "");
   arena.reset();
   EXPECT_NE(arena.check(), "");
   factor = 2;
-  contestant.run(arena.addresses(0), nullptr);
+  variant.run(arena.addresses(0), nullptr);
   EXPECT_NE(arena.check(), "");
-  contest.contestants[0].min_tolerance = 1;
+  bench.variants[0].min_tolerance = 1;
   EXPECT_EQ(arena.check(), "") << "its own tolerance is wider";
-  contest.contestants[0].min_tolerance = 1e-9;
+  bench.variants[0].min_tolerance = 1e-9;
   EXPECT_NE(arena.check(), "");
   factor = 1;
-  contestant.run(arena.addresses(0), nullptr);
+  variant.run(arena.addresses(0), nullptr);
   arena.addresses(0).at(x)[3] = 0;
   EXPECT_EQ(arena.check(), "x is an input and was overwritten");
 }
 
 TEST(Check, ColdCopiesExceedTheCacheTwiceAndAreEqual) {
-  Contest contest;
+  Benchmark bench;
   constexpr int x = 0, y = 1;
-  contest.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
-                    {.name = "y", .bytes = 300, .is_written = true, .tolerance = 1e-6}};
-  const float* const input = contest.generate_inputs().at(x);
-  const int copies = cold_copies(contest, 1 << 20);
+  bench.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
+                  {.name = "y", .bytes = 300, .is_written = true, .tolerance = 1e-6}};
+  const float* const input = bench.generate_inputs().at(x);
+  const int copies = cold_copies(bench, 1 << 20);
   EXPECT_EQ(copies, (2 << 20) / (256 + 512) + 1);
-  EXPECT_EQ(cold_copies(contest, 0), 2);
-  contest.on_host("own", "", [](const Addresses&) {});
-  const Arena arena(contest, contest.contestants[0], copies, nullptr);
+  EXPECT_EQ(cold_copies(bench, 0), 2);
+  bench.on_host("own", "", [](const Addresses&) {});
+  const Arena arena(bench, bench.variants[0], copies, nullptr);
   ASSERT_EQ(arena.copies(), copies);
   for (const int copy : {0, 1, 2, 1000, copies - 1}) {
     for (std::size_t i = 0; i < 10; ++i) EXPECT_EQ(arena.addresses(copy).at(x)[i], input[i]) << copy;

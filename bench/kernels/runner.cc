@@ -14,42 +14,42 @@ namespace {
 
 constexpr double kMaxVariation = 0.5;  // standard deviation / mean of a row that is not NOISY
 
-Row describe(const Contest& contest, const Contestant& contestant, bool is_cold) {
+Row describe(const Benchmark& bench, const Variant& variant, bool is_cold) {
   Row row;
-  row.operation = contest.operation;
-  row.shape = contest.shape;
-  row.dimensions = contest.dimensions;
-  row.n = contest.n;
-  row.place = contestant.on_device ? "device" : "host";
-  row.back_end = contestant.back_end;
-  row.version = contestant.version;
-  row.idea = contestant.idea;
+  row.operation = bench.operation;
+  row.shape = bench.shape;
+  row.dimensions = bench.dimensions;
+  row.n = bench.n;
+  row.place = variant.on_device ? "device" : "host";
+  row.back_end = variant.back_end;
+  row.version = variant.version;
+  row.variant_name = variant.variant_name;
   row.is_cold = is_cold;
-  row.flops = contest.flops;
-  row.skippable_flops = contestant.on_device ? contest.skippable_flops : contest.skippable_host_flops;
-  if (contestant.may_transform) row.skippable_flops = contest.flops;
-  row.min_bytes_read = contest.bytes_read;
-  row.min_bytes_written = contest.bytes_written;
-  row.name = contest.name() + "/" + contestant.name() + (is_cold ? "/cold" : "/hot");
+  row.flops = bench.flops;
+  row.skippable_flops = variant.on_device ? bench.skippable_flops : bench.skippable_host_flops;
+  if (variant.may_transform) row.skippable_flops = bench.flops;
+  row.min_bytes_read = bench.bytes_read;
+  row.min_bytes_written = bench.bytes_written;
+  row.name = bench.name() + "/" + variant.name() + (is_cold ? "/cold" : "/hot");
   return row;
 }
 
-/// Generates the contest's data and frees those of the previous contest.
-void prepare(const std::shared_ptr<Contest>& contest) {
-  static std::shared_ptr<Contest> current;
-  if (current == contest) return;
+/// Generates the benchmark's data and frees those of the previous benchmark.
+void prepare(const std::shared_ptr<Benchmark>& bench) {
+  static std::shared_ptr<Benchmark> current;
+  if (current == bench) return;
   // Swap, because "= {}" keeps the memory.
   if (current)
     for (Array& array : current->arrays) {
       std::vector<std::byte>().swap(array.before);
       std::vector<std::byte>().swap(array.want);
     }
-  current = contest;
-  contest->fill(*contest);
+  current = bench;
+  bench->fill(*bench);
 }
 
-double work_of(const Contest& contest) {
-  return contest.flops / 2 + static_cast<double>(contest.bytes_read + contest.bytes_written) / 4;
+double emulation_cost(const Benchmark& bench) {
+  return bench.flops / 2 + static_cast<double>(bench.bytes_read + bench.bytes_written) / 4;
 }
 
 Peaks larger(const Peaks& a, const Peaks& b) {
@@ -57,18 +57,18 @@ Peaks larger(const Peaks& a, const Peaks& b) {
           std::max(a.tensor_flops_per_second, b.tensor_flops_per_second), a.measure};
 }
 
-bool uses_tensor_cores(const Contestant& contestant) {
-  return contestant.on_device && contestant.idea.find("tf32") != std::string::npos;
+bool uses_tensor_cores(const Variant& variant) {
+  return variant.on_device && variant.variant_name.find("tf32") != std::string::npos;
 }
 
 }  // namespace
 
 /// The state of one row while it runs.
 struct Runner::Entry {
-  std::shared_ptr<Contest> contest;
-  const Contestant& contestant;
+  std::shared_ptr<Benchmark> bench;
+  const Variant& variant;
   Row row;
-  bool is_counted;  // a translated kernel
+  bool is_counted;  // an emulated kernel
   double limit;
   // Kept between the calls that Google Benchmark makes to find its number of iterations.
   std::unique_ptr<Timer> timer{};
@@ -80,8 +80,8 @@ struct Runner::Entry {
   }
 
   void call(benchmark::State& state) {
-    const double work = work_of(*contest);
-    if (!contestant.why_not.empty()) return stop(state, "SKIPPED", contestant.why_not);
+    const double work = emulation_cost(*bench);
+    if (!variant.why_not.empty()) return stop(state, "SKIPPED", variant.why_not);
     if (is_counted && work > limit)
       return stop(state, "SKIPPED",
                   fmt::format("{:.1e} multiply-adds and words are too many for a translated kernel (--limit {:.0e})",
@@ -94,9 +94,9 @@ struct Runner::Entry {
   }
 
   void measure(benchmark::State& state) {
-    prepare(contest);
+    prepare(bench);
     if (!timer) {
-      timer = std::make_unique<Timer>(*contest, contestant, row.is_cold);
+      timer = std::make_unique<Timer>(*bench, variant, row.is_cold);
       if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", wrong);
     }
     constexpr std::size_t kMinSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
@@ -118,25 +118,24 @@ struct Runner::Entry {
   }
 };
 
-Runner::Runner(RunOptions options, Peaks host, Peaks device, std::function<void(const Row&)> keep)
-    : options_(std::move(options)), host_(host), device_(device), keep_(std::move(keep)), only_(options_.only) {
-  is_translated_ = options_.on_device && device::why_unusable().empty() && device::properties().is_on_cpu;
+Runner::Runner(RunOptions options, Peaks host, Peaks device, std::function<void(const Row&)> on_row)
+    : options_(std::move(options)), host_(host), device_(device), on_row_(std::move(on_row)), only_(options_.only) {
+  is_emulated_ = options_.on_device && device::why_unusable().empty() && device::properties().is_on_cpu;
 }
 
 Runner::~Runner() = default;
 
-void Runner::add(Contest given) {
-  const auto contest = std::make_shared<Contest>(std::move(given));
-  for (const Contestant& contestant : contest->contestants) {
-    if (!(!contestant.on_device ? options_.on_host : options_.on_device)) continue;
-    const bool is_counted = contestant.on_device && is_translated_;
+void Runner::add(Benchmark given) {
+  const auto bench = std::make_shared<Benchmark>(std::move(given));
+  for (const Variant& variant : bench->variants) {
+    if (!(!variant.on_device ? options_.on_host : options_.on_device)) continue;
+    const bool is_counted = variant.on_device && is_emulated_;
     for (const bool is_cold : {true, false}) {
       // Counts do not depend on the cache.
       if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold)) continue;
-      Row row = describe(*contest, contestant, is_cold);
+      Row row = describe(*bench, variant, is_cold);
       if (std::regex_search(row.name, only_))
-        entries_.push_back(
-            std::make_unique<Entry>(Entry{contest, contestant, std::move(row), is_counted, options_.limit}));
+        entries_.push_back(std::make_unique<Entry>(Entry{bench, variant, std::move(row), is_counted, options_.limit}));
     }
   }
 }
@@ -152,7 +151,7 @@ void Runner::finish(Entry& entry) {
   Row& row = entry.row;
   if (row.is_timed) {
     Peaks& peaks = row.place == "host" ? host_ : device_;
-    const auto derive = [&] { return derive_rates(row, peaks, uses_tensor_cores(entry.contestant)); };
+    const auto derive = [&] { return derive_rates(row, peaks, uses_tensor_cores(entry.variant)); };
     std::string why = derive();
     if (!why.empty() && peaks.measure) {  // clock rates and the available bandwidth vary over time
       peaks = larger(peaks, peaks.measure());
@@ -163,19 +162,19 @@ void Runner::finish(Entry& entry) {
       row.reason = why;
     }
     const auto [first, is_first] =
-        firsts_.try_emplace(entry.contest->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
+        baselines_.try_emplace(entry.bench->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
     if (!is_first) {
       row.ratio = first->second.seconds.p50 / row.seconds.p50;
       row.ratio_to = first->second.back_end;
     }
   }
-  if (row.verdict != "PASSED" && row.verdict != "SKIPPED") is_right_ = false;
+  if (row.verdict != "PASSED" && row.verdict != "SKIPPED") all_passed_ = false;
   if (row.verdict == "PASSED" && row.seconds.cv > kMaxVariation) {
     row.verdict = "NOISY";
     row.reason = fmt::format("the result is right, but the times vary by {:.0f} %", 100 * row.seconds.cv);
   }
-  table_.print(row, entry.contest->name());
-  keep_(row);
+  table_.print(row, entry.bench->name());
+  on_row_(row);
 }
 
 bool Runner::run() {
@@ -203,7 +202,7 @@ bool Runner::run() {
   Reporter reporter([&](const std::string& name) { finish(*by_name.at(name)); });
   benchmark::RunSpecifiedBenchmarks(&reporter);
   benchmark::ClearRegisteredBenchmarks();  // they refer to the entries
-  return is_right_;
+  return all_passed_;
 }
 
 }  // namespace skewbench::bench_kernels

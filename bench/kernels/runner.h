@@ -1,4 +1,4 @@
-// Runs contests: checks each contestant, times it with Google Benchmark, checks it again, and makes its row.
+// Runs benchmarks: checks each variant, times it with Google Benchmark, checks it again, and makes its row.
 #pragma once
 
 #include <functional>
@@ -18,17 +18,17 @@ struct RunOptions {
   bool cold = true, hot = true;
   double min_time_s = 0.05;  ///< total sampling time per row
   std::string only;          ///< a regular expression that a row's name has to contain
-  double limit = 3e7;        ///< maximum multiply-adds plus words moved for a translated kernel
+  double limit = 3e7;        ///< maximum multiply-adds plus words moved for an emulated kernel
 };
 
 class Runner {
  public:
-  /// Calls `keep` with each finished row.
-  Runner(RunOptions options, Peaks host, Peaks device, std::function<void(const Row&)> keep);
+  /// Calls `on_row` with each finished row.
+  Runner(RunOptions options, Peaks host, Peaks device, std::function<void(const Row&)> on_row);
   ~Runner();
 
-  /// Registers the rows of a contest with Google Benchmark; they run in the order of these calls.
-  void add(Contest contest);
+  /// Registers the rows of a benchmark with Google Benchmark; they run in the order of these calls.
+  void add(Benchmark bench);
   std::vector<std::string> names() const;
   /// Runs all rows.
   /// Returns false if a result was wrong, or if a rate exceeds the peaks even after they were remeasured.
@@ -40,13 +40,13 @@ class Runner {
 
   RunOptions options_;
   Peaks host_, device_;
-  std::function<void(const Row&)> keep_;
+  std::function<void(const Row&)> on_row_;
   Table table_;
   std::regex only_;
-  bool is_translated_ = false;
+  bool is_emulated_ = false;
   std::vector<std::unique_ptr<Entry>> entries_;
-  std::map<std::string, Row> firsts_;  // baseline row per contest, place and cache state
-  bool is_right_ = true;
+  std::map<std::string, Row> baselines_;  // baseline row per benchmark, place and cache state
+  bool all_passed_ = true;
 };
 
 }  // namespace skewbench::bench_kernels

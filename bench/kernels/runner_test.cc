@@ -1,4 +1,4 @@
-// Tests of the runner on the host. Correct contestants are timed; incorrect ones fail the run.
+// Tests of the runner on the host. Correct variants are timed; incorrect ones fail the run.
 #include "bench/kernels/runner.h"
 
 #include <gtest/gtest.h>
@@ -17,26 +17,26 @@ void write_twice(const Addresses& at) {
   for (int64_t i = 0; i < kCount; ++i) at.at(1)[i] = 2 * at.at(0)[i];
 }
 
-/// A contest for y = 2 x between a correct contestant and `other`.
-Contest twice(const std::string& shape, std::function<void(const Addresses&)> other) {
-  Contest contest;
-  contest.operation = "twice/forward";
-  contest.shape = shape;
-  contest.bytes_written = 4 * kCount;
-  contest.bytes_read = 4 * kCount;
-  contest.arrays = {{.name = "x", .bytes = 4 * kCount, .content = Array::normals},
-                    {.name = "y", .bytes = 4 * kCount, .is_written = true, .tolerance = 1e-6}};
-  contest.fill = [](Contest& c) {
+/// A benchmark for y = 2 x between a correct variant and `other`.
+Benchmark twice(const std::string& shape, std::function<void(const Addresses&)> other) {
+  Benchmark bench;
+  bench.operation = "twice/forward";
+  bench.shape = shape;
+  bench.bytes_written = 4 * kCount;
+  bench.bytes_read = 4 * kCount;
+  bench.arrays = {{.name = "x", .bytes = 4 * kCount, .content = Array::normals},
+                  {.name = "y", .bytes = 4 * kCount, .is_written = true, .tolerance = 1e-6}};
+  bench.fill = [](Benchmark& c) {
     c.generate_inputs();
     write_twice(c.allocate_expected());
   };
-  contest.on_host("right", "", write_twice);
-  contest.on_host("other", "", std::move(other));
-  return contest;
+  bench.on_host("right", "", write_twice);
+  bench.on_host("other", "", std::move(other));
+  return bench;
 }
 
 struct Outcome {
-  bool is_right = false;
+  bool is_correct = false;
   std::vector<Row> rows;
 };
 
@@ -45,21 +45,21 @@ bool is_verified(const Row& row) { return row.verdict == "PASSED" || row.verdict
 
 constexpr Peaks kNoLimit{1e30, 1e30, 0};
 
-Outcome run(Contest contest, const Peaks& peaks = kNoLimit, double min_time_s = 1e-5) {
+Outcome run(Benchmark bench, const Peaks& peaks = kNoLimit, double min_time_s = 1e-5) {
   Outcome outcome;
   RunOptions options;
   options.cold = false;
   options.on_device = false;
   options.min_time_s = min_time_s;
   Runner runner(options, peaks, {}, [&](const Row& row) { outcome.rows.push_back(row); });
-  runner.add(std::move(contest));
-  outcome.is_right = runner.run();
+  runner.add(std::move(bench));
+  outcome.is_correct = runner.run();
   return outcome;
 }
 
-TEST(Runner, IncorrectContestantIsNotTimed) {
+TEST(Runner, IncorrectVariantIsNotTimed) {
   const Outcome outcome = run(twice("wrong", [](const Addresses& at) { at.at(1)[5] = 1; }));
-  EXPECT_FALSE(outcome.is_right);
+  EXPECT_FALSE(outcome.is_correct);
   ASSERT_EQ(outcome.rows.size(), 2u);
   EXPECT_TRUE(is_verified(outcome.rows[0]));
   EXPECT_TRUE(outcome.rows[0].is_timed);
@@ -74,14 +74,14 @@ TEST(Runner, ChecksAgainAfterTiming) {
   const Outcome outcome = run(twice("late", [&](const Addresses& at) {
     for (int64_t i = 0; i < kCount; ++i) at.at(1)[i] = (++calls > 3 * kCount ? 3 : 2) * at.at(0)[i];
   }));
-  EXPECT_FALSE(outcome.is_right);
+  EXPECT_FALSE(outcome.is_correct);
   EXPECT_NE(outcome.rows[1].reason.find("after timing"), std::string::npos) << outcome.rows[1].reason;
 }
 
 TEST(Runner, AnErrorIsARowAndRatiosReferToTheFirst) {
   EXPECT_EQ(run(twice("error", [](const Addresses&) { fail("no more"); })).rows[1].verdict, "FAILED");
   const Outcome outcome = run(twice("same", write_twice));
-  EXPECT_TRUE(outcome.is_right);
+  EXPECT_TRUE(outcome.is_correct);
   EXPECT_EQ(outcome.rows[0].ratio, 0);
   EXPECT_GT(outcome.rows[1].ratio, 0);
   EXPECT_EQ(outcome.rows[1].ratio_to, "right");
@@ -90,13 +90,13 @@ TEST(Runner, AnErrorIsARowAndRatiosReferToTheFirst) {
 
 // The claimed 1e12 FLOPs far exceed a peak of 1e9. The runner remeasures the peak once before it mistrusts the row.
 TEST(Runner, ARowAboveThePeaksIsMistrusted) {
-  Contest contest = twice("impossible", write_twice);
-  contest.flops = 1e12;
-  const Outcome outcome = run(contest, {1e30, 1e9, 0, [] { return Peaks{1e30, 2e9, 0}; }});
-  EXPECT_FALSE(outcome.is_right);
+  Benchmark bench = twice("impossible", write_twice);
+  bench.flops = 1e12;
+  const Outcome outcome = run(bench, {1e30, 1e9, 0, [] { return Peaks{1e30, 2e9, 0}; }});
+  EXPECT_FALSE(outcome.is_correct);
   EXPECT_EQ(outcome.rows[0].verdict, "MISTRUSTED");
   EXPECT_NE(outcome.rows[0].reason.find("the measured peak is too low"), std::string::npos) << outcome.rows[0].reason;
-  EXPECT_TRUE(run(contest, {1e30, 1e9, 0, [] { return kNoLimit; }}).is_right);
+  EXPECT_TRUE(run(bench, {1e30, 1e9, 0, [] { return kNoLimit; }}).is_correct);
 }
 
 TEST(Runner, TakesAtLeastFiveSamples) {
@@ -116,7 +116,7 @@ TEST(Runner, ARowWhoseTimesVaryWidelyIsNoisyButRight) {
     write_twice(at);
     std::this_thread::sleep_for(std::chrono::milliseconds(++calls == 5 ? 300 : 1));
   }));
-  EXPECT_TRUE(outcome.is_right);
+  EXPECT_TRUE(outcome.is_correct);
   EXPECT_EQ(outcome.rows[1].verdict, "NOISY");
   EXPECT_TRUE(outcome.rows[1].is_timed);
   for (const Row& row : outcome.rows) EXPECT_EQ(row.verdict == "PASSED", row.seconds.cv <= 0.5) << row.name;
@@ -132,47 +132,47 @@ TEST(Runner, EveryCallOfASampleCountsTowardsTheMinimumTime) {
     ++calls;
     while (train::now() < end) continue;
   };
-  EXPECT_TRUE(run(twice("brief", brief), kNoLimit, 2e-3).is_right);
+  EXPECT_TRUE(run(twice("brief", brief), kNoLimit, 2e-3).is_correct);
   EXPECT_LT(calls, 60'000);
 }
 
-TEST(Runner, FreesThePreviousContest) {
+TEST(Runner, FreesThePreviousBenchmark) {
   const auto idle = [](const Addresses&) {};
   RunOptions options;
   options.cold = false;
   options.on_device = false;
   options.min_time_s = 1e-6;
   Runner runner(options, kNoLimit, {}, [](const Row&) {});
-  Contest* before = nullptr;
-  int64_t kept = 0, contests = 0;
+  Benchmark* before = nullptr;
+  int64_t kept = 0, benchmarks = 0;
   for (const char* shape : {"first", "second", "third"}) {
-    Contest contest = twice(shape, idle);
-    contest.fill = [&, fill = contest.fill](Contest& current) {
+    Benchmark bench = twice(shape, idle);
+    bench.fill = [&, fill = bench.fill](Benchmark& current) {
       if (before)
         for (const Array& array : before->arrays)
           kept += static_cast<int64_t>(array.before.capacity() + array.want.capacity());
       before = &current;
-      ++contests;
+      ++benchmarks;
       fill(current);
     };
-    runner.add(std::move(contest));
+    runner.add(std::move(bench));
   }
   runner.run();
-  EXPECT_EQ(contests, 3);
+  EXPECT_EQ(benchmarks, 3);
   EXPECT_EQ(kept, 0);
 }
 
 TEST(Runner, SkipsUnsupportedProblemsWithAReason) {
-  Contest contest = twice("skipped", [](const Addresses&) {});
-  contest.contestants[1].why_not = "too odd";
-  const Outcome outcome = run(std::move(contest));
-  EXPECT_TRUE(outcome.is_right);
+  Benchmark bench = twice("skipped", [](const Addresses&) {});
+  bench.variants[1].why_not = "too odd";
+  const Outcome outcome = run(std::move(bench));
+  EXPECT_TRUE(outcome.is_correct);
   EXPECT_EQ(outcome.rows[1].verdict, "SKIPPED");
   EXPECT_EQ(outcome.rows[1].reason, "too odd");
 }
 
 // Every host implementation matches its reference on LeNet's shapes.
-TEST(Operations, EveryContestantOfLeNetIsRight) {
+TEST(Operations, EveryVariantOfLeNetIsRight) {
   RunOptions options;
   options.cold = false;
   options.on_device = false;
@@ -183,9 +183,9 @@ TEST(Operations, EveryContestantOfLeNetIsRight) {
     EXPECT_TRUE(is_verified(row)) << row.name << ": " << row.reason;
   });
   for (const Shape& shape : read_shapes("bench/kernels/shapes"))
-    if (shape.network.starts_with("lenet"))
+    if (shape.model.starts_with("lenet"))
       for (const int64_t n : {1, 5})
-        for (Contest& contest : contests_of(shape, n)) runner.add(std::move(contest));
+        for (Benchmark& bench : make_benchmarks(shape, n)) runner.add(std::move(bench));
   EXPECT_TRUE(runner.run());
   EXPECT_GT(rows, 20);
 }

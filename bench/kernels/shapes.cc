@@ -33,14 +33,14 @@ std::map<std::string, int64_t> parse_extents(const std::string& text, const std:
 
 }  // namespace
 
-int64_t Shape::of(const std::string& extent) const {
-  const auto found = extents.find(extent);
-  REQUIRE(found != extents.end(), "{} {} has no {}: {}", operation, name(), extent, dimensions);
+int64_t Shape::extent(const std::string& key) const {
+  const auto found = extents.find(key);
+  REQUIRE(found != extents.end(), "{} {} has no {}: {}", operation, name(), key, dimensions);
   return found->second;
 }
 
-int64_t Shape::of(const std::string& extent, int64_t otherwise) const {
-  const auto found = extents.find(extent);
+int64_t Shape::extent(const std::string& key, int64_t otherwise) const {
+  const auto found = extents.find(key);
   return found == extents.end() ? otherwise : found->second;
 }
 
@@ -49,11 +49,11 @@ std::vector<Shape> parse_shapes(const std::string& text, const std::string& file
   std::set<std::string> names;
   std::istringstream lines(text);
   std::string line;
-  const std::string network = std::filesystem::path(file).stem().string();
+  const std::string model = std::filesystem::path(file).stem().string();
   for (int number = 1; std::getline(lines, line); ++number) {
     std::istringstream words(line.substr(0, line.find('#')));
     Shape shape;
-    shape.network = network;
+    shape.model = model;
     if (!(words >> shape.operation)) continue;
     const std::string where = fmt::format("{}:{}", file, number);
     const auto is_plain = [](unsigned char byte) { return std::isprint(byte) || std::isspace(byte); };

@@ -1,4 +1,4 @@
-// Parses shapes/*.txt, the layers to measure. Each file is a network and each line a layer.
+// Parses shapes/*.txt, the layers to measure. Each file is a model and each line a layer.
 //
 //     # network lenet: LeNet with group normalisation, 28x28 grey images
 //     conv2d      conv1   h28w28c1k32r5s5stride1pad2
@@ -16,19 +16,19 @@
 namespace skewbench::bench_kernels {
 
 struct Shape {
-  std::string network, operation, layer;
+  std::string model, operation, layer;
   std::string dimensions;  ///< as in the file
   std::map<std::string, int64_t> extents;
 
-  std::string name() const { return network + "." + layer; }
-  int64_t of(const std::string& extent) const;  ///< throws if the extent is missing
-  int64_t of(const std::string& extent, int64_t otherwise) const;
+  std::string name() const { return model + "." + layer; }
+  int64_t extent(const std::string& key) const;  ///< throws if the extent is missing
+  int64_t extent(const std::string& key, int64_t otherwise) const;
 };
 
 /// Throws with file and line number for a malformed line, a repeated extent or a repeated layer.
 std::vector<Shape> parse_shapes(const std::string& text, const std::string& file);
 
-/// Reads all networks of a folder, sorted by file name.
+/// Reads all models of a folder, sorted by file name.
 std::vector<Shape> read_shapes(const std::string& folder);
 
 }  // namespace skewbench::bench_kernels

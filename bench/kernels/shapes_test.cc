@@ -17,10 +17,10 @@ TEST(Shapes, Lines) {
                                    "shapes/net.txt");
   ASSERT_EQ(shapes.size(), 2u);
   EXPECT_EQ(shapes[0].name(), "net.conv1");
-  EXPECT_EQ(shapes[0].of("h"), 28);
-  EXPECT_EQ(shapes[0].of("stride"), 1);
-  EXPECT_EQ(shapes[1].of("pad", 5), 5);
-  EXPECT_EQ(skewbench::refusal([&] { shapes[1].of("pad"); }), "relu net.r has no pad: count7");
+  EXPECT_EQ(shapes[0].extent("h"), 28);
+  EXPECT_EQ(shapes[0].extent("stride"), 1);
+  EXPECT_EQ(shapes[1].extent("pad", 5), 5);
+  EXPECT_EQ(skewbench::refusal([&] { shapes[1].extent("pad"); }), "relu net.r has no pad: count7");
 }
 
 TEST(Shapes, RejectsMalformedLines) {
@@ -45,9 +45,8 @@ TEST(Shapes, FilesOfOtherSystems) {
 TEST(Shapes, CommittedFilesParse) {
   const auto shapes = read_shapes("bench/kernels/shapes");
   std::map<std::string, int> layers;
-  for (const Shape& shape : shapes) ++layers[shape.network];
-  for (const char* network : {"lenet", "resnet18_imagenet", "resnet20", "vgg11"})
-    EXPECT_GT(layers[network], 5) << network;
+  for (const Shape& shape : shapes) ++layers[shape.model];
+  for (const char* model : {"lenet", "resnet18_imagenet", "resnet20", "vgg11"}) EXPECT_GT(layers[model], 5) << model;
 }
 
 }  // namespace skewbench::bench_kernels::shapes_test

@@ -12,9 +12,9 @@ namespace {
 // Minimum sample length, well above the clock's resolution.
 constexpr double kHostSample_s = 20e-6, kDeviceSample_s = 200e-6;
 
-int copies_for(const Contest& contest, const Contestant& contestant, bool is_cold) {
+int copies_for(const Benchmark& bench, const Variant& variant, bool is_cold) {
   if (!is_cold) return 1;
-  return cold_copies(contest, !contestant.on_device ? host_cache_bytes() : device::properties().cache_bytes);
+  return cold_copies(bench, !variant.on_device ? host_cache_bytes() : device::properties().cache_bytes);
 }
 
 }  // namespace
@@ -26,8 +26,8 @@ class Timer::DeviceClock {
   template <class Queue>
   double time(int calls, Queue&& queue) {
     static const double seconds_per_round = calibrate();
-    constexpr double kReserve = 1.5, kLongest_s = 0.05;
-    const double hold_s = std::min(kReserve * calls * queueing_s_, kLongest_s);
+    constexpr double kReserve = 1.5, kMaxDelay_s = 0.05;
+    const double hold_s = std::min(kReserve * calls * queueing_s_, kMaxDelay_s);
     train::launch_hold(word_.data(), static_cast<int64_t>(hold_s / seconds_per_round), nullptr);
     start_.record(nullptr);
     const double begin = train::now();
@@ -55,15 +55,15 @@ class Timer::DeviceClock {
   double queueing_s_ = 0;  // time to enqueue one call, from the last sample
 };
 
-Timer::Timer(const Contest& contest, const Contestant& contestant, bool is_cold)
-    : contestant_(contestant), arena_(contest, contestant, copies_for(contest, contestant, is_cold), nullptr) {
-  if (contestant.on_device) device_clock_ = std::make_unique<DeviceClock>();
+Timer::Timer(const Benchmark& bench, const Variant& variant, bool is_cold)
+    : variant_(variant), arena_(bench, variant, copies_for(bench, variant, is_cold), nullptr) {
+  if (variant.on_device) device_clock_ = std::make_unique<DeviceClock>();
 }
 
 Timer::~Timer() = default;
 
 void Timer::wait() const {
-  if (contestant_.on_device) device::wait(nullptr);
+  if (variant_.on_device) device::wait(nullptr);
 }
 
 std::string Timer::check() {

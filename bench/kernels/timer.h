@@ -1,4 +1,4 @@
-// Checks, times and counts one contestant.
+// Checks, times and counts one variant.
 #pragma once
 
 #include <memory>
@@ -13,7 +13,7 @@ namespace skewbench::bench_kernels {
 class Timer {
  public:
   /// A cold timer rotates through enough copies of the arrays that every call misses the cache.
-  Timer(const Contest& contest, const Contestant& contestant, bool is_cold);
+  Timer(const Benchmark& bench, const Variant& variant, bool is_cold);
   ~Timer();
 
   /// Runs once on reset outputs. Returns the difference from the reference, or "".
@@ -25,12 +25,12 @@ class Timer {
 
  private:
   class DeviceClock;
-  void call(int copy) { contestant_.run(arena_.addresses(copy), nullptr); }
+  void call(int copy) { variant_.run(arena_.addresses(copy), nullptr); }
   void wait() const;
   double time(int calls);
   int calibrated();
 
-  const Contestant& contestant_;
+  const Variant& variant_;
   Arena arena_;
   std::unique_ptr<DeviceClock> device_clock_;  // null on the host
   int calls_ = 0, next_ = 0;

@@ -1,6 +1,6 @@
 // build/bin/bench_train measures the time and memory of training. `skewbench bench train` runs all its modes.
 //
-//   bench_train                                 the networks alone on one core, or on --threads T
+//   bench_train                                 the models alone on one core, or on --threads T
 //   bench_train --device cuda                   whole steps and their phases on one GPU
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
@@ -58,7 +58,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--threads", line.speed.threads, "Networks: compute threads")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for 'skewbench bench pytorch')")
+  app.add_flag("--turns", line.speed.is_interactive, "Read step counts from stdin (for 'skewbench bench pytorch')")
       ->needs("--model");
   app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")
       ->check(CLI::PositiveNumber);
@@ -82,7 +82,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--cuda-streams", line.speed.cuda_streams, "GPU: as for train")->check(CLI::Range(1, 32));
 }
 
-void require_options_of_device(const CLI::App& app, bool on_device, int ranks) {
+void check_device_options(const CLI::App& app, bool on_device, int ranks) {
   for (const char* name : {"--workers", "--kernels", "--precision", "--cuda-graph", "--cuda-streams"})
     REQUIRE(on_device || app.count(name) == 0, "{} requires --device cuda", name);
   for (const char* name :
@@ -130,7 +130,7 @@ bool measure(CommandLine& line, const exchange::Communicator& communicator) {
   print_header(communicator, line.speed.threads, line.speed.is_oversubscribed);
   MPI_CALL(MPI_Barrier(communicator.handle()));  // load all cores at once, which may lower their clock
   const double peak = fma_peak();
-  return line.is_training ? measure_training(line.speed, peak, communicator) : measure_networks(line.speed, peak);
+  return line.is_training ? measure_training(line.speed, peak, communicator) : measure_models(line.speed, peak);
 }
 
 }  // namespace
@@ -152,7 +152,7 @@ int main(int argc, char** argv) {
     const exchange::Communicator communicator;
     try {
       app.parse(argc, argv);
-      train::agreed([&] { train::require_options_of_device(app, line.device == "cuda", communicator.size()); });
+      train::agreed([&] { train::check_device_options(app, line.device == "cuda", communicator.size()); });
       return train::measure(line, communicator) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
       return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();

@@ -19,8 +19,8 @@ inline double median(std::vector<double> values) {
   return *middle;
 }
 
-/// Measures CPU time divided by wall time since construction. Waiting ranks spin, so it is 1 on an idle machine.
-class CoreShare {
+/// Measures CPU time divided by wall time since construction. Ranks busy-wait, so it is 1 on an idle machine.
+class CpuUtilisation {
  public:
   double value() const { return (processor_seconds() - processor_start_) / (now() - start_); }
 
@@ -33,6 +33,6 @@ class CoreShare {
 /// In a shorter window, other work on the core could slow every burst.
 double fma_peak();
 
-inline constexpr double kQuietShare = 0.98;  ///< a lower CPU share makes timings unreliable
+inline constexpr double kMinCpuUtilisation = 0.98;  ///< below this, timings are unreliable
 
 }  // namespace skewbench::train

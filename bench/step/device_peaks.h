@@ -14,7 +14,7 @@ struct Peaks {
   Peaks (*measure)() = nullptr;        ///< repeats the measurement
 };
 
-/// Probes the selected GPU: triad and read bandwidth, fused multiply-adds and tensor cores. Not for translated kernels.
+/// Probes the selected GPU: triad and read bandwidth, fused multiply-adds and tensor cores. Not for emulated kernels.
 Peaks device_peaks();
 
 // The device probes, defined in peaks_cuda.cu.

@@ -42,7 +42,7 @@ class DeviceRun {
 
   /// Compares with the host's kernels, because versions depend on the batch size and the references are too
   /// slow for a whole batch.
-  bool has_right_gradient() {
+  bool has_correct_gradient() {
     const auto host = make_task<float>(settings_, data_.dataset);
     const double tolerance = settings_.options.text("precision") == "tf32" ? kTf32Tolerance : kFloatTolerance;
     return check_gradient(ctx_.task(), *host, ctx_.x(0), [&] { return ctx_.draw(0); }, tolerance) == Verdict::passed;
@@ -92,7 +92,7 @@ class DeviceRun {
     ctx_.task().between_layers = original;
     REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the network has {}", done,
             layers);
-    if (was_too_short && hold_ < kLongestHold) {
+    if (was_too_short && hold_ < kMaxHoldRounds) {
       hold_ *= 2;
       return time_phases();
     }
@@ -104,7 +104,7 @@ class DeviceRun {
 
  private:
   // Tens of milliseconds; no delay helps if the launches fill CUDA's queue.
-  static constexpr int64_t kLongestHold = 1 << 23;
+  static constexpr int64_t kMaxHoldRounds = 1 << 23;
 
   void gradient() { ctx_.train(0, ctx_.x(0), ctx_.gradient()); }
   void update() { ctx_.step_of(ctx_.optimizer(), ctx_.x(0), ctx_.gradient(), ctx_.x(0), {momentum_(0)}); }
@@ -125,16 +125,17 @@ double flops_peak(const Peaks& peaks, const std::string& precision) {
 }
 
 /// Without `peaks` the device is emulated: everything runs once, and no time is printed.
-bool measure(const MeasuredNetwork& c, const SpeedOptions& options, const Settings& settings, const Peaks* peaks,
+bool measure(const ModelConfig& c, const SpeedOptions& options, const Settings& settings, const Peaks* peaks,
              const exchange::Communicator& communicator) {
   DeviceRun run(settings, communicator);
-  if (!run.has_right_gradient()) {
+  if (!run.has_correct_gradient()) {
     fmt::print("INCORRECT {}: its gradient differs from the host's\n", c.name());
     return false;
   }
   const double peak = peaks ? flops_peak(*peaks, options.precision) : 0;
-  if (options.takes_turns) {
-    answer_turns(c, run.architecture(), peak, [&](int64_t steps) { return run.time_steps(steps, /*is_alone=*/true); });
+  if (options.is_interactive) {
+    serve_timing_requests(c, run.architecture(), peak,
+                          [&](int64_t steps) { return run.time_steps(steps, /*is_alone=*/true); });
     return true;
   }
   const int64_t repetitions = peaks ? options.repetitions : 1;
@@ -182,7 +183,7 @@ bool print_device_row(const std::string& name, const Architecture& architecture,
       4 * (2 * batch * architecture.activation_size() + passes * architecture.layout().parameters()));
   const double by_compute = rate / flops_peak, by_memory = bytes / seconds / bytes_peak;
   const std::string why =
-      harness::why_mistrusted(by_compute, samples * architecture.min_flops_per_sample() / flops_peak);
+      harness::why_timing_invalid(by_compute, samples * architecture.min_flops_per_sample() / flops_peak);
   if (!why.empty())
     fmt::print("MISTRUSTED {}, {} workers: {}\n", name, workers, why);
   else
@@ -193,14 +194,14 @@ bool print_device_row(const std::string& name, const Architecture& architecture,
 
 bool measure_device(const SpeedOptions& options, const exchange::Communicator& communicator) {
   REQUIRE(options.kernels != "ref", "--kernels ref computes on the host; time hand or vendor");
-  std::vector<std::pair<MeasuredNetwork, Settings>> cases;
+  std::vector<std::pair<ModelConfig, Settings>> cases;
   for (const std::string& model :
        options.model.empty() ? std::vector<std::string>{"resnet20", "lenet", "resnet18"} : std::vector{options.model}) {
-    const MeasuredNetwork c = measured_networks(model).front();
+    const ModelConfig c = model_configs(model).front();
     Settings settings =
-        settings_of(c, options.workers, options.batch,
-                    {{"device", "cuda"}, {"kernels", options.kernels}, {"precision", options.precision}},
-                    /*samples=*/8 * options.workers * options.batch);
+        benchmark_settings(c, options.workers, options.batch,
+                           {{"device", "cuda"}, {"kernels", options.kernels}, {"precision", options.precision}},
+                           /*samples=*/8 * options.workers * options.batch);
     settings.cuda_graph = options.cuda_graph == "on";
     settings.cuda_streams = options.cuda_streams;
     cases.emplace_back(c, std::move(settings));
@@ -209,7 +210,7 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
   const std::string no_tf32 = options.precision.ends_with("tf32") ? device::why_no_tf32() : "";
   REQUIRE(no_tf32.empty(), "--precision {}: {}", options.precision, no_tf32);
   const device::Properties gpu = device::properties();
-  REQUIRE(!gpu.is_on_cpu || !options.takes_turns, "the CUDA device is emulated, so its times cannot be compared");
+  REQUIRE(!gpu.is_on_cpu || !options.is_interactive, "the CUDA device is emulated, so its times cannot be compared");
   const Peaks measured = gpu.is_on_cpu ? Peaks() : device_peaks();
   const Peaks* const peaks = gpu.is_on_cpu ? nullptr : &measured;
   fmt::print("# {}\n# d_psgd on a ring, batch {}, kernels {}, {}, graph {}\n", gpu.name, options.batch, options.kernels,
@@ -222,12 +223,12 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
         "# verdict network", "workers", "ms", "samples/s", "GFLOP/s", "roofline");
   else
     fmt::print("# The device is emulated: steps are checked, but not timed.\n");
-  bool is_right = true;
+  bool is_correct = true;
   for (const auto& [c, settings] : cases) {
-    is_right &= measure(c, options, settings, peaks, communicator);
+    is_correct &= measure(c, options, settings, peaks, communicator);
     std::fflush(stdout);
   }
-  return is_right;
+  return is_correct;
 }
 
 }  // namespace skewbench::train

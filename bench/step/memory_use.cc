@@ -34,22 +34,22 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
   for (int step = 0; step < kSteps; ++step) trainer.step(0);
   const EvaluationNumbers numbers = evaluator.evaluate(/*full=*/false);
 
-  enum { kPeak, kState, kBuffers, kSamples, kFaults, kCount };
+  enum { kPeak, kState, kBuffers, kSamples, kFailures, kCount };
   std::array<double, kCount> sums{};
   sums[kPeak] = peak_resident_bytes();
   sums[kState] = static_cast<double>(ctx.state().bytes());
   sums[kBuffers] = static_cast<double>(ctx.exchange().buffer_bytes());
   sums[kSamples] = static_cast<double>(data.dataset.train.bytes().size() + data.dataset.test.bytes().size());
-  // Allocates a second network, so it comes after reading the peak.
+  // Allocates a second model, so it comes after reading the peak.
   const Verdict checked = check_gradient(ctx, settings);
-  sums[kFaults] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
+  sums[kFailures] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sums.data(), kCount, MPI_DOUBLE, MPI_SUM, communicator.handle()));
 
-  const bool is_right = sums[kFaults] == 0;
+  const bool is_correct = sums[kFailures] == 0;
   if (communicator.rank() == 0) {
     const double gigabytes = 1e-9 * sums[kPeak];
     const std::string name = fmt::format("{} {}", settings.options.text("algorithm"), settings.topology.name);
-    if (!is_right)
+    if (!is_correct)
       fmt::print("INCORRECT {} workers, {}: a gradient differs from the reference, or a loss is not finite\n",
                  settings.workers, name);
     else
@@ -57,7 +57,7 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
                  1e-9 * sums[kState], 1e-9 * sums[kBuffers], 1e-9 * sums[kSamples],
                  requirement(fmt::format("< {:g} GB", required_gigabytes), gigabytes < required_gigabytes));
   }
-  return is_right;
+  return is_correct;
 }
 
 }  // namespace skewbench::train

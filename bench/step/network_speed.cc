@@ -53,7 +53,7 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
     throw Error("a layer has no counterpart in pytorch_steps.py");
 }
 
-void print_as_json(const MeasuredNetwork& c, const Architecture& architecture, double peak) {
+void print_as_json(const ModelConfig& c, const Architecture& architecture, double peak) {
   REQUIRE(!architecture.has_norm() || c.norm == std::string("group"),
           "only networks with group norm or none are compared with PyTorch");
   std::vector<std::string> layers;
@@ -75,9 +75,9 @@ void print_layers(const Network& network, const std::vector<LayerSeconds>& befor
     const double backward = network.layer_seconds()[i].backward - before[i].backward;
     const auto* conv = std::get_if<ConvLayer>(&node.kind);
     const double flops = conv ? conv->problem.flops_forward(1) * (node.input == 0 ? 2 : 3) * samples : 0;
-    const double share = 100 * flops / (forward + backward) / peak;
+    const double fraction = 100 * flops / (forward + backward) / peak;
     fmt::print("    {:<24}{:>12.2f}{:>12.2f}{:>12}\n", node.name, 1e6 * forward / samples, 1e6 * backward / samples,
-               conv ? fmt::format("{:.0f}", share) : "");
+               conv ? fmt::format("{:.0f}", fraction) : "");
   }
 }
 
@@ -85,7 +85,7 @@ struct Seconds {
   double step = 0, forward = 0, backward = 0, update = 0;
 };
 
-bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak) {
+bool measure(const ModelConfig& c, const SpeedOptions& options, double peak) {
   Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = c.norm});
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
@@ -103,7 +103,7 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   AlignedVector<float> x(size), gradient(size), momentum(size);
   network.initial_parameters(1, x.data());
 
-  // The reference is slow, so check only a few samples, and only two for a large network.
+  // The reference is slow, so check only a few samples, and only two for a large model.
   const auto affordable =
       std::clamp(static_cast<int64_t>(2e9 / architecture.flops_per_sample()), int64_t{2}, int64_t{9});
   const int64_t checked = std::min(options.batch, affordable);
@@ -126,8 +126,8 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward,
                    end - middle};
   };
-  if (options.takes_turns) {
-    answer_turns(c, architecture, peak, [&](int64_t steps) {
+  if (options.is_interactive) {
+    serve_timing_requests(c, architecture, peak, [&](int64_t steps) {
       const double start = now();
       for (int64_t i = 0; i < steps; ++i) step();
       return (now() - start) / static_cast<double>(steps);
@@ -157,7 +157,7 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   const double seconds = median(steps), samples = static_cast<double>(options.batch);
   const double rate = architecture.flops_per_sample() * samples / seconds,
                least = architecture.min_host_flops_per_sample() * samples / seconds;
-  if (const std::string why = harness::why_mistrusted(rate / peak, least / peak); !why.empty()) {
+  if (const std::string why = harness::why_timing_invalid(rate / peak, least / peak); !why.empty()) {
     fmt::print("MISTRUSTED {}: {}\n", c.name(), why);
     return false;
   }
@@ -173,41 +173,40 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
 
 }  // namespace
 
-std::string MeasuredNetwork::name() const {
-  return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c);
-}
+std::string ModelConfig::name() const { return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c); }
 
-std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
+std::vector<ModelConfig> model_configs(const std::string& model) {
   constexpr Shape kGrey{28, 28, 1}, kColour{32, 32, 3};
-  std::vector<MeasuredNetwork> found = {{"resnet20", "group", kColour},     {"lenet", "group", kGrey},
-                                        {"lenet", "none", kGrey},           {"lenet5", "none", kGrey},
-                                        {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
-                                        {"vgg11", "none", kColour},         {"resnet18", "group", kColour}};
-  std::erase_if(found, [&](const MeasuredNetwork& network) { return !model.empty() && network.model != model; });
+  std::vector<ModelConfig> found = {{"resnet20", "group", kColour},     {"lenet", "group", kGrey},
+                                    {"lenet", "none", kGrey},           {"lenet5", "none", kGrey},
+                                    {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
+                                    {"vgg11", "none", kColour},         {"resnet18", "group", kColour}};
+  std::erase_if(found, [&](const ModelConfig& network) { return !model.empty() && network.model != model; });
   if (found.empty())
-    found.push_back(find_model(model).has_norms ? MeasuredNetwork{model, "group", kColour}
-                                                : MeasuredNetwork{model, "none", kGrey});
+    found.push_back(find_model(model).has_norms ? ModelConfig{model, "group", kColour}
+                                                : ModelConfig{model, "none", kGrey});
   return found;
 }
 
-void answer_turns(const MeasuredNetwork& c, const Architecture& architecture, double peak,
-                  const std::function<double(int64_t)>& time) {
+void serve_timing_requests(const ModelConfig& c, const Architecture& architecture, double peak,
+                           const std::function<double(int64_t)>& time) {
   print_as_json(c, architecture, peak);
   for (int64_t steps = 0; std::fflush(stdout) == 0 && std::cin >> steps;) fmt::print("{}\n", time(steps));
 }
 
-bool measure_networks(const SpeedOptions& options, double peak) {
-  if (options.takes_turns) return measure(measured_networks(options.model).front(), options, peak);
+bool measure_models(const SpeedOptions& options, double peak) {
+  if (options.is_interactive) return measure(model_configs(options.model).front(), options, peak);
   fmt::print("# The network alone: forward, backward and update of one worker, batch {}\n", options.batch);
   fmt::print("# FMA peak of the core: {:.1f} GFLOP/s float32; medians of {}\n", 1e-9 * peak, options.repetitions);
   fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms",
              "bwd ms", "upd ms");
-  const CoreShare core;
-  bool is_right = true;
-  for (const MeasuredNetwork& c : measured_networks(options.model)) is_right &= measure(c, options, peak);
-  fmt::print("{}# Requirements apply only to whole training steps.\n", quietness(core.value() / options.threads));
+  const CpuUtilisation core;
+  bool is_correct = true;
+  for (const ModelConfig& c : model_configs(options.model)) is_correct &= measure(c, options, peak);
+  fmt::print("{}# Requirements apply only to whole training steps.\n",
+             format_cpu_utilisation(core.value() / options.threads));
   fmt::print("# Work counts filter taps on the padding, which kernels may skip: > 100 % is possible.\n");
-  return is_right;
+  return is_correct;
 }
 
 }  // namespace skewbench::train

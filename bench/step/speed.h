@@ -15,43 +15,43 @@
 
 namespace skewbench::train {
 
-/// A model with the norm and the images that it is measured with.
-struct MeasuredNetwork {
+/// A model with the normalisation layer and the input shape that it is measured with.
+struct ModelConfig {
   std::string model, norm;
   Shape input;
   std::string name() const;  ///< lenet/group 28x28x1
 };
 
 /// Returns a model's configurations, the usual one first, or a selection of models for "". Throws for an unknown name.
-std::vector<MeasuredNetwork> measured_networks(const std::string& model);
+std::vector<ModelConfig> model_configs(const std::string& model);
 
 /// Returns the settings of a run on `samples` synthetic images. `others` are options of train.
 /// Throws if they are invalid.
-Settings settings_of(const MeasuredNetwork& network, int workers, int64_t batch,
-                     const std::map<std::string, std::string>& others = {}, int64_t samples = 50000);
+Settings benchmark_settings(const ModelConfig& network, int workers, int64_t batch,
+                            const std::map<std::string, std::string>& others = {}, int64_t samples = 50000);
 
-/// Prints the network and the peak as a line of JSON, then answers each step count on stdin with time(count),
+/// Prints the model and the peak as a line of JSON, then answers each step count on stdin with time(count),
 /// the seconds per step.
-void answer_turns(const MeasuredNetwork& network, const Architecture& architecture, double peak,
-                  const std::function<double(int64_t)>& time);
+void serve_timing_requests(const ModelConfig& network, const Architecture& architecture, double peak,
+                           const std::function<double(int64_t)>& time);
 
 struct SpeedOptions {
   int64_t batch = 32, repetitions = 25;
   int64_t micro_batch = 0;  ///< 0: the model's default
   bool layers = false;      ///< also print the time per layer
   int threads = 1;
-  bool takes_turns = false;  ///< alternate with python/skewbench/measure/pytorch.py
-  int workers_per_rank = 8;  ///< compared with one worker per rank
+  bool is_interactive = false;  ///< alternate with python/skewbench/measure/pytorch.py
+  int workers_per_rank = 8;     ///< compared with one worker per rank
   bool is_oversubscribed = false;
   std::string model = {};  ///< empty: a selection
 
-  // On a device. They mean the same as for train.
+  // Device options, with the same meaning as in train.
   int workers = 16, cuda_streams = kCudaStreams;
   std::string kernels = "hand", precision = "fp32", cuda_graph = "on";
 };
 
 /// Times forward, backward and update of one worker, without exchange or data feed. `peak` is the core's FLOP/s.
-bool measure_networks(const SpeedOptions& options, double peak);
+bool measure_models(const SpeedOptions& options, double peak);
 
 /// Collective, on at least two ranks. Times d_psgd on a ring, alternating one and several workers per rank. Without
 /// a model, it also times each algorithm's overhead. `peak` is the FLOP/s of this rank's core while all cores are busy.

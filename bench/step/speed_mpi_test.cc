@@ -36,7 +36,7 @@ TEST(Speed, WholeStepsAboveThePeakAreMistrusted) {
 }
 
 TEST(Speed, NetworksAboveThePeakAreMistrusted) {
-  expect_mistrusted(8, [] { return measure_networks({.batch = 4, .repetitions = 1}, kTooLow); });
+  expect_mistrusted(8, [] { return measure_models({.batch = 4, .repetitions = 1}, kTooLow); });
 }
 
 // 784 x 10 weights and batch 1000: 31.36 MFLOP, and 4 x (2 x 794,000 + 10 x 7,850) = 6,666,000 bytes.
@@ -54,7 +54,7 @@ TEST(Speed, TheRooflineOfADeviceIsTheLargerOfItsTwoBounds) {
 
 TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {
   for (const Named& model : list_models()) {
-    const MeasuredNetwork network = measured_networks(model.name).front();
+    const ModelConfig network = model_configs(model.name).front();
     EXPECT_EQ(network.model, model.name);
     EXPECT_NO_THROW(make_architecture(network.model, {.input = network.input, .norm = network.norm})) << network.name();
   }

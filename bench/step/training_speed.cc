@@ -17,12 +17,12 @@
 namespace skewbench::train {
 namespace {
 
-constexpr double kLongestRatio = 1.05;  // time per sample with several workers per rank, relative to one
-constexpr double kMaxOwnWork = 0.10;    // an algorithm's overhead, as a fraction of a step
+constexpr double kMaxTimeRatio = 1.05;  // time per sample with several workers per rank, relative to one
+constexpr double kMaxOverhead = 0.10;   // an algorithm's overhead, as a fraction of a step
 constexpr double kRepetitionSeconds = 0.2;
 
 // Minimum fractions of the peak.
-const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60}, {"lenet", 0.55}};
+const std::map<std::string, double> kMinPeakFractions = {{"resnet20", 0.60}, {"lenet", 0.55}};
 
 // The phases of a worker's step. kRest is the data feed and all unattributed time.
 enum Phase { kForward, kBackward, kUpdate, kExchange, kWait, kMix, kRest, kPhases };
@@ -67,12 +67,12 @@ Measured measure(Trainer<float>& workers, const Network& network, int64_t steps,
   MPI_CALL(MPI_Barrier(communicator.handle()));
   const double end = now(), count = static_cast<double>(steps * workers.context().workers());
   measured.step = mean_over_ranks(communicator, end - start) * communicator.size() / count;
-  double claimed = 0;
+  double attributed = 0;
   for (std::size_t phase = 0; phase < kRest; ++phase) {
     measured.phases[phase] = after[phase] - before[phase];
-    claimed += measured.phases[phase];
+    attributed += measured.phases[phase];
   }
-  measured.phases[kRest] = own_end - start - claimed;
+  measured.phases[kRest] = own_end - start - attributed;
   measured.phases[kWait] += end - own_end;
   sum_over_ranks(communicator, measured.phases.data(), kPhases);
   for (double& seconds : measured.phases) seconds /= count;
@@ -80,33 +80,33 @@ Measured measure(Trainer<float>& workers, const Network& network, int64_t steps,
 }
 
 struct Row {
-  const MeasuredNetwork& network;
+  const ModelConfig& network;
   const SpeedOptions& options;
   const Architecture& architecture;
-  double peak, core_share;
+  double peak, cpu_utilisation;
 
   /// Returns whether the speed is plausible.
   bool print(int workers, const std::vector<Measured>& all) const {
-    const auto milliseconds = [&](auto value_of) {
+    const auto milliseconds = [&](auto get_seconds) {
       std::vector<double> values;
-      for (const Measured& measured : all) values.push_back(1e3 * value_of(measured));
+      for (const Measured& measured : all) values.push_back(1e3 * get_seconds(measured));
       return median(values);
     };
     const double step = milliseconds([](const Measured& measured) { return measured.step; });
     const double samples = 1e3 * static_cast<double>(options.batch) / step;  // per second
-    const double rate = samples * architecture.flops_per_sample(), share = rate / peak;
+    const double rate = samples * architecture.flops_per_sample(), fraction = rate / peak;
     if (const std::string why =
-            harness::why_mistrusted(share, samples * architecture.min_host_flops_per_sample() / peak);
+            harness::why_timing_invalid(fraction, samples * architecture.min_host_flops_per_sample() / peak);
         !why.empty()) {
       fmt::print("MISTRUSTED {}, {} workers: {}\n", network.name(), workers, why);
       return false;
     }
-    const auto required = kRequiredShares.find(network.model);
+    const auto required = kMinPeakFractions.find(network.model);
     fmt::print("{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", network.name(), workers, samples,
-               1e-9 * rate, 100 * share,
-               required == kRequiredShares.end()
+               1e-9 * rate, 100 * fraction,
+               required == kMinPeakFractions.end()
                    ? ""
-                   : judged(fmt::format(">= {:.0f} %", 100 * required->second), share >= required->second));
+                   : status(fmt::format(">= {:.0f} %", 100 * required->second), fraction >= required->second));
     fmt::print("{:<16}{:>8.2f}", "", step);
     for (std::size_t phase = 0; phase < kPhases; ++phase)
       fmt::print("{:>8.2f}", milliseconds([phase](const Measured& measured) { return measured.phases[phase]; }));
@@ -117,19 +117,20 @@ struct Row {
   void print_ratio(int few, int many, double ratio) const {
     fmt::print("{:<10}{:<53}{}\n", "",
                fmt::format("time per sample, {} workers / {} workers = {:.3f}", many, few, ratio),
-               judged(fmt::format("<= {:.2f}", kLongestRatio), ratio <= kLongestRatio));
+               status(fmt::format("<= {:.2f}", kMaxTimeRatio), ratio <= kMaxTimeRatio));
   }
 
-  std::string judged(const std::string& what, bool is_reached) const {
+  std::string status(const std::string& what, bool is_reached) const {
     if (options.is_oversubscribed) return "OVERSUBSCRIBED";
-    return core_share < kQuietShare ? "DISTURBED" : requirement(what, is_reached);
+    return cpu_utilisation < kMinCpuUtilisation ? "DISTURBED" : requirement(what, is_reached);
   }
 };
 
-bool measure_case(const MeasuredNetwork& c, const SpeedOptions& options, double peak,
+bool measure_case(const ModelConfig& c, const SpeedOptions& options, double peak,
                   const exchange::Communicator& communicator) {
   const int few = communicator.size(), many = few * options.workers_per_rank;
-  const Settings settings_few = settings_of(c, few, options.batch), settings_many = settings_of(c, many, options.batch);
+  const Settings settings_few = benchmark_settings(c, few, options.batch),
+                 settings_many = benchmark_settings(c, many, options.batch);
   const CaseData data = load_case(settings_few);
   const partitions::Partition partition_many =
       partitions::make_partition(settings_many.options.text("skew"), data.dataset.train.labels, data.dataset.classes,
@@ -140,12 +141,12 @@ bool measure_case(const MeasuredNetwork& c, const SpeedOptions& options, double 
   Trainer<float> workers_few(settings_few, data.dataset, data.partition, communicator, task);
   Trainer<float> workers_many(settings_many, data.dataset, partition_many, communicator, task);
 
-  const bool is_right =
+  const bool is_correct =
       on_all_ranks(communicator, check_gradient(workers_few.context(), settings_few) == Verdict::passed);
-  std::vector<Measured> of_few, of_many;
+  std::vector<Measured> times_few, times_many;
   std::vector<double> ratios;
-  const CoreShare core;
-  if (is_right) {
+  const CpuUtilisation core;
+  if (is_correct) {
     measure(workers_few, network, 1, communicator);  // makes the plans
     measure(workers_many, network, 1, communicator);
     const double warm = measure(workers_many, network, 1, communicator).step * options.workers_per_rank;
@@ -153,33 +154,33 @@ bool measure_case(const MeasuredNetwork& c, const SpeedOptions& options, double 
     for (int64_t repetition = 0; repetition < options.repetitions; ++repetition) {
       // Both runs process the same number of samples, and they alternate in going first.
       const auto measure_few = [&] {
-        of_few.push_back(measure(workers_few, network, steps * options.workers_per_rank, communicator));
+        times_few.push_back(measure(workers_few, network, steps * options.workers_per_rank, communicator));
       };
       if (repetition % 2 == 0) measure_few();
-      of_many.push_back(measure(workers_many, network, steps, communicator));
+      times_many.push_back(measure(workers_many, network, steps, communicator));
       if (repetition % 2 == 1) measure_few();
-      ratios.push_back(of_many.back().step / of_few.back().step);
+      ratios.push_back(times_many.back().step / times_few.back().step);
     }
   }
-  const double core_share = mean_over_ranks(communicator, core.value());
+  const double cpu_utilisation = mean_over_ranks(communicator, core.value());
   const bool all_finite =
       on_all_ranks(communicator, is_finite(workers_few.context()) && is_finite(workers_many.context()));
-  bool is_possible = true;
+  bool is_plausible = true;
   if (communicator.rank() == 0) {
-    const Row row{c, options, network.architecture(), peak, core_share};
-    if (!is_right)
+    const Row row{c, options, network.architecture(), peak, cpu_utilisation};
+    if (!is_correct)
       fmt::print("INCORRECT {}: its gradient differs from the reference\n", c.name());
     else if (!all_finite)
       fmt::print("DIVERGED  {}: a loss or a parameter is not finite\n", c.name());
     else {
-      is_possible = row.print(few, of_few);
-      is_possible &= row.print(many, of_many);
+      is_plausible = row.print(few, times_few);
+      is_plausible &= row.print(many, times_many);
       row.print_ratio(few, many, median(ratios));
-      fmt::print("{}", quietness(core_share));
+      fmt::print("{}", format_cpu_utilisation(cpu_utilisation));
     }
     std::fflush(stdout);
   }
-  return on_all_ranks(communicator, is_right && all_finite && is_possible);
+  return on_all_ranks(communicator, is_correct && all_finite && is_plausible);
 }
 
 /// Times each algorithm's overhead in a LeNet step, beyond forward, backward and exchange, with default parameters.
@@ -187,44 +188,44 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
   if (communicator.rank() == 0)
     fmt::print("# Algorithm overhead in a step of lenet/group 28x28x1, {} workers per rank\n",
                options.workers_per_rank / 2);
-  bool all_right = true;
+  bool all_correct = true;
   for (const AlgorithmEntry& entry : algorithm_table()) {
     Settings settings =
-        settings_of(measured_networks("lenet").front(), communicator.size() * options.workers_per_rank / 2,
-                    options.batch, {{"algorithm", entry.name}, {"topology", entry.own_topology}});
+        benchmark_settings(model_configs("lenet").front(), communicator.size() * options.workers_per_rank / 2,
+                           options.batch, {{"algorithm", entry.name}, {"topology", entry.own_topology}});
     const CaseData data = load_case(settings);
     const std::shared_ptr<Task<float>> task = make_task<float>(settings, data.dataset);
     const Network& network = dynamic_cast<const Network&>(*task);
     Trainer<float> workers(settings, data.dataset, data.partition, communicator, task);
     measure(workers, network, 2, communicator);  // makes the plans
-    std::vector<double> own, steps;
+    std::vector<double> overhead, steps;
     for (int64_t repetition = 0; repetition < options.repetitions; ++repetition) {
       const Measured measured = measure(workers, network, 2, communicator);
       steps.push_back(1e3 * measured.step);
-      own.push_back(1e3 * (measured.phases[kUpdate] + measured.phases[kMix] + measured.phases[kRest]));
+      overhead.push_back(1e3 * (measured.phases[kUpdate] + measured.phases[kMix] + measured.phases[kRest]));
     }
     workers.context().complete_models();
-    const bool is_right = on_all_ranks(communicator, is_finite(workers.context()));
-    all_right &= is_right;
+    const bool is_correct = on_all_ranks(communicator, is_finite(workers.context()));
+    all_correct &= is_correct;
     if (communicator.rank() != 0) continue;
-    const double share = median(own) / median(steps);
-    if (!is_right)
+    const double fraction = median(overhead) / median(steps);
+    if (!is_correct)
       fmt::print("DIVERGED  {}: a loss or a parameter is not finite\n", entry.name);
     else
-      fmt::print("PASSED    {:<24}{:>7.2f} of {:>6.2f} ms{:>7.1f} %  {}\n", entry.name, median(own), median(steps),
-                 100 * share,
+      fmt::print("PASSED    {:<24}{:>7.2f} of {:>6.2f} ms{:>7.1f} %  {}\n", entry.name, median(overhead), median(steps),
+                 100 * fraction,
                  options.is_oversubscribed
                      ? "OVERSUBSCRIBED"
-                     : requirement(fmt::format("< {:.0f} %", 100 * kMaxOwnWork), share < kMaxOwnWork));
+                     : requirement(fmt::format("< {:.0f} %", 100 * kMaxOverhead), fraction < kMaxOverhead));
     std::fflush(stdout);
   }
-  return all_right;
+  return all_correct;
 }
 
 }  // namespace
 
-Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch,
-                     const std::map<std::string, std::string>& others, int64_t samples) {
+Settings benchmark_settings(const ModelConfig& c, int workers, int64_t batch,
+                            const std::map<std::string, std::string>& others, int64_t samples) {
   Options options;
   for (const auto& [name, value] : others) options.set(name, value);
   options.set("model", c.model);
@@ -247,12 +248,11 @@ bool measure_training(const SpeedOptions& options, double peak, const exchange::
                "% peak");
     fmt::print("#  ms of a step      all forward  backw.  update   exch.    wait     mix    rest\n");
   }
-  if (!options.model.empty())
-    return measure_case(measured_networks(options.model).front(), options, peak, communicator);
-  bool is_right = true;
-  for (const auto& [model, share] : kRequiredShares)
-    is_right &= measure_case(measured_networks(model).front(), options, peak, communicator);
-  return measure_algorithms(options, communicator) && is_right;
+  if (!options.model.empty()) return measure_case(model_configs(options.model).front(), options, peak, communicator);
+  bool is_correct = true;
+  for (const auto& [model, fraction] : kMinPeakFractions)
+    is_correct &= measure_case(model_configs(model).front(), options, peak, communicator);
+  return measure_algorithms(options, communicator) && is_correct;
 }
 
 }  // namespace skewbench::train

@@ -12,7 +12,8 @@ namespace skewbench::train {
 
 namespace {
 
-bool is_same(Task<float>& task, Task<float>& reference, const float* parameters, const Batch& batch, double tolerance) {
+bool gradients_match(Task<float>& task, Task<float>& reference, const float* parameters, const Batch& batch,
+                     double tolerance) {
   AlignedVector<float> got(static_cast<std::size_t>(task.layout().size())), want(got.size()), x(got.size());
   const Memory memory = task.memory().on_device() ? task.memory() : Memory();
   Buffer<float> gradient(memory, std::ssize(got));
@@ -40,7 +41,7 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
 Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters,
                        const std::function<Batch()>& draw, double tolerance) {
   for (int batch = 0; batch < 3; ++batch)
-    if (is_same(task, reference, parameters, draw(), tolerance)) return Verdict::passed;
+    if (gradients_match(task, reference, parameters, draw(), tolerance)) return Verdict::passed;
   return Verdict::incorrect;
 }
 
@@ -63,9 +64,9 @@ std::string requirement(const std::string& what, bool is_reached) {
   return fmt::format("{}: {}", what, is_reached ? "reached" : "MISSED");
 }
 
-std::string quietness(double core_share) {
-  return fmt::format("# Each rank had its core for {:.1f} % of the time{}.\n", 100 * core_share,
-                     core_share >= kQuietShare ? "" : ": DISTURBED, timings are unreliable");
+std::string format_cpu_utilisation(double cpu_utilisation) {
+  return fmt::format("# Each rank had its core for {:.1f} % of the time{}.\n", 100 * cpu_utilisation,
+                     cpu_utilisation >= kMinCpuUtilisation ? "" : ": DISTURBED, timings are unreliable");
 }
 
 }  // namespace skewbench::train

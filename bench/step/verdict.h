@@ -22,7 +22,7 @@ bool is_finite(Context<float>& ctx);
 /// ">= 60 %" -> ">= 60 %: reached" or ">= 60 %: MISSED".
 std::string requirement(const std::string& what, bool is_reached);
 
-/// Returns a line that reports the CPU share and flags a busy machine.
-std::string quietness(double core_share);
+/// Returns a line that reports the CPU utilisation and flags a busy machine.
+std::string format_cpu_utilisation(double cpu_utilisation);
 
 }  // namespace skewbench::train

@@ -17,12 +17,12 @@ AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placemen
       buffer_(transport.memory()), result_(transport.memory()) {
   REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
   result_.at_least(count);
-  everyone_.resize(static_cast<std::size_t>(placement.workers()));
-  std::iota(everyone_.begin(), everyone_.end(), 0);
+  all_workers_.resize(static_cast<std::size_t>(placement.workers()));
+  std::iota(all_workers_.begin(), all_workers_.end(), 0);
 }
 
-/// The payload of every method is that of the direct route: a worker sends each other worker that one's slice of its
-/// vector, and its own slice of the result.
+/// Counts the payload of the direct route, whatever the method. Worker i sends each other worker j
+/// slice j of its vector and slice i of the result.
 template <class T>
 void AllReduce<T>::count_payload() {
   const int64_t others = placement_.workers() - 1;
@@ -73,11 +73,13 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
   int64_t to_receive = 0;
   for (int rank = groups.first_rank(); rank < groups.last_rank(); ++rank) {
     if (rank == placement_.rank()) continue;
-    const Range theirs = groups.slice_of(rank);
+    const Range peer_slice = groups.rank_slice(rank);
     for (const int i : members_on(placement_.rank()))
-      if (theirs.length > 0)
-        round_.sends.push_back(
-            {rank, const_cast<T*>(source(i)) + theirs.begin, theirs.length * size, {i, placement_.first_of(rank)}});
+      if (peer_slice.length > 0)
+        round_.sends.push_back({rank,
+                                const_cast<T*>(source(i)) + peer_slice.begin,
+                                peer_slice.length * size,
+                                {i, placement_.first_of(rank)}});
     for (const int i : members_on(rank))
       if (own.length > 0) round_.receives.push_back({rank, nullptr, own.length * size, {i, placement_.first()}});
     if (!is_in_place(rank)) to_receive += own.length * std::ssize(members_on(rank));
@@ -100,41 +102,41 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
   return slices;
 }
 
-/// Adds a piece of the group's slices to that piece of result_, which holds the sum of the groups before this one.
+/// Adds a chunk of the group's slices to that chunk of result_, which holds the sum of the groups before this one.
 template <class T>
-void AllReduce<T>::add_piece(const RankGroups& groups, const Inputs& slices, Range piece) {
+void AllReduce<T>::add_chunk(const RankGroups& groups, const Inputs& slices, Range chunk) {
   Inputs inputs;
-  // Exact, so the chain of roundings just goes on.
-  if (groups.own() > 0) inputs.push_back({result_.data() + piece.begin, 1, T(1)});
-  const int64_t offset = piece.begin - groups.own_slice().begin;
+  // Multiplying by 1 is exact, so this rounds like one sequential sum.
+  if (groups.own() > 0) inputs.push_back({result_.data() + chunk.begin, 1, T(1)});
+  const int64_t offset = chunk.begin - groups.own_slice().begin;
   for (const mix::Input<T>& slice : slices) inputs.push_back({slice.data + offset, 1, slice.weight});
-  sum_into_result(inputs, piece);
+  sum_into_result(inputs, chunk);
 }
 
-/// The pieces of this rank's slice pass through the groups one behind the other. The last group then has their sums,
-/// and hands piece k to group k. Up to its last round, a rank waits only for the group before it.
-/// So latencies add up once along the groups, and not once for each piece.
+/// Pipelines the chunks of this rank's slice through the groups. The last group then has their sums,
+/// and sends chunk k to group k. Until its last round, a rank waits only for the previous group,
+/// so latencies accumulate once along the groups, not once per chunk.
 template <class T>
 void AllReduce<T>::pass_running_sum(const RankGroups& groups, const Inputs& slices) {
   const int own = groups.own(), last = groups.count() - 1;
   for (int k = 0; k <= last; ++k) {
-    if (own > 0) receive_result(groups.partner_in(own - 1), groups.piece(k));
-    round_.transfer();  // also sends the piece before
-    add_piece(groups, slices, groups.piece(k));
+    if (own > 0) receive_result(groups.partner_in(own - 1), groups.chunk(k));
+    round_.transfer();  // also sends the previous chunk
+    add_chunk(groups, slices, groups.chunk(k));
     const int receiver = own < last ? own + 1 : k;
-    if (receiver != own) send_result(groups.partner_in(receiver), groups.piece(k));
+    if (receiver != own) send_result(groups.partner_in(receiver), groups.chunk(k));
   }
-  if (own < last) receive_result(groups.partner_in(last), groups.piece(own));
+  if (own < last) receive_result(groups.partner_in(last), groups.chunk(own));
   round_.transfer();
 }
 
-/// Completes this rank's slice of the result from the pieces of all groups.
+/// Completes this rank's slice of the result from the chunks of all groups.
 template <class T>
 void AllReduce<T>::gather_between_groups(const RankGroups& groups) {
   for (int group = 0; group < groups.count(); ++group) {
     if (group == groups.own()) continue;
-    send_result(groups.partner_in(group), groups.piece(groups.own()));
-    receive_result(groups.partner_in(group), groups.piece(group));
+    send_result(groups.partner_in(group), groups.chunk(groups.own()));
+    receive_result(groups.partner_in(group), groups.chunk(group));
   }
   round_.transfer();
 }
@@ -145,7 +147,7 @@ void AllReduce<T>::gather_in_group(const RankGroups& groups) {
   for (int rank = groups.first_rank(); rank < groups.last_rank(); ++rank) {
     if (rank == placement_.rank()) continue;
     send_result(rank, groups.own_slice());
-    receive_result(rank, groups.slice_of(rank));
+    receive_result(rank, groups.rank_slice(rank));
   }
   round_.transfer();
 }
@@ -164,7 +166,7 @@ void AllReduce<T>::sum_in_fixed_order(const RankGroups& groups, const std::vecto
   gather_in_group(groups);
 }
 
-/// The library does not tell what it sends. The wire bytes are the one vector that it is given, which is a lower bound.
+/// The library does not report its traffic, so the wire bytes are a lower bound: one vector per rank.
 template <class T>
 void AllReduce<T>::sum_by_library(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   Inputs local;
@@ -178,7 +180,7 @@ void AllReduce<T>::sum_by_library(const std::vector<double>& weight, const excha
 
 template <class T>
 const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
-                               exchange::Waiting waiting) {
+                               exchange::WaitMode wait_mode) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   if (!method_)  // not in the constructor, whose callers may fail on some ranks only
     method_ = choose_method(placement_, transport_.communicator().hosts(), count_, sizeof(T),
@@ -187,9 +189,9 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
   if (method_->kind == Method::library)
     sum_by_library(weight, source);
   else
-    sum_in_fixed_order(RankGroups(method_->groups, placement_, count_), everyone_, weight, source);
+    sum_in_fixed_order(RankGroups(method_->groups, placement_, count_), all_workers_, weight, source);
   count_payload();
-  meter_.clock.run_collective(topology::Collective::mean, static_cast<double>(count_) * sizeof(T), waiting);
+  meter_.clock.run_collective(topology::Collective::mean, static_cast<double>(count_) * sizeof(T), wait_mode);
   return result_.data();
 }
 

@@ -1,8 +1,8 @@
 // All-reduce with a fixed summation order: every worker gets the weighted sum of all workers' vectors.
 //
-// The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so its bits do not
-// depend on the ranks. The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways
-// in which the vectors travel. One of them, which must be asked for, leaves the order to MPI or NCCL.
+// The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so it is
+// bit-identical on any number of ranks. The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce.
+// method.h lists the algorithms. Method::library is opt-in and leaves the order to MPI or NCCL.
 #pragma once
 
 #include <optional>
@@ -25,17 +25,17 @@ class AllReduce {
  public:
   /// Reduces the first `count` elements of vectors in the transport's memory.
   /// The references must outlive this object. The transport is available to other users between calls.
-  /// Without a `method`, the first call of combine() takes that of choose_method().
+  /// Without a `method`, the first combine() calls choose_method().
   AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count,
             std::optional<Method> method = {});
 
   /// Collective. Returns sum_i weight[i] * source(i) over all n workers.
   /// The workers of a rank share one result, which is in the transport's memory and valid until the next call.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
-                   exchange::Waiting waiting = exchange::Waiting::now);
+                   exchange::WaitMode wait_mode = exchange::WaitMode::now);
 
-  /// Collective. The same over some workers, ascending and at least one; weight[k] is that of members[k].
-  /// All ranks get the result, with all ranks in one group. Payload and virtual time are those of a server:
+  /// Collective. Reduces over `members`, which must be sorted and non-empty; weight[k] belongs to members[k].
+  /// All ranks get the result by the direct route. Payload and simulated time are those of a parameter server:
   /// each member sends one vector and receives one.
   const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight,
                          const exchange::VectorOf<const T>& source);
@@ -48,7 +48,7 @@ class AllReduce {
   Inputs scatter_in_group(const RankGroups& groups, const std::vector<int>& members, const std::vector<double>& weight,
                           const exchange::VectorOf<const T>& source);
   void pass_running_sum(const RankGroups& groups, const Inputs& slices);
-  void add_piece(const RankGroups& groups, const Inputs& slices, Range piece);
+  void add_chunk(const RankGroups& groups, const Inputs& slices, Range chunk);
   void gather_between_groups(const RankGroups& groups);
   void gather_in_group(const RankGroups& groups);
   void sum_by_library(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
@@ -63,7 +63,7 @@ class AllReduce {
   exchange::Meter& meter_;
   int64_t count_;
   std::optional<Method> method_;
-  std::vector<int> everyone_;
+  std::vector<int> all_workers_;
   RankRound round_{transport_, meter_};
   Buffer<T> buffer_;  // this rank's slices of other ranks' vectors, unless read in place
   Buffer<T> result_;  // [count]

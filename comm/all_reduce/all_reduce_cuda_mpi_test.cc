@@ -20,7 +20,7 @@ void expect_same_bits(exchange::Transport& transport, Method method) {
       exchange::Meter meter;
       AllReduce<float> all_reduce(transport, placement, meter, count, method);
       auto x = random_vectors<float>(workers, count, count);
-      if (method.kind == Method::library)  // with integers, every order of additions gives the same bits
+      if (method.kind == Method::library)  // with integers, every order of additions is bit-identical
         for (std::vector<float>& vector : x)
           for (float& value : vector) value = std::round(100 * value) + 1000;
       DeviceVectors vectors(memory, placement, count);

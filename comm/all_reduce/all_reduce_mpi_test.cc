@@ -100,11 +100,11 @@ exchange::EdgeBytes bytes_sent(Method method, int workers, int64_t count) {
 
 TEST(AllReduce, WithTheRunningSumARankSendsLessThanTwoVectors) {
   const int ranks = exchange::test_communicator()->size(), rank = exchange::test_communicator()->rank();
-  const int64_t piece = 32, count = ranks * piece;
-  const int pieces = (rank < ranks - 1 ? ranks : ranks - 1) + (ranks - 1);  // passed on, and spread
+  const int64_t chunk = 32, count = ranks * chunk;
+  const int chunks = (rank < ranks - 1 ? ranks : ranks - 1) + (ranks - 1);  // passed on, and spread
   for (const int workers : {8, 200}) {
     const exchange::EdgeBytes sent = bytes_sent(groups_of(1), workers, count);
-    EXPECT_EQ(sent.wire, 4 * piece * pieces);
+    EXPECT_EQ(sent.wire, 4 * chunk * chunks);
     EXPECT_EQ(sent.payload, bytes_sent({Method::fixed_order}, workers, count).payload);
   }
 }

@@ -24,21 +24,21 @@ EncodedAllReduce<T>::EncodedAllReduce(exchange::Transport& transport, const exch
       messages_(transport.memory(), placement.local() * encoding_.words()), arrived_(transport.memory()),
       gathered_(transport.memory()), result_(transport.memory(), encoding.count()) {
   for (int i = 0; i < placement.workers(); ++i) {
-    everyone_.push_back(i);
-    longest_slice_ = std::max(longest_slice_, of_workers(encoding_, i, i + 1).bytes());
+    all_workers_.push_back(i);
+    max_slice_bytes_ = std::max(max_slice_bytes_, worker_slices(encoding_, i, i + 1).bytes());
   }
 }
 
 template <class T>
-auto EncodedAllReduce<T>::of_workers(const Encoding& whole, int first, int last) const -> Slices {
+auto EncodedAllReduce<T>::worker_slices(const Encoding& whole, int first, int last) const -> Slices {
   const int64_t begin = slice_begin(first, placement_.workers(), whole.count());
   const int64_t end = slice_begin(last, placement_.workers(), whole.count());
   return {whole.part(begin, end), begin, whole.words_before(begin)};
 }
 
 template <class T>
-auto EncodedAllReduce<T>::of_rank(const Encoding& whole, int rank) const -> Slices {
-  return of_workers(whole, placement_.first_of(rank), placement_.first_of(rank + 1));
+auto EncodedAllReduce<T>::rank_slices(const Encoding& whole, int rank) const -> Slices {
+  return worker_slices(whole, placement_.first_of(rank), placement_.first_of(rank + 1));
 }
 
 template <class T>
@@ -53,12 +53,12 @@ void EncodedAllReduce<T>::list_scattered(const std::vector<int>& members) {
   const std::span local(std::ranges::lower_bound(members, placement_.first()),
                         std::ranges::lower_bound(members, placement_.last()));
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
-    const Slices theirs = of_rank(encoding_, rank);
-    if (rank == placement_.rank() || theirs.bytes() == 0) continue;
+    const Slices peer_slice = rank_slices(encoding_, rank);
+    if (rank == placement_.rank() || peer_slice.bytes() == 0) continue;
     for (const int i : local)
-      round_.sends.push_back({rank, message(i) + theirs.word, theirs.bytes(), {i, placement_.first_of(rank)}});
+      round_.sends.push_back({rank, message(i) + peer_slice.word, peer_slice.bytes(), {i, placement_.first_of(rank)}});
   }
-  const int64_t words = of_rank(encoding_, placement_.rank()).encoding.words();
+  const int64_t words = rank_slices(encoding_, placement_.rank()).encoding.words();
   if (words == 0) return;
   uint32_t* arrival = arrived_.at_least(words * (std::ssize(members) - std::ssize(local)));
   for (const int i : members) {
@@ -78,7 +78,7 @@ void EncodedAllReduce<T>::reduce_scatter(const std::vector<int>& members, const 
     if (placement_.hosts(i)) encode(encoding_, source(i), message(i));
   list_scattered(members);
   round_.begin();
-  if (const Slices own = of_rank(encoding_, placement_.rank()); own.bytes() > 0) {
+  if (const Slices own = rank_slices(encoding_, placement_.rank()); own.bytes() > 0) {
     const exchange::PhaseTimer timer(meter_, exchange::Phase::decode);
     std::vector<low_precision::WeightedMessage<T>> slices;
     std::size_t remote = 0;
@@ -97,14 +97,15 @@ void EncodedAllReduce<T>::reduce_scatter(const std::vector<int>& members, const 
 template <class T>
 void EncodedAllReduce<T>::all_gather(const Encoding& encoding) {
   uint32_t* const words = gathered_.at_least(encoding.words());
-  const Slices own = of_rank(encoding, placement_.rank());
+  const Slices own = rank_slices(encoding, placement_.rank());
   encode(own.encoding, result_.data() + own.begin, words + own.word);
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
     if (rank == placement_.rank()) continue;
-    const Slices theirs = of_rank(encoding, rank);
+    const Slices peer_slice = rank_slices(encoding, rank);
     const int here = placement_.first(), there = placement_.first_of(rank);
     if (own.bytes() > 0) round_.sends.push_back({rank, words + own.word, own.bytes(), {here, there}});
-    if (theirs.bytes() > 0) round_.receives.push_back({rank, words + theirs.word, theirs.bytes(), {there, here}});
+    if (peer_slice.bytes() > 0)
+      round_.receives.push_back({rank, words + peer_slice.word, peer_slice.bytes(), {there, here}});
   }
   round_.transfer();
   const exchange::PhaseTimer timer(meter_, exchange::Phase::decode);
@@ -116,14 +117,14 @@ template <class T>
 const T* EncodedAllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   meter_.clock.announce_times();
-  reduce_scatter(everyone_, weight, source);
+  reduce_scatter(all_workers_, weight, source);
   all_gather(encoding_);
   const int workers = placement_.workers();
   for (int i = placement_.first(); i < placement_.last(); ++i) {
-    const int64_t own = of_workers(encoding_, i, i + 1).bytes();
+    const int64_t own = worker_slices(encoding_, i, i + 1).bytes();
     meter_.ledger.to_all(i).payload += 4 * encoding_.words() - own + (workers - 1) * own;
   }
-  meter_.clock.run_collective(topology::Collective::encoded_mean, static_cast<double>(workers * longest_slice_));
+  meter_.clock.run_collective(topology::Collective::encoded_mean, static_cast<double>(workers * max_slice_bytes_));
   return result_.data();
 }
 

@@ -38,13 +38,13 @@ class EncodedAllReduce {
                          const exchange::VectorOf<const T>& source);
 
  private:
-  struct Slices {  // of consecutive workers
+  struct Slices {  // the slices of consecutive workers
     low_precision::Encoding encoding;
-    int64_t begin, word;  // in the vector, and in its message
+    int64_t begin, word;  // offsets in the vector and in its message
     int64_t bytes() const { return 4 * encoding.words(); }
   };
-  Slices of_workers(const low_precision::Encoding& whole, int first, int last) const;
-  Slices of_rank(const low_precision::Encoding& whole, int rank) const;
+  Slices worker_slices(const low_precision::Encoding& whole, int first, int last) const;
+  Slices rank_slices(const low_precision::Encoding& whole, int rank) const;
   uint32_t* message(int worker) { return messages_.data() + (worker - placement_.first()) * encoding_.words(); }
 
   void encode(const low_precision::Encoding& encoding, const T* x, uint32_t* words);
@@ -57,8 +57,8 @@ class EncodedAllReduce {
   const exchange::Placement& placement_;
   exchange::Meter& meter_;
   const low_precision::Encoding encoding_;
-  std::vector<int> everyone_;
-  int64_t longest_slice_ = 0;  // bytes
+  std::vector<int> all_workers_;
+  int64_t max_slice_bytes_ = 0;  // bytes
   RankRound round_{transport_, meter_};
   Buffer<uint32_t> messages_;  // [local worker][word]
   Buffer<uint32_t> arrived_;   // this rank's slices of remote messages, unless read in place

@@ -24,8 +24,8 @@ struct LinkLoads {
   std::vector<double> sent, received;
 };
 
-double time_of_one_group(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
-                         int64_t element_bytes, double round) {
+double direct_cost(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                   int64_t element_bytes, double round) {
   struct Host {
     double ranks = 0, workers = 0, owned = 0;  // `owned` are the bytes of its slices
   };
@@ -58,9 +58,9 @@ std::vector<int> groups_by_host(const std::vector<int>& hosts) {
   return groups;
 }
 
-/// G groups cut the vector into G pieces. They need 2 (G - 1) rounds of one piece for the sum, and one of G - 1 pieces
-/// to spread it. Two more rounds stay within the hosts. A host with several groups carries the pieces of each.
-double time_of_running_sum(const std::vector<int>& groups, const std::vector<int>& hosts, double bytes, double round) {
+/// G groups cut the vector into G chunks. They need 2 (G - 1) rounds of one chunk for the sum, and one of G - 1 chunks
+/// to spread it. Two more rounds stay within the hosts. A host with several groups carries the chunks of each.
+double pipelined_cost(const std::vector<int>& groups, const std::vector<int>& hosts, double bytes, double round) {
   std::map<int, int> groups_on;  // by host
   int max_groups = 0;
   for (const int rank : groups) {
@@ -81,8 +81,8 @@ Method choose_method(const exchange::Placement& placement, const std::vector<int
                      int64_t element_bytes, bool on_device) {
   const std::vector<int> groups = groups_by_host(hosts);
   const double round = on_device ? kRoundOnDevice : kRoundOnHost;
-  const double by_host = time_of_running_sum(groups, hosts, static_cast<double>(count * element_bytes), round);
-  if (kMargin * by_host < time_of_one_group(placement, hosts, count, element_bytes, round))
+  const double by_host = pipelined_cost(groups, hosts, static_cast<double>(count * element_bytes), round);
+  if (kMargin * by_host < direct_cost(placement, hosts, count, element_bytes, round))
     return {Method::fixed_order, groups};
   return {Method::fixed_order};
 }

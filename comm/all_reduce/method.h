@@ -1,4 +1,4 @@
-// The ways to carry out an all-reduce, and the choice between those that give the same bits. README.md describes them.
+// The all-reduce algorithms, and the choice between the bit-identical ones. README.md describes them.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,17 @@ namespace skewbench::all_reduce {
 struct Method {
   enum Kind {
     fixed_order,  ///< the ranks of a group each sum a slice of its vectors, and pass that sum on to the next group
-    library,      ///< each rank sums its vectors, and MPI or NCCL sums the ranks in an order of its own:
-                  ///< other ranks give other bits
+    library,      ///< each rank sums its vectors, then MPI or NCCL reduces; rounding depends on the number of ranks
   };
   Kind kind;
   /// The first rank of each group of consecutive ranks, ascending from 0. One group is the direct route.
   std::vector<int> groups = {0};
 };
 
-/// Returns the first of `count` elements that belongs to a part, if there are `parts`. They are whole cache lines,
-/// so the last ones may be empty.
+/// Returns the offset of slice `part` when `count` elements are split into `parts` slices.
+/// Slices are whole cache lines, so the last ones may be empty.
 int64_t slice_begin(int part, int parts, int64_t count);
-int64_t slice_length(int parts, int64_t count);  ///< of a full part
+int64_t slice_length(int parts, int64_t count);  ///< length of a full slice
 
 /// Returns a group for each host if that is predicted to be clearly faster than a single group, for `count` elements
 /// of `element_bytes` each. `hosts` is as from Communicator::hosts(). The answer is the same on every rank.

@@ -1,7 +1,7 @@
 // Which elements a rank sums in an all-reduce, and with which ranks.
 //
 // The ranks form groups of consecutive ranks. The vector is cut into as many slices as the smallest group has ranks,
-// and the j-th rank of every group has slice j. These ranks are partners. Their slice has a piece for each group.
+// and the j-th rank of every group has slice j. These ranks are partners. Their slice has a chunk for each group.
 #pragma once
 
 #include <algorithm>
@@ -36,19 +36,19 @@ class RankGroups {
   int first_rank() const { return bounds_[own_]; }     ///< of this rank's group
   int last_rank() const { return bounds_[own_ + 1]; }  ///< one past its last
 
-  /// Returns the slice of a rank of this group. It is empty for those that the smallest group has no partner for.
-  /// With a single group, a rank has as many shares of the vector as it has workers.
-  Range slice_of(int rank) const {
+  /// Returns the slice of a rank of this group. It is empty if the rank has no partner in the smallest group.
+  /// With a single group, a slice's length is proportional to the rank's number of workers.
+  Range rank_slice(int rank) const {
     const int slice = rank - first_rank();
     if (slice >= slices_) return {0, 0};
-    const int shares = placement_.first_of(slices_);
-    const int64_t begin = slice_begin(placement_.first_of(slice), shares, elements_);
-    return {begin, slice_begin(placement_.first_of(slice + 1), shares, elements_) - begin};
+    const int parts = placement_.first_of(slices_);
+    const int64_t begin = slice_begin(placement_.first_of(slice), parts, elements_);
+    return {begin, slice_begin(placement_.first_of(slice + 1), parts, elements_) - begin};
   }
-  Range own_slice() const { return slice_of(placement_.rank()); }
+  Range own_slice() const { return rank_slice(placement_.rank()); }
 
-  /// Returns the piece of this rank's slice that belongs to a group. It may be empty.
-  Range piece(int group) const {
+  /// Returns the chunk of this rank's slice that belongs to a group. It may be empty.
+  Range chunk(int group) const {
     const Range slice = own_slice();
     const int64_t begin = slice_begin(group, count(), slice.length);
     return {slice.begin + begin, slice_begin(group + 1, count(), slice.length) - begin};

@@ -67,19 +67,19 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
   raw_table_.assign(std::move(raw));
   for (const quantize::Segment& segment : coded_table_.calls()) parts_.push_back({segment, false});
   for (const quantize::Segment& segment : raw_table_.calls()) parts_.push_back({segment, true});
-  cut_into_blocks(exchanged);
+  split_into_blocks(exchanged);
 }
 
 /// Short tensors share a block. Long ones are cut at multiples of kBlockElements from their own beginning.
 template <class T>
-void Codec<T>::cut_into_blocks(int64_t exchanged) {
+void Codec<T>::split_into_blocks(int64_t exchanged) {
   blocks_ = {{0, exchanged}};
   if (memory_.on_device()) return;
   for (const Part& part : parts_) {
     const int64_t part_end = part.offset + part.count;
     for (int64_t cut = part.offset; cut < part_end; cut += kBlockElements) {
-      const int64_t piece_end = std::min(cut + kBlockElements, part_end);
-      if (piece_end - blocks_.back().begin <= kBlockElements) continue;
+      const int64_t chunk_end = std::min(cut + kBlockElements, part_end);
+      if (chunk_end - blocks_.back().begin <= kBlockElements) continue;
       blocks_.back().end = cut;
       blocks_.push_back({cut, exchanged});
     }
@@ -93,7 +93,7 @@ Tensor Codec<T>::tensor(const Part& part, int64_t round, int worker) const {
 }
 
 template <class T>
-Header Codec<T>::header_of(int64_t round) const {
+Header Codec<T>::round_header(int64_t round) const {
   Header header = header_;
   header.round = static_cast<uint32_t>(round);
   return header;
@@ -125,7 +125,7 @@ void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) 
           worker, round);
   REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales",
           worker, round);
-  device::run(memory_, quantize::WriteHeader{header_of(round), message});
+  device::run(memory_, quantize::WriteHeader{round_header(round), message});
   for (const Part& part : parts_) {
     uint32_t* const to = message + part.at;
     if (part.is_raw) {
@@ -145,8 +145,9 @@ template <class T>
 void Codec<T>::check_header(int64_t round, std::span<const uint32_t> message) const {
   REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(),
           words_);
-  if (!memory_.on_device()) return require_header({message[0], message[1], message[2], message[3]}, header_of(round));
-  const quantize::CheckHeader check{header_of(round), message.data(), mismatch_->data()};
+  if (!memory_.on_device())
+    return require_header({message[0], message[1], message[2], message[3]}, round_header(round));
+  const quantize::CheckHeader check{round_header(round), message.data(), mismatch_->data()};
   memory_.queue().launch(versions_of(check), check);
   memory_.queue().defer_check(mismatch_.get(), [memory = memory_, recorded = mismatch_] {
     quantize::HeaderMismatch mismatch;

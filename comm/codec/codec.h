@@ -50,7 +50,7 @@ class Codec {
   const T* decode_block(int64_t round, std::span<const uint32_t> message, Range block);
 
   /// x -= weight() * the decoded message for the leading sparse tensors, without a pass over their zeros:
-  /// x - 0 has the bits of x. Returns the offset after them, which is 0 for dense codecs and on a device.
+  /// x - 0 is bit-identical to x. Returns the offset after them, which is 0 for dense codecs and on a device.
   /// The message must come from encode() in the same round.
   int64_t subtract_sparse(int64_t round, const uint32_t* message, T* x);
 
@@ -66,9 +66,9 @@ class Codec {
   };
   Tensor tensor(const Part& part, int64_t round, int worker) const;
   const float* rounded(const Part& part, const T* x);
-  void cut_into_blocks(int64_t exchanged);
+  void split_into_blocks(int64_t exchanged);
   void copy_raw(quantize::TransferKind kind, const void* from, void* to, int64_t count);
-  Header header_of(int64_t round) const;
+  Header round_header(int64_t round) const;
   void check_header(int64_t round, std::span<const uint32_t> message) const;
   void decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out);
 
@@ -85,7 +85,7 @@ class Codec {
   Buffer<T> decoded_;                      // the result of decode_block()
   Buffer<float> rounded_;                  // a tensor of doubles, rounded to float
   Buffer<float> scales_;                   // the shared scales
-  int64_t agreed_ = -1;                    // the round that they belong to
+  int64_t agreed_ = -1;                    // the round of scales_
   std::map<int, Buffer<float>> proposed_;  // by worker: its own scales
 };
 

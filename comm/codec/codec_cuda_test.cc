@@ -67,10 +67,10 @@ TEST(CodecCuda, MatchesTheHost) {
 
 TEST(CodecCuda, ScalarVersionsMatchTheHost) {
   NEEDS_DEVICE();
-  device::Choice scalar{.ideas = {{"top_k", "byte_digits"}, {"random_k", "byte_digits"}}};
+  device::Choice scalar{.names = {{"top_k", "byte_digits"}, {"random_k", "byte_digits"}}};
   for (const char* operation :
        {"qsgd_encode", "qsgd_decode", "ternary_scale", "ternary_encode", "scaled_sign_encode", "scaled_sign_decode"})
-    scalar.ideas[operation] = "coordinate_per_thread";
+    scalar.names[operation] = "coordinate_per_thread";
   Layout layout;
   layout.add("bias", TensorKind::bias, 17, 1);
   layout.add("weight", TensorKind::weight, 21, 100);

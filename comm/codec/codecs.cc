@@ -22,9 +22,7 @@ using low_precision::NumberType;
 const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
                              "Scaling of the estimate; error feedback and choco need contractive"};
 
-void require(const std::string& warning, const char* codec) {
-  REQUIRE(warning.empty(), "codec {}: {}", codec, warning);
-}
+void require(const std::string& error, const char* codec) { REQUIRE(error.empty(), "codec {}: {}", codec, error); }
 
 template <class Arguments>
 void run_decoder(Memory memory, const Arguments& arguments, Range range) {
@@ -110,62 +108,62 @@ const float* values(const uint32_t* message) { return reinterpret_cast<const flo
 
 class TopKCodec : public TensorCodec {
  public:
-  explicit TopKCodec(const Parameters& p) : share_(p.number("share")) {}
-  int64_t words(int64_t count) const override { return 2 * part(share_, count).k; }
+  explicit TopKCodec(const Parameters& p) : fraction_(p.number("share")) {}
+  int64_t words(int64_t count) const override { return 2 * part(fraction_, count).k; }
   void plan_selection(std::vector<Segment>& segments) const override {
     for (Segment& s : segments) {
-      s.k = part(share_, s.count).k;
+      s.k = part(fraction_, s.count).k;
       s.indices_at = s.at + s.k;
     }
   }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    const Sparse problem = part(share_, t.count);
+    const Sparse problem = part(fraction_, t.count);
     int32_t* const indices = reinterpret_cast<int32_t*>(message + indices_offset(t));
     device::run(t.memory, TopK{problem, x, indices, t.segments});
     device::run(t.memory, Gather{problem, indices, x, 1, values(message), t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    const Sparse problem = part(share_, t.count);
+    const Sparse problem = part(fraction_, t.count);
     run_decoder(t.memory,
                 Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + indices_offset(t)), values(message),
                                out, false, t.segments},
                 range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
-    const int64_t k = part(share_, t.count).k;
+    const int64_t k = part(fraction_, t.count).k;
     return Entries{reinterpret_cast<const int32_t*>(message + k), values(message), k};
   }
 
  private:
   static int64_t indices_offset(const Tensor& t) { return t.segment.indices_at - t.segment.at; }
-  double share_;
+  double fraction_;
 };
 
 /// All workers select the same coordinates in a round, so the indices are not sent.
 class RandomKCodec : public TensorCodec {
  public:
   explicit RandomKCodec(const Parameters& p)
-      : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
-  int64_t words(int64_t count) const override { return part(share_, count).k; }
+      : fraction_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
+  int64_t words(int64_t count) const override { return part(fraction_, count).k; }
   void plan_selection(std::vector<Segment>& segments) const override {
     int64_t selected = 0;
     for (Segment& s : segments) {
-      s.k = part(share_, s.count).k;
+      s.k = part(fraction_, s.count).k;
       s.indices_at = selected;
       s.factor = is_contractive_ ? 1 : static_cast<float>(double(s.count) / double(s.k));
       selected += s.k;
     }
   }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    const Sparse problem = part(share_, t.count);
+    const Sparse problem = part(fraction_, t.count);
     device::run(t.memory, Gather{problem, indices(t), x, t.segment.factor, values(message), t.segments});
   }
   void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
-    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false, t.segments},
+    run_decoder(t.memory, Scatter<float>{part(fraction_, t.count), indices(t), values(message), out, false, t.segments},
                 range);
   }
   std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
-    return Entries{indices(t), values(message), part(share_, t.count).k};
+    return Entries{indices(t), values(message), part(fraction_, t.count).k};
   }
   bool is_contractive() const override { return is_contractive_; }
 
@@ -175,14 +173,14 @@ class RandomKCodec : public TensorCodec {
     auto& [round, buffer] = drawn_.try_emplace(t.draws.first, -1, Buffer<int32_t>(t.memory)).first->second;
     if (round == t.draws.step) return buffer.data();
     round = t.draws.step;
-    const Sparse problem = part(share_, t.count);
+    const Sparse problem = part(fraction_, t.count);
     Draws shared_draws = t.draws;
     shared_draws.worker = 0;
     buffer.at_least(t.segments.table ? t.segments.k : problem.k);
     device::run(t.memory, RandomK{problem, shared_draws, buffer.data(), t.segments});
     return buffer.data();
   }
-  double share_;
+  double fraction_;
   bool is_contractive_;
   std::map<int64_t, std::pair<int64_t, Buffer<int32_t>>> drawn_;  // by the tensor's offset: round, indices
 };

@@ -84,7 +84,7 @@ class Choice {
   bool is_none() const { return !make_; }
   /// Whether it is bf16 or int8. Gossip, RelaySum and all-reduce support these two themselves, without error feedback.
   bool is_low_precision() const { return number_type_.has_value(); }
-  low_precision::NumberType number_type() const { return number_type_.value(); }  ///< only of those two
+  low_precision::NumberType number_type() const { return number_type_.value(); }  ///< requires is_low_precision()
   /// See TensorCodec::is_contractive(). True for `none`.
   bool is_contractive() const { return is_contractive_; }
   /// Whether to use error feedback (comm/compressed). It is the default for contractive codecs.

@@ -21,7 +21,7 @@ Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& cho
                             .fixed_length = listener < 0,
                             .is_read_in_place = true});
   for (int i = 0; i < exchange.placement().local(); ++i) messages_.emplace_back(exchange.memory(), codec_.words());
-  if (has_feedback) kept_ = exchange.state().declare_worker("compressed.kept", scalar_type<T>(), layout.size());
+  if (has_feedback) residual_ = exchange.state().declare_worker("compressed.kept", scalar_type<T>(), layout.size());
 }
 
 template <class T>
@@ -37,26 +37,26 @@ void Compressed<T>::add_scaled(T weight, const T* x, int64_t count, T* out) {
   mix::mix<T>(exchange_.memory(), inputs, count, out, 1);
 }
 
-/// kept -= q_i
+/// residual -= q_i
 template <class T>
-void Compressed<T>::subtract_sent(int worker, T* kept) {
-  const int64_t done = codec_.subtract_sparse(round_, message(worker).data(), kept);
+void Compressed<T>::subtract_sent(int worker, T* residual) {
+  const int64_t done = codec_.subtract_sparse(round_, message(worker).data(), residual);
   for (const codec::Range block : codec_.blocks()) {
     if (block.end <= done) continue;
     const int64_t begin = std::max(block.begin, done);
     const T* const sent = codec_.decode_block(round_, message(worker), block) + (begin - block.begin);
-    add_scaled(static_cast<T>(-codec_.weight()), sent, block.end - begin, kept + begin);
+    add_scaled(static_cast<T>(-codec_.weight()), sent, block.end - begin, residual + begin);
   }
 }
 
 template <class T>
-void Compressed<T>::agree(const exchange::VectorOf<const T>& given) {
+void Compressed<T>::agree(const exchange::VectorOf<const T>& input) {
   if (codec_.scales() == 0) return;
   const exchange::Placement& placement = exchange_.placement();
   const auto each = static_cast<std::size_t>(codec_.scales());
   std::vector<float> own(each * static_cast<std::size_t>(placement.local()));
   for (int i = placement.first(); i < placement.last(); ++i)
-    codec_.propose(round_, i, given(i),
+    codec_.propose(round_, i, input(i),
                    std::span(own).subspan(each * static_cast<std::size_t>(i - placement.first()), each));
   const auto bytes = std::as_bytes(std::span(own));
   const std::vector<std::byte> all = exchange::all_gather_bytes(exchange_.communicator(), placement, exchange_.meter(),
@@ -70,17 +70,17 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
   phase_ = phase;
   round_ = exchange_.rounds();
   const exchange::Placement& placement = exchange_.placement();
-  const auto kept = [&](int i) { return exchange_.state().template worker<T>(kept_, i).data(); };
-  const auto given = [&](int i) -> const T* { return kept_ < 0 ? source(i) : kept(i); };
+  const auto residual = [&](int i) { return exchange_.state().template worker<T>(residual_, i).data(); };
+  const auto input = [&](int i) -> const T* { return residual_ < 0 ? source(i) : residual(i); };
   {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
-    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i)
-      add_scaled(1, source(i), exchanged_, kept(i));
-    agree(given);
+    for (int i = placement.first(); i < placement.last() && residual_ >= 0; ++i)
+      add_scaled(1, source(i), exchanged_, residual(i));
+    agree(input);
     for (int i = placement.first(); i < placement.last(); ++i) {
-      codec_.encode(round_, i, given(i), message(i).data());
+      codec_.encode(round_, i, input(i), message(i).data());
       exchange_.post(channel_, i, {message(i).data(), i == listener_ ? 0 : codec_.words()});
-      if (kept_ >= 0) subtract_sent(i, kept(i));
+      if (residual_ >= 0) subtract_sent(i, residual(i));
     }
   }
   exchange_.run(phase, {channel_});

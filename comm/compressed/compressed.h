@@ -1,11 +1,11 @@
-// Exchanges vectors compressed by a codec (comm/codec), with optional error feedback. kept_i is the residual.
+// Exchanges vectors compressed by a codec (comm/codec), with optional error feedback. e_i is the residual.
 //
-//   p_i = kept_i + x_i,  q_i = C(p_i),  kept_i <- p_i - q_i    with error feedback; otherwise q_i = C(x_i)
+//   p_i = e_i + x_i,  q_i = C(p_i),  e_i <- p_i - q_i    with error feedback; otherwise q_i = C(x_i)
 //   out_i <- out_i + sum_j w_ij q_j                            over i and its in-neighbours, by ascending worker id
 //
 // Error feedback: Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient
 // compression schemes", ICML 2019, algorithm 1.
-// q_i + kept_i = p_i to half a unit in the last place of kept_i, and exactly for top_k and random_k.
+// q_i + e_i = p_i to half a unit in the last place of e_i, and exactly for top_k and random_k.
 // With a complete graph and weights 1/n, the sum is the global mean (all_reduce_sgd).
 // Applied to each vector's change since the last round, it keeps sum_j w_ij x_j up to date (choco).
 #pragma once
@@ -22,7 +22,7 @@ template <class T>
 class Compressed {
  public:
   /// Compresses the first `exchanged` elements of vectors with this layout.
-  /// With error feedback, declares kept_i in the exchange's state.
+  /// With error feedback, declares e_i in the exchange's state.
   /// Rejects topologies with several lanes. The `listener`, if any, is a worker that receives but does not send.
   Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout,
              int64_t exchanged, uint64_t seed, int listener = -1);
@@ -47,24 +47,24 @@ class Compressed {
   };
 
   std::span<uint32_t> message(int worker);
-  void agree(const exchange::VectorOf<const T>& given);
+  void agree(const exchange::VectorOf<const T>& input);
   void add_scaled(T weight, const T* x, int64_t count, T* out);
-  void subtract_sent(int worker, T* kept);
+  void subtract_sent(int worker, T* residual);
   void list_addends(int from, int to, const std::vector<Sum>& sums);
 
   exchange::Exchange& exchange_;
   codec::Codec<T> codec_;
   int64_t exchanged_, round_ = 0, phase_ = 0;
   int listener_;
-  int channel_, kept_ = -1;                 // handles; kept_ is -1 without error feedback
+  int channel_, residual_ = -1;             // handles; residual_ is -1 without error feedback
   std::vector<Buffer<uint32_t>> messages_;  // [local worker]
   std::vector<Addend> addends_;             // of the last add(), by ascending sender
 };
 
-/// run() and add() for all workers in one process. kept: empty without error feedback.
+/// run() and add() for all workers in one process. residual: empty without error feedback.
 template <class T>
 void compressed_ref(codec::Codec<T>& codec, int64_t round, const topology::MixingMatrix& weights,
-                    const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& kept,
+                    const std::vector<std::vector<T>>& x, std::vector<std::vector<T>>& residual,
                     std::vector<std::vector<T>>& out);
 
 }  // namespace skewbench::compressed

@@ -36,12 +36,12 @@ void expect_same_bits(const char* topology, int workers, const codec::Choice& ch
   codec::Codec<T> codec(choice, world.layout, world.layout.size(), Memory(), kSeed);
   const auto& weights = world.topology.mixing(0);
   const int64_t count = world.layout.size();
-  std::vector<std::vector<T>> got = random_vectors<T>(workers, 99, count), want = got, kept;
+  std::vector<std::vector<T>> got = random_vectors<T>(workers, 99, count), want = got, residual;
   if (choice.has_feedback())
-    kept.assign(static_cast<std::size_t>(workers), std::vector<T>(static_cast<std::size_t>(count)));
+    residual.assign(static_cast<std::size_t>(workers), std::vector<T>(static_cast<std::size_t>(count)));
   for (int64_t step = 0; step < 4; ++step) {
     std::vector<std::vector<T>> x = random_vectors<T>(workers, step, count);
-    compressed_ref(codec, step, weights, x, kept, want);
+    compressed_ref(codec, step, weights, x, residual, want);
     world.compressed.run(step, by_worker(x));
     world.compressed.add({{weights, by_worker(got)}});
     expect_local_bits(world.placement, got, want, fmt::format("step {}", step));
@@ -65,22 +65,22 @@ TEST(Compressed, ResidualHoldsTheCompressionError) {
     const int64_t count = world.layout.size();
     topology::MixingMatrix own;
     for (int i = 0; i < 5; ++i) own.rows.push_back({{i}, {1.0}});
-    std::vector<std::vector<float>> kept(5, std::vector<float>(static_cast<std::size_t>(count)));
+    std::vector<std::vector<float>> residual(5, std::vector<float>(static_cast<std::size_t>(count)));
     for (int64_t step = 0; step < 6; ++step) {
       auto x = random_vectors<float>(5, step, count);
       std::vector<std::vector<float>> sent(5, std::vector<float>(static_cast<std::size_t>(count)));
       world.compressed.run(step, by_worker(x));
       world.compressed.add({{own, by_worker(sent)}});
       for (int i = world.placement.first(); i < world.placement.last(); ++i) {
-        const auto now = world.state.worker<float>(/*kept, declared after the exchange's rounds*/ 1, i);
+        const auto now = world.state.worker<float>(/*residual, declared after the exchange's rounds*/ 1, i);
         for (std::size_t e = 0; e < now.size(); ++e) {
-          const float given = kept[static_cast<std::size_t>(i)][e] + x[static_cast<std::size_t>(i)][e],
+          const float input = residual[static_cast<std::size_t>(i)][e] + x[static_cast<std::size_t>(i)][e],
                       decoded = sent[static_cast<std::size_t>(i)][e];
           if (choice.canonical_name().find("_k") != std::string::npos)
-            ASSERT_EQ(decoded + now[e], given) << e;
+            ASSERT_EQ(decoded + now[e], input) << e;
           else
-            ASSERT_LE(std::fabs(decoded + now[e] - given), 1e-6f * (std::fabs(decoded) + std::fabs(given))) << e;
-          kept[static_cast<std::size_t>(i)][e] = now[e];
+            ASSERT_LE(std::fabs(decoded + now[e] - input), 1e-6f * (std::fabs(decoded) + std::fabs(input))) << e;
+          residual[static_cast<std::size_t>(i)][e] = now[e];
         }
       }
     }

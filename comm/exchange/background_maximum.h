@@ -1,5 +1,5 @@
-// The maximum of a few integers over all ranks, found while the ranks go on with their work.
-// On long links a blocking all-reduce takes longer than a step, however few its bytes.
+// A non-blocking all-reduce (maximum) of a few integers.
+// On high-latency links, even a tiny blocking all-reduce takes longer than a step.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@ class BackgroundMaximum {
  private:
   const Communicator& communicator_;
   const int exceptions_;                          // uncaught exceptions at construction
-  std::unique_ptr<std::vector<int64_t>> values_;  // MPI's until the request is complete
+  std::unique_ptr<std::vector<int64_t>> values_;  // owned by MPI until the request completes
   MPI_Request request_ = MPI_REQUEST_NULL;
 };
 

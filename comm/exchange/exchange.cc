@@ -15,7 +15,7 @@ namespace {
 
 const std::byte kEmptyMessage{};  // the address of empty messages, because null means lost
 
-std::size_t position_of(const std::vector<int>& ranks, int rank) {
+std::size_t rank_index(const std::vector<int>& ranks, int rank) {
   return static_cast<std::size_t>(std::lower_bound(ranks.begin(), ranks.end(), rank) - ranks.begin());
 }
 
@@ -23,9 +23,9 @@ std::size_t position_of(const std::vector<int>& ranks, int rank) {
 topology::Edge edge_with(const PhasePlan& phase, int lanes, int rank, bool is_sent) {
   for (int lane = 0; lane < lanes; ++lane) {
     const ChannelPlan& plan = phase.channel(Addressing::per_worker, lane);
-    const auto& crossings = is_sent ? plan.outgoing : plan.incoming;
-    const auto at = std::ranges::lower_bound(crossings, rank, {}, &Crossing::remote_rank);
-    if (at != crossings.end() && at->remote_rank == rank) return {at->from, at->to};
+    const auto& remote_edges = is_sent ? plan.outgoing : plan.incoming;
+    const auto at = std::ranges::lower_bound(remote_edges, rank, {}, &RemoteEdge::remote_rank);
+    if (at != remote_edges.end() && at->remote_rank == rank) return {at->from, at->to};
   }
   const topology::Edge reversed = edge_with(phase, lanes, rank, !is_sent);
   return {reversed.to, reversed.from};
@@ -121,7 +121,7 @@ void Exchange::count_bytes(ChannelState& channel) {
 /// Sends the lengths of variable-length messages in a preliminary round, one list per neighbouring rank.
 void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& channels) {
   std::vector<std::vector<int64_t>> to_send(phase.neighbours().size()), to_receive(to_send.size());
-  const auto at = [&](int rank) { return position_of(phase.neighbours(), rank); };
+  const auto at = [&](int rank) { return rank_index(phase.neighbours(), rank); };
   std::vector<ChannelState*> variable;
   for (const int handle : channels)
     if (ChannelState& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length)
@@ -130,7 +130,7 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
   for (const ChannelState* channel : variable) {
     for (const auto& [rank, from, to] : channel->plan->outgoing)
       to_send[at(rank)].push_back(sent(*channel, from, to).count);
-    for (const Crossing& crossing : channel->plan->incoming) to_receive[at(crossing.remote_rank)].push_back(0);
+    for (const RemoteEdge& remote_edge : channel->plan->incoming) to_receive[at(remote_edge.remote_rank)].push_back(0);
   }
   std::vector<Message> sends, receives;
   const auto add = [&](std::vector<Message>& messages, std::size_t i, std::vector<int64_t>& lengths) {
@@ -160,7 +160,7 @@ void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& 
 }
 
 void Exchange::begin(int64_t phase, const std::vector<int>& channels) {
-  is_timed_ = meter_.clock.runs();
+  is_timed_ = meter_.clock.is_running();
   start(rounds(), phase, channels);
   for (const int handle : channels) count_bytes(channels_[static_cast<std::size_t>(handle)]);
   ++state_.global<int64_t>(rounds_)[0];
@@ -208,8 +208,8 @@ void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>&
 void Exchange::assign_buffers(ChannelState& channel) {
   const int64_t size = channel.spec.element_bytes;
   const auto is_in_place = [&](std::size_t i) {
-    return channel.spec.is_read_in_place &&
-           transport_of(channel).reads_in_place(channel.plan->incoming[i].remote_rank, channel.arrived[i].count * size);
+    return channel.spec.is_read_in_place && channel_transport(channel).reads_in_place(
+                                                channel.plan->incoming[i].remote_rank, channel.arrived[i].count * size);
   };
   int64_t bytes = 0;
   for (std::size_t i = 0; i < channel.arrived.size(); ++i)
@@ -243,7 +243,7 @@ void Exchange::add_messages(ChannelState& channel) {
   }
 }
 
-/// Adds a summary of the virtual arrivals for each worker of each neighbouring rank. These bytes are not counted.
+/// Adds a summary of the simulated arrivals for each worker of each neighbouring rank. These bytes are not counted.
 void Exchange::add_arrival_times(const PhasePlan& phase) {
   remote_arrivals_.assign(phase.neighbours().size() * static_cast<std::size_t>(placement_.local()), {});
   arrivals_.assign(meter_.clock.sent().begin(), meter_.clock.sent().end());
@@ -258,7 +258,7 @@ void Exchange::add_arrival_times(const PhasePlan& phase) {
   on_host_.is_used = true;
 }
 
-/// Computes virtual arrival times. Senders with only local receivers are timed separately,
+/// Computes simulated arrival times. Senders with only local receivers are timed separately,
 /// because they may compute until end().
 void Exchange::time_messages(bool with_remote_receivers) {
   std::vector<topology::Outgoing> messages;

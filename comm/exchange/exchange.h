@@ -144,7 +144,7 @@ class Exchange {
     std::vector<Post> posts;     // for the next round
     std::vector<Slice> sent;     // of the last round: [local worker], or [edge of the graph]
     Buffer<std::byte> buffer;    // messages from other ranks
-    std::vector<Slice> arrived;  // [incoming crossing of the plan]
+    std::vector<Slice> arrived;  // [incoming remote edge of the plan]
     int64_t round = -1;
     const ChannelPlan* plan = nullptr;
   };
@@ -180,7 +180,7 @@ class Exchange {
     return channel.spec.location == Location::compute && memory().on_device();
   }
   Transport& host() { return host_transport_ ? *host_transport_ : *transport_; }
-  const Transport& transport_of(const ChannelState& channel) const {
+  const Transport& channel_transport(const ChannelState& channel) const {
     return host_transport_ && !is_on_device(channel) ? *host_transport_ : *transport_;
   }
 
@@ -194,12 +194,12 @@ class Exchange {
   StateTable& state_;
   int rounds_;                        // state handle
   std::vector<int> active_channels_;  // non-empty between begin() and end()
-  int64_t phase_ = 0;                 // of the last round
-  bool is_timed_ = false;             // whether the round advances the virtual clock
-  // [worker]: what the clock has of its messages from this rank, while in flight.
+  int64_t phase_ = 0;                 // phase of the last round
+  bool is_timed_ = false;             // whether the round advances the simulated clock
+  // [worker]: simulated arrival times of its messages from this rank. This is the send buffer.
   std::vector<topology::Incoming> arrivals_;
   std::vector<topology::Incoming> remote_arrivals_;  // [neighbouring rank][local worker]: the same, from other ranks
-  Traffic on_host_, on_device_;                      // of the last round
+  Traffic on_host_, on_device_;                      // messages of the last round
   bool is_readable_ = true, is_released_ = true;
   double loss_probability_ = 0;
   uint64_t loss_seed_ = 0;

@@ -29,9 +29,9 @@ struct World : TestWorld {
 
 TEST(Exchange, EveryMessageArrivesOnItsEdge) {
   for (const std::string& transport : transport_names(/*on_device=*/false))
-    for (const int64_t piece : {int64_t{16}, piece_bytes()}) {  // the last value restores the default
-      SCOPED_TRACE(fmt::format("{}, pieces of {} bytes", transport, piece));
-      piece_bytes() = piece;
+    for (const int64_t chunk : {int64_t{16}, chunk_bytes()}) {  // the last value restores the default
+      SCOPED_TRACE(fmt::format("{}, pieces of {} bytes", transport, chunk));
+      chunk_bytes() = chunk;
       for (const TestTopology& example : kCases) {
         TestWorld world(example, transport);
         expect_delivery_on_every_edge(world);
@@ -63,9 +63,9 @@ class OverMpi : public testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(Exchange, OverMpi, testing::Values("mpi", "neighbours"),
                          [](const auto& each) { return each.param; });
 
-// The bytes that await() reports must be there while later pieces are in flight, on a short channel and on a long one.
+// The bytes that await() reports must be there while later chunks are in flight, on a short channel and on a long one.
 TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
-  const int64_t usual = std::exchange(piece_bytes(), 1 << 16);
+  const int64_t usual = std::exchange(chunk_bytes(), 1 << 16);
   TestWorld world(topology::make_topology("ring", 8), GetParam());
   const int64_t counts[] = {20'000, 200'000};
   std::vector<int> channels;
@@ -87,7 +87,7 @@ TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
     }
   }
   world.exchange.end();
-  piece_bytes() = usual;
+  chunk_bytes() = usual;
 }
 
 // Rank 0 starts the round late. A collective cannot tell which neighbour is late.

@@ -1,4 +1,4 @@
-// The cost of a run on this rank: bytes per directed edge, measured seconds per phase, and the virtual clock.
+// The cost of a run on this rank: bytes per directed edge, measured seconds per phase, and the simulated clock.
 // Measured times never affect training.
 #pragma once
 
@@ -22,7 +22,7 @@ struct EdgeBytes {
 class ByteLedger {
  public:
   EdgeBytes& on(int from, int to) { return edges_[{from, to}]; }
-  /// A worker's payload in all-reduces and all-gathers. It stands on the edge from the worker to itself,
+  /// A worker's payload in all-reduces and all-gathers. It is recorded on the edge from the worker to itself,
   /// instead of on n - 1 edges.
   EdgeBytes& to_all(int from) { return on(from, from); }
   const std::map<topology::Edge, EdgeBytes>& edges() const { return edges_; }

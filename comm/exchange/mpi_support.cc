@@ -28,7 +28,7 @@ namespace skewbench::exchange {
 namespace {
 
 /// Runs `action`, and returns the message of its exception, if any.
-std::optional<std::string> error_of(const std::function<void()>& action) {
+std::optional<std::string> capture_error(const std::function<void()>& action) {
   try {
     action();
   } catch (const std::exception& error) {
@@ -38,7 +38,7 @@ std::optional<std::string> error_of(const std::function<void()>& action) {
 }
 
 /// Collective. Throws the error of `rank` on all ranks.
-[[noreturn]] void throw_error_of(int rank, const Communicator& communicator, std::string own_error) {
+[[noreturn]] void broadcast_and_throw(int rank, const Communicator& communicator, std::string own_error) {
   broadcast(communicator, own_error, rank);
   throw Error(own_error);
 }
@@ -46,18 +46,18 @@ std::optional<std::string> error_of(const std::function<void()>& action) {
 /// Collective. Like agree(), and returns the text that `action` has returned on each rank.
 std::vector<std::string> gather_texts(const Communicator& communicator, const std::function<std::string()>& action) {
   struct Head {
-    int length;  // of the whole text; negative after an error
+    int length;  // length of the whole text; negative after an error
     char text[508];
   };
   std::string text;
-  const std::optional<std::string> error = error_of([&] { text = action(); });
+  const std::optional<std::string> error = capture_error([&] { text = action(); });
   Head own{error ? -1 : static_cast<int>(text.size()), {}};
   text.copy(own.text, sizeof own.text);
   std::vector<Head> heads(static_cast<std::size_t>(communicator.size()));
   MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, heads.data(), sizeof own, MPI_BYTE, communicator.handle()));
   int longest = 0;
   for (int rank = 0; rank < communicator.size(); ++rank) {
-    if (heads[rank].length < 0) throw_error_of(rank, communicator, error.value_or(""));
+    if (heads[rank].length < 0) broadcast_and_throw(rank, communicator, error.value_or(""));
     longest = std::max(longest, heads[rank].length);
   }
 
@@ -74,14 +74,14 @@ std::vector<std::string> gather_texts(const Communicator& communicator, const st
   return texts;
 }
 
-/// Over TCP, Open MPI asks the receiver before it sends more than 64 kB. That costs a round trip, and the answer queues
-/// behind the receiver's own messages. This lets every piece leave at once, unless the user has set one of the limits.
+/// Over TCP, Open MPI uses a rendezvous handshake above 64 kB. That costs a round trip, and the reply queues behind
+/// the receiver's own messages. Raises the eager limit to the chunk size, unless the user has set one of the limits.
 void avoid_tcp_handshakes() {
   constexpr const char* kLimits[] = {"OMPI_MCA_btl_tcp_eager_limit", "OMPI_MCA_btl_tcp_rndv_eager_limit",
                                      "OMPI_MCA_btl_tcp_max_send_size"};
   constexpr int64_t kHeaderBytes = 1024;
   if (std::ranges::any_of(kLimits, [](const char* name) { return std::getenv(name) != nullptr; })) return;
-  for (const char* name : kLimits) setenv(name, std::to_string(kUsualPieceBytes + kHeaderBytes).c_str(), 0);
+  for (const char* name : kLimits) setenv(name, std::to_string(kDefaultChunkBytes + kHeaderBytes).c_str(), 0);
 }
 
 /// Selects a GPU by the host-local rank that the launcher states, because asking MPI for it would be a collective.
@@ -230,7 +230,7 @@ Communicator::~Communicator() {
 }
 
 const Communicator& Communicator::host() const {
-  if (!host_) host_ = std::make_unique<Communicator>(handle_, Ranks::of_this_host);
+  if (!host_) host_ = std::make_unique<Communicator>(handle_, Ranks::local_host);
   return *host_;
 }
 
@@ -243,7 +243,7 @@ int Communicator::lowest_rank_on_host() const {
 }
 
 int Communicator::new_tag() const {
-  constexpr int kMaxTag = 32767;  // the least that MPI guarantees
+  constexpr int kMaxTag = 32767;  // the smallest MPI_TAG_UB that the standard allows
   last_tag_ = last_tag_ % kMaxTag + 1;
   return last_tag_;
 }
@@ -273,10 +273,10 @@ void broadcast(const Communicator& communicator, std::string& text, int root) {
 }
 
 void agree(const Communicator& communicator, const std::function<void()>& action) {
-  const std::optional<std::string> error = error_of(action);
-  int culprit = error ? communicator.rank() : communicator.size(), lowest = 0;
-  MPI_CALL(MPI_Allreduce(&culprit, &lowest, 1, MPI_INT, MPI_MIN, communicator.handle()));
-  if (lowest < communicator.size()) throw_error_of(lowest, communicator, error.value_or(""));
+  const std::optional<std::string> error = capture_error(action);
+  int failed_rank = error ? communicator.rank() : communicator.size(), lowest = 0;
+  MPI_CALL(MPI_Allreduce(&failed_rank, &lowest, 1, MPI_INT, MPI_MIN, communicator.handle()));
+  if (lowest < communicator.size()) broadcast_and_throw(lowest, communicator, error.value_or(""));
 }
 
 PropertiesByRank gather_properties(const Communicator& communicator, const std::function<Properties()>& action) {

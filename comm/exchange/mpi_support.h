@@ -30,12 +30,12 @@ struct InMpi {
     ::skewbench::exchange::check_mpi((call), #call, __FILE__, __LINE__); \
   } while (0)
 
-/// Long messages travel in pieces of this size (transport.h).
-inline constexpr int64_t kUsualPieceBytes = 1 << 20;
+/// Long messages travel in chunks of this size (transport.h).
+inline constexpr int64_t kDefaultChunkBytes = 1 << 20;
 
 class Communicator;
 
-/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds.
+/// Owns MPI_Init, MPI_Finalize and this rank's watchdog. `timeout` is in seconds.
 /// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.
 class MpiSession {
  public:
@@ -62,7 +62,7 @@ class MpiSession {
 /// Whether MPI has CUDA support, and that support is enabled. Call after MPI_Init.
 bool mpi_reads_device_memory();
 
-enum class Ranks { all, of_this_host };
+enum class Ranks { all, local_host };
 
 /// Owns a duplicate of a communicator, or of its part on this host, with MPI_ERRORS_RETURN.
 class Communicator {

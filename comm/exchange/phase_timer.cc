@@ -20,7 +20,7 @@ constexpr PhaseEntry kPhaseEntries[] = {{"compute", &PhaseSeconds::compute},    
                                         {"decode", &PhaseSeconds::decode},        {"mix", &PhaseSeconds::mix},
                                         {"evaluation", &PhaseSeconds::evaluation}};
 
-const PhaseEntry& entry_of(Phase phase) { return kPhaseEntries[static_cast<int>(phase)]; }
+const PhaseEntry& phase_entry(Phase phase) { return kPhaseEntries[static_cast<int>(phase)]; }
 
 double sum_of_phases(const PhaseSeconds& seconds) {
   double sum = 0;
@@ -32,7 +32,7 @@ Timeline* recording_timeline = nullptr;
 
 }  // namespace
 
-const char* name_of(Phase phase) { return entry_of(phase).name; }
+const char* phase_name(Phase phase) { return phase_entry(phase).name; }
 
 double timer_seconds() {
   return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count();
@@ -55,14 +55,14 @@ void Timeline::add(const PhaseSpan& span) {
 
 PhaseTimer::PhaseTimer(Meter& meter, Phase phase)
     : seconds_(meter.seconds), phase_(phase), counted_at_start_(sum_of_phases(meter.seconds)), start_(timer_seconds()) {
-  device::push_range(name_of(phase));
+  device::push_range(phase_name(phase));
 }
 
 PhaseTimer::~PhaseTimer() {
   device::pop_range();
   const double end = timer_seconds();
   const double counted_within = sum_of_phases(seconds_) - counted_at_start_;
-  seconds_.*entry_of(phase_).seconds += end - start_ - counted_within;
+  seconds_.*phase_entry(phase_).seconds += end - start_ - counted_within;
   if (recording_timeline) recording_timeline->add({start_, end, activity.step.load(std::memory_order_relaxed), phase_});
 }
 

@@ -14,7 +14,7 @@ namespace skewbench::exchange {
 
 enum class Phase { compute, encode, exchange, wait, decode, mix, evaluation };  ///< the members of PhaseSeconds
 
-const char* name_of(Phase phase);
+const char* phase_name(Phase phase);
 
 /// Seconds on the timers' clock, from an arbitrary origin.
 double timer_seconds();

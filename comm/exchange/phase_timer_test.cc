@@ -25,7 +25,7 @@ TEST(PhaseTimer, AnInnerPhaseIsTakenOutOfTheOuterOneOnlyOnTheSameMeter) {
   }
   const std::vector<PhaseSpan>& spans = timeline.spans();
   ASSERT_EQ(spans.size(), 3u);
-  EXPECT_STREQ(name_of(spans[2].phase), "compute");
+  EXPECT_STREQ(phase_name(spans[2].phase), "compute");
   EXPECT_EQ(meter.seconds.wait, length_of(spans[0]));
   EXPECT_EQ(other.seconds.wait, length_of(spans[1]));
   EXPECT_EQ(meter.seconds.compute, length_of(spans[2]) - length_of(spans[0]));

@@ -23,12 +23,12 @@ class Placement {
   bool hosts(int worker) const { return first() <= worker && worker < last(); }
 
   int first_of(int rank) const {
-    const int share = workers_ / ranks_, extra = workers_ % ranks_;
-    return rank * share + (rank < extra ? rank : extra);
+    const int per_rank = workers_ / ranks_, extra = workers_ % ranks_;
+    return rank * per_rank + (rank < extra ? rank : extra);
   }
   int rank_of(int worker) const {
-    const int share = workers_ / ranks_, extra = workers_ % ranks_, boundary = extra * (share + 1);
-    return worker < boundary ? worker / (share + 1) : extra + (worker - boundary) / share;
+    const int per_rank = workers_ / ranks_, extra = workers_ % ranks_, boundary = extra * (per_rank + 1);
+    return worker < boundary ? worker / (per_rank + 1) : extra + (worker - boundary) / per_rank;
   }
 
  private:

@@ -28,7 +28,7 @@ ProgressBeacon::ProgressBeacon(bool is_single_host)
 
 ProgressBeacon::~ProgressBeacon() { close(socket_); }
 
-void ProgressBeacon::send() const { broadcast(kNobody); }
+void ProgressBeacon::send() const { broadcast(kNoRank); }
 
 void ProgressBeacon::send_stopping() const { broadcast(kStopping); }
 
@@ -53,7 +53,7 @@ void ProgressBeacon::broadcast(int message) const {
 
 bool ProgressBeacon::receive() const {
   bool has_report = false;
-  for (uint64_t datagram[] = {0, kNobody}; recv(socket_, datagram, sizeof datagram, 0) >= 0;) {
+  for (uint64_t datagram[] = {0, kNoRank}; recv(socket_, datagram, sizeof datagram, 0) >= 0;) {
     if (datagram[0] != address_.token) continue;
     if (datagram[1] == kStopping) {
       is_peer_stopping_ = true;

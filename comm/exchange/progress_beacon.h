@@ -31,7 +31,7 @@ class ProgressBeacon {
   bool receive() const;  ///< true if a peer has reported progress since the last call
 
   void send_failure(int rank) const;  ///< announces that this rank is about to print an error and end the run
-  bool has_failure() const { return lowest_failed_ != kNobody; }
+  bool has_failure() const { return lowest_failed_ != kNoRank; }
   int lowest_failed() const { return lowest_failed_; }  ///< among the announcements sent, or seen by receive()
 
   void send_stopping() const;  ///< announces that this rank has been signalled, and now has a shorter timeout
@@ -40,12 +40,12 @@ class ProgressBeacon {
   std::vector<Address> peers;
 
  private:
-  static constexpr int kNobody = INT32_MAX;
-  static constexpr int kStopping = kNobody - 1;
-  void broadcast(int message) const;  ///< a failed rank, kNobody or kStopping
+  static constexpr int kNoRank = INT32_MAX;
+  static constexpr int kStopping = kNoRank - 1;
+  void broadcast(int message) const;  ///< a failed rank, kNoRank or kStopping
   void note_failure(int rank) const;
 
-  mutable std::atomic<int> lowest_failed_{kNobody};
+  mutable std::atomic<int> lowest_failed_{kNoRank};
   mutable std::atomic<bool> is_peer_stopping_{false};
   const int socket_;
   Address address_;

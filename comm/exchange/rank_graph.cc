@@ -12,14 +12,14 @@ constexpr std::size_t kNoEdge = SIZE_MAX;
 
 /// Lists each neighbouring rank once for every message of the busier direction.
 /// Both ranks of a pair arrive at the same count.
-std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<int>& left_out) {
+std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<int>& excluded_ranks) {
   struct Counts {
     std::size_t sent = 0, received = 0;
   };
   std::map<int, Counts> messages;
-  for (const Crossing& crossing : plan.outgoing) ++messages[crossing.remote_rank].sent;
-  for (const Crossing& crossing : plan.incoming) ++messages[crossing.remote_rank].received;
-  for (const int rank : left_out) messages.erase(rank);
+  for (const RemoteEdge& remote_edge : plan.outgoing) ++messages[remote_edge.remote_rank].sent;
+  for (const RemoteEdge& remote_edge : plan.incoming) ++messages[remote_edge.remote_rank].received;
+  for (const int rank : excluded_ranks) messages.erase(rank);
   std::vector<int> neighbours;
   for (const auto& [rank, counts] : messages)
     neighbours.insert(neighbours.end(), std::max(counts.sent, counts.received), rank);
@@ -28,8 +28,8 @@ std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<
 
 }  // namespace
 
-RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out)
-    : neighbours_(mirrored_neighbours(plan, left_out)), types_(neighbours_.size() + 1, MPI_BYTE) {
+RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& excluded_ranks)
+    : neighbours_(mirrored_neighbours(plan, excluded_ranks)), types_(neighbours_.size() + 1, MPI_BYTE) {
   const auto degree = static_cast<int>(neighbours_.size());
   // Here and below: some libraries reject null arrays, even of a rank without neighbours.
   neighbours_.reserve(types_.size());
@@ -46,8 +46,8 @@ RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, 
 
 RankGraph::~RankGraph() { MPI_Comm_free(&handle_); }
 
-/// Sends on each edge its number among its parallel edges, and returns where these numbers arrive.
-/// One that does not has kNoEdge.
+/// Sends on each edge its index among its parallel edges, and returns the edge on which each index arrives.
+/// A lost index gets kNoEdge.
 std::vector<std::size_t> RankGraph::probe_receiving_order() const {
   const std::size_t degree = neighbours_.size();
   std::vector<std::size_t> numbers(degree, 0), arrived(degree, kNoEdge);

@@ -17,9 +17,9 @@ namespace skewbench::exchange {
 
 class RankGraph {
  public:
-  /// Collective. Leaves out the ranks in `left_out`, each of which must leave this rank out too.
+  /// Collective. Omits the `excluded_ranks`, each of which must exclude this rank too.
   /// Throws on every rank if the MPI library does not deliver the first collective.
-  RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out);
+  RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& excluded_ranks);
   ~RankGraph();
   RankGraph(const RankGraph&) = delete;
   RankGraph& operator=(const RankGraph&) = delete;

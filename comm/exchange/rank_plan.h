@@ -13,18 +13,18 @@ namespace skewbench::exchange {
 enum class Addressing { per_worker, per_edge };
 
 /// One message that crosses between two ranks: the sending worker, and its receiver (the lowest of several).
-struct Crossing {
+struct RemoteEdge {
   int remote_rank;
   int from, to;
 };
 
-/// The crossings of one channel in one phase, sorted by (remote rank, from, to). Messages are sent in this order.
+/// The remote edges of one channel in one phase, sorted by (remote rank, from, to). Messages are sent in this order.
 struct ChannelPlan {
   const topology::Graph* graph = nullptr;
-  std::vector<Crossing> outgoing, incoming;
+  std::vector<RemoteEdge> outgoing, incoming;
   std::vector<int> arrival;  ///< [edge of graph]: position in `incoming` of the message to a local worker, -1 if none
   /// Ledger entries, cached at first use: one per edge from a local worker, in graph order,
-  /// and one per outgoing crossing.
+  /// and one per outgoing remote edge.
   mutable std::vector<EdgeBytes*> payload, wire;
 
   ChannelPlan(const topology::Graph& graph, const Placement& placement, Addressing addressing);

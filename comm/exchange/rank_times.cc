@@ -11,9 +11,9 @@ RankTimes::RankTimes(const Communicator& communicator, const Placement& placemen
   if (leader_ != communicator.rank()) return;
   for (int rank = 0; rank < communicator.size(); ++rank) {
     if (rank == leader_) continue;
-    const int its_leader = communicator.hosts()[static_cast<std::size_t>(rank)];
-    if (its_leader == leader_) followers_.push_back(rank);
-    if (its_leader == rank) other_leaders_.push_back(rank);
+    const int peer_leader = communicator.hosts()[static_cast<std::size_t>(rank)];
+    if (peer_leader == leader_) followers_.push_back(rank);
+    if (peer_leader == rank) other_leaders_.push_back(rank);
   }
 }
 

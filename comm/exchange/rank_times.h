@@ -1,7 +1,7 @@
-// Carries virtual times between ranks, point to point. The virtual clock thus adds no collective to a step.
+// Exchanges simulated times between ranks, point to point, so that the simulation adds no collective to a step.
 //
-// The latest time of all ranks goes to the first rank of each host, from there to those of all other hosts, and on
-// to their ranks. So it crosses the network only once, and can do so while a mean is under way.
+// The maximum is reduced on each host's leader, exchanged between the leaders, and broadcast within each host.
+// It crosses the network only once, and can overlap with an all-reduce.
 #pragma once
 
 #include <memory>
@@ -17,7 +17,7 @@ class RankTimes {
   /// Collective. The references must outlive this object.
   RankTimes(const Communicator& communicator, const Placement& placement);
 
-  /// Collective. Starts to spread this rank's time. It waits for the ranks of its own host at most.
+  /// Collective. Starts sending this rank's time. Waits at most for the ranks of its own host.
   void announce(double seconds);
   /// Collective. Returns the latest of the times that the ranks have announced.
   double await_latest();
@@ -37,9 +37,9 @@ class RankTimes {
 
   const Placement& placement_;
   const int leader_;                // the first rank of this host
-  std::vector<int> followers_;      // of a leader: the other ranks of its host
-  std::vector<int> other_leaders_;  // of a leader
-  double latest_ = 0;               // that this rank knows of since announce()
+  std::vector<int> followers_;      // on a leader: the other ranks of its host
+  std::vector<int> other_leaders_;  // on a leader: the leaders of the other hosts
+  double latest_ = 0;               // maximum time seen since announce()
   std::vector<Outgoing> outgoing_;
   std::vector<double> incoming_;
   std::vector<Message> receives_;

@@ -8,10 +8,10 @@ namespace {
 
 using EventKind = topology::CommTrace::Kind;
 
-EventKind event_of(topology::Collective collective, Waiting waiting) {
+EventKind event_kind(topology::Collective collective, WaitMode wait_mode) {
   if (collective == topology::Collective::gather) return EventKind::gather;
   if (collective == topology::Collective::encoded_mean) return EventKind::encoded_mean;
-  return waiting == Waiting::now ? EventKind::mean : EventKind::start_mean;
+  return wait_mode == WaitMode::now ? EventKind::mean : EventKind::start_mean;
 }
 
 }  // namespace
@@ -40,7 +40,7 @@ double SimulatedClock::latest_of_all() const {
 }
 
 void SimulatedClock::announce_times() {
-  if (!runs()) return;
+  if (!is_running()) return;
   rank_times_->announce(latest());
   has_announced_ = true;
 }
@@ -51,12 +51,12 @@ double SimulatedClock::start_of_collective() {
   return rank_times_->await_latest();
 }
 
-void SimulatedClock::catch_up(const std::map<int, std::vector<int>>& others_of) {
+void SimulatedClock::catch_up(const std::map<int, std::vector<int>>& dependencies) {
   const int own_rank = placement_->rank();
   std::vector<RankTimes::Outgoing> outgoing;
   std::vector<int> senders, receiving_workers;
   std::map<int, double> from_this_rank;  // by local worker
-  for (const auto& [worker, others] : others_of) {
+  for (const auto& [worker, others] : dependencies) {
     std::map<int, double> latest_on;  // by rank; only this rank's time is known
     for (const int other : others) {
       double& time = latest_on[placement_->rank_of(other)];
@@ -79,13 +79,13 @@ void SimulatedClock::catch_up(const std::map<int, std::vector<int>>& others_of) 
 }
 
 void SimulatedClock::wait_until(int worker, double seconds) {
-  if (runs()) times(worker)[0] = std::max(times(worker)[0], seconds);
+  if (is_running()) times(worker)[0] = std::max(times(worker)[0], seconds);
 }
 
 void SimulatedClock::compute(int worker, double samples) {
   if (comm_trace_)
     comm_trace_->add({EventKind::compute, {static_cast<double>(worker), samples * speeds_->sample_time(worker)}});
-  if (runs()) times(worker)[0] += seconds_for(worker, samples);
+  if (is_running()) times(worker)[0] += seconds_for(worker, samples);
 }
 
 double SimulatedClock::seconds_for(int worker, double samples) const {
@@ -114,7 +114,7 @@ void SimulatedClock::end_round(std::span<const topology::Incoming> remote) {
   std::ranges::fill(sent_, topology::Incoming{});
 }
 
-const topology::TimedRoute& SimulatedClock::route_of(topology::Collective collective, double bytes) {
+const topology::TimedRoute& SimulatedClock::cached_route(topology::Collective collective, double bytes) {
   const std::pair key{collective, bytes};
   const auto workers = static_cast<int>(sent_.size());
   if (!routes_.contains(key))
@@ -122,12 +122,12 @@ const topology::TimedRoute& SimulatedClock::route_of(topology::Collective collec
   return routes_[key];
 }
 
-void SimulatedClock::run_collective(topology::Collective collective, double bytes, Waiting waiting) {
-  if (!runs()) return;
-  if (comm_trace_) comm_trace_->add({event_of(collective, waiting), {bytes}});
-  const double end = start_of_collective() + route_of(collective, bytes).seconds;
+void SimulatedClock::run_collective(topology::Collective collective, double bytes, WaitMode wait_mode) {
+  if (!is_running()) return;
+  if (comm_trace_) comm_trace_->add({event_kind(collective, wait_mode), {bytes}});
+  const double end = start_of_collective() + cached_route(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
-    if (waiting == Waiting::now)
+    if (wait_mode == WaitMode::now)
       wait_until(i, end);
     else
       busy_until(i) = end;
@@ -135,20 +135,20 @@ void SimulatedClock::run_collective(topology::Collective collective, double byte
 }
 
 void SimulatedClock::await_collective() {
-  if (!runs()) return;
+  if (!is_running()) return;
   if (comm_trace_) comm_trace_->add({EventKind::await});
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
 }
 
 void SimulatedClock::run_mean_among(const std::vector<int>& members, double up, double down) {
-  if (!runs()) return;
+  if (!is_running()) return;
   if (comm_trace_) {
     topology::CommTrace::Event event{EventKind::mean_among, {up}};
     if (up != down) event = {EventKind::encoded_mean_among, {up, down}};
     for (const int i : members) event.numbers.push_back(i);
     comm_trace_->add(event);
   }
-  const int hub = route_of(topology::Collective::mean, down).route.hub.value_or(0);  // a single worker has no route
+  const int hub = cached_route(topology::Collective::mean, down).route.hub.value_or(0);  // a single worker has no route
   const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, up, down);
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
 }

@@ -23,30 +23,30 @@ namespace skewbench::exchange {
 struct Speeds {
   SpreadValues sample_time;  ///< seconds for a sample's gradient, by worker, before the slowdown of its site
   topology::Network network;
-  topology::Route route{};  ///< of collectives
+  topology::Route route{};  ///< algorithm assumed for collectives
 };
 
 /// When workers wait for a collective: at once, or in SimulatedClock::await_collective().
-enum class Waiting { now, later };
+enum class WaitMode { now, later };
 
 /// The clocks of the local workers. They stay at 0 until start().
 class SimulatedClock {
  public:
   /// Collective. Starts the clocks at 0. The references must outlive this object.
   void start(StateTable& state, const Communicator& communicator, const Placement& placement, const Speeds& speeds);
-  bool runs() const { return speeds_ != nullptr; }
+  bool is_running() const { return speeds_ != nullptr; }
 
-  double now(int worker) const { return runs() ? times(worker)[0] : 0; }  ///< seconds
-  double latest() const;                                                  ///< of the local workers
-  double latest_of_all() const;                                           ///< Collective, and waits for all ranks.
+  double now(int worker) const { return is_running() ? times(worker)[0] : 0; }  ///< seconds
+  double latest() const;                                                        ///< maximum over the local workers
+  double latest_of_all() const;  ///< maximum over all workers; a blocking collective
   void wait_until(int worker, double seconds);
   void compute(int worker, double samples);
   /// Sets each worker among the keys to the latest time of itself and its listed workers, which any rank may host.
   /// All ranks pass the same lists, but a rank waits only for those that it needs a time from.
-  void catch_up(const std::map<int, std::vector<int>>& others_of);
+  void catch_up(const std::map<int, std::vector<int>>& dependencies);
 
-  // For algorithms that plan their own times. The clock must run.
-  double seconds_for(int worker, double samples) const;  ///< of any worker's computation
+  // For algorithms that schedule their own events. The clock must have been started.
+  double seconds_for(int worker, double samples) const;  ///< compute time on any worker
   const topology::Network& network() const { return speeds_->network; }
   void set(int worker, double seconds) {
     busy_until(worker) = seconds;
@@ -61,22 +61,23 @@ class SimulatedClock {
   /// as [rank][local worker].
   void end_round(std::span<const topology::Incoming> remote = {});
 
-  /// Collective. Lets the workers' times travel beside the messages of a collective. Call it before those are sent,
+  /// Collective. Starts exchanging the workers' times alongside a collective. Call it before its messages are sent,
   /// and run_collective() or run_mean_among() after them. The workers must not compute in between.
   void announce_times();
-  /// Collective. Waits for the last worker, then adds the time of the collective. Only an exact mean can wait later.
-  void run_collective(topology::Collective collective, double bytes, Waiting waiting = Waiting::now);
+  /// Collective. Waits for the last worker, then adds the time of the collective.
+  /// Only Collective::mean supports WaitMode::later.
+  void run_collective(topology::Collective collective, double bytes, WaitMode wait_mode = WaitMode::now);
   void await_collective();
-  /// Collective. The same for a mean of some workers, through the hub of the speeds' route. The other workers wait too.
+  /// Collective. Times an average of `members` through the hub of Speeds::route. The other workers wait too.
   /// Each member sends `up` bytes and receives `down`.
   void run_mean_among(const std::vector<int>& members, double up, double down);
 
-  /// Adds computations, messages and collectives to the timetable from now on. This rank must host all workers.
+  /// Adds computations, messages and collectives to the trace from now on. This rank must host all workers.
   void record_into(topology::CommTrace& comm_trace) { comm_trace_ = &comm_trace; }
 
  private:
   /// Returns the route that a collective takes, and its time.
-  const topology::TimedRoute& route_of(topology::Collective collective, double bytes);
+  const topology::TimedRoute& cached_route(topology::Collective collective, double bytes);
   double start_of_collective();  // the latest of the announced times
   double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, busy_until}
   /// When the worker's last bytes have left, or when the collective ends that it has started.

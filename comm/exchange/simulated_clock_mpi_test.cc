@@ -1,4 +1,4 @@
-// Tests the virtual clock against a single-process simulation, on several rank counts.
+// Tests the simulated clock against a single-process simulation, on several rank counts.
 // ranks: 1 2 3 5
 #include "comm/exchange/simulated_clock.h"
 
@@ -9,7 +9,7 @@
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/test_world.h"
 
-namespace skewbench::exchange::virtual_clock_mpi_test {
+namespace skewbench::exchange::simulated_clock_mpi_test {
 
 constexpr int kWorkers = 5;
 constexpr uint64_t kSeed = 4;
@@ -103,4 +103,4 @@ TEST(SimulatedClock, WorkersCatchUpWithTheEarlierTimesOfOthers) {
   EXPECT_EQ(world.times(), (std::vector<double>{5, 7, 7, 3, 5}));
 }
 
-}  // namespace skewbench::exchange::virtual_clock_mpi_test
+}  // namespace skewbench::exchange::simulated_clock_mpi_test

@@ -11,8 +11,8 @@
 
 namespace skewbench::exchange {
 
-int64_t& piece_bytes() {
-  static int64_t bytes = kUsualPieceBytes;
+int64_t& chunk_bytes() {
+  static int64_t bytes = kDefaultChunkBytes;
   return bytes;
 }
 
@@ -170,7 +170,7 @@ bool prefers_nccl(const Communicator& communicator, Memory memory, const Communi
   return host.size() == communicator.size() && why_no_nccl(communicator, memory).empty();
 }
 
-std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus) {
+std::string shared_gpu_error(const std::vector<std::string>& gpus) {
   std::map<std::string, std::size_t> rank_of;
   for (std::size_t rank = 0; rank < gpus.size(); ++rank) {
     const auto [other, is_first] = rank_of.emplace(gpus[rank], rank);

@@ -26,15 +26,15 @@ struct Message {
   void* data;  ///< may be null for a receive if reads_in_place(); the transport then sets it
   int64_t bytes;
   topology::Edge edge;  ///< the two workers, for hang reports
-  int route = -1;       ///< index into the routes of begin_along(), or -1 for a message beside the graph
+  int route = -1;       ///< index into the routes of begin_along(), or -1 for an out-of-band message
 };
 
 struct ChannelPlan;
 
-/// The facts that all ranks know about one channel's messages in a round.
+/// Metadata that all ranks have about one channel's messages in a round.
 struct Route {
   const ChannelPlan* plan;  ///< must stay at its address as long as the transport is used
-  int64_t max_bytes;        ///< of a message
+  int64_t max_bytes;        ///< maximum size of a message
   bool fixed_length;        ///< every message has `max_bytes`
 };
 
@@ -74,7 +74,7 @@ class Transport {
   /// Poll it until it returns true: all receivers have then read this rank's messages, and their memory may change.
   virtual bool release() = 0;
 
-  /// Lists the pending messages for a hang report. A message may appear once per piece.
+  /// Lists the pending messages for a hang report. A message may appear once per chunk.
   virtual std::vector<PendingMessage> missing() const = 0;
 
   /// Blocking versions of progress(), until more than `bytes` have arrived, and of release().
@@ -115,9 +115,9 @@ std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::s
 /// Collective. Throws on every rank if the transport cannot be used. The communicator must outlive the transport.
 std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& name);
 
-/// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size
+/// The maximum size of a chunk, a multiple of 64. Long messages are split so that mixing can start early and MPI's size
 /// limit does not apply. Tests may lower it, equally on all ranks. Device messages are not split below 1 GiB.
-int64_t& piece_bytes();
+int64_t& chunk_bytes();
 
 /// Collective. Transport::sum_over_ranks() for values that MPI can read now.
 void sum_by_mpi(const Communicator& communicator, void* values, int64_t count, ScalarType type);
@@ -132,15 +132,15 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory);
 bool prefers_nccl(const Communicator& communicator, Memory memory, const Communicator& host);
 
 /// The part of why_no_nccl() that detects shared GPUs. `gpus` holds the unique name of each rank's GPU.
-std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus);
+std::string shared_gpu_error(const std::vector<std::string>& gpus);
 
 // The implementations. `host` contains the ranks that can open each other's memory.
 std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory,
                                                  const Communicator& host);
 std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged);
-/// `left_out` lists the ranks that another transport reaches.
+/// `excluded_ranks` lists the ranks that another transport reaches.
 std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
-                                                     std::vector<int> left_out = {});
+                                                     std::vector<int> excluded_ranks = {});
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::exchange

@@ -97,7 +97,7 @@ TEST_F(Overlap, MpiStartsAfterQueuedWorkWithoutBlockingTheHost) {
 }
 
 TEST_F(Overlap, LongMessagesTravelWhole) {
-  constexpr int64_t kBytes = 2 * kUsualPieceBytes;
+  constexpr int64_t kBytes = 2 * kDefaultChunkBytes;
   const int me = world.rank(), next = (me + 1) % world.size(), previous = (me + world.size() - 1) % world.size();
   device::Queue queue;
   const Memory memory(queue);

@@ -1,6 +1,6 @@
 // The transports that use MPI. mpi and staged send non-blocking point-to-point messages.
 // neighbours sends the messages that follow a graph with neighbour collectives (rank_graph.h),
-// and the others point to point. All split long host messages into pieces.
+// and the others point to point. All split long host messages into chunks.
 #include <algorithm>
 #include <climits>
 #include <deque>
@@ -65,30 +65,30 @@ class Staging {
   std::vector<Message> uploads_, arrived_;
 };
 
-constexpr int64_t kLongestPiece = INT_MAX / 2;  // bytes
+constexpr int64_t kMaxChunkBytes = INT_MAX / 2;  // bytes
 
 /// Returns at most `length` bytes of a message, from `begin` on.
-Message piece_of(Message message, int64_t begin, int64_t length) {
+Message message_chunk(Message message, int64_t begin, int64_t length) {
   message.data = static_cast<std::byte*>(message.data) + begin;
   message.bytes = std::min(length, message.bytes - begin);
   return message;
 }
 
-/// Returns that piece of each message of a route that is long enough to have it.
-std::vector<Message> pieces_of(const std::vector<Message>& messages, int route, int64_t begin, int64_t length) {
-  std::vector<Message> pieces;
+/// Returns the chunk at `begin` of each message of a route. Skips shorter messages.
+std::vector<Message> route_chunks(const std::vector<Message>& messages, int route, int64_t begin, int64_t length) {
+  std::vector<Message> chunks;
   for (const Message& message : messages)
-    if (message.route == route && message.bytes > begin) pieces.push_back(piece_of(message, begin, length));
-  return pieces;
+    if (message.route == route && message.bytes > begin) chunks.push_back(message_chunk(message, begin, length));
+  return chunks;
 }
 
-/// Messages are interleaved: the first piece of every message is sent before any second piece. MPI knows nothing of
+/// Messages are interleaved: the first chunk of every message is sent before any second chunk. MPI knows nothing of
 /// streams, so on a device a round first records an event, and progress() starts MPI once that has completed.
 class MpiTransport : public Transport {
  public:
   struct Options {
     bool is_staged = false, uses_collectives = false;
-    std::vector<int> left_out{};  // the ranks that collectives do not reach
+    std::vector<int> excluded_ranks{};  // the ranks that collectives do not reach
   };
 
   MpiTransport(const Communicator& communicator, Memory memory, Options options)
@@ -126,7 +126,7 @@ class MpiTransport : public Transport {
     is_complete_ = false;
     requests_.clear();
     readable_.clear();
-    pieces_.clear();
+    chunks_.clear();
     next_ = 0;
     if (!ready_) return start(sends, receives);
     deferred_ = Round{sends, receives};
@@ -149,22 +149,22 @@ class MpiTransport : public Transport {
 
   void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
     if (staging_) return Transport::sum_over_ranks(values, count, type);
-    memory().wait();  // MPI knows nothing of streams
+    memory().wait();  // MPI is not stream-aware
     sum_by_mpi(communicator(), values, count, type);
   }
 
   std::vector<PendingMessage> missing() const override {
     std::vector<PendingMessage> all;
-    for (const Piece& piece : pieces_) {
+    for (const Chunk& chunk : chunks_) {
       int done = 0;
-      MPI_CALL(MPI_Request_get_status(requests_[piece.request], &done, MPI_STATUS_IGNORE));
-      if (!done) all.push_back(piece.message);
+      MPI_CALL(MPI_Request_get_status(requests_[chunk.request], &done, MPI_STATUS_IGNORE));
+      if (!done) all.push_back(chunk.message);
     }
     return all;
   }
 
  private:
-  struct Piece {
+  struct Chunk {
     std::size_t request;
     PendingMessage message;
   };
@@ -174,7 +174,9 @@ class MpiTransport : public Transport {
   };
 
   /// Device messages travel whole, as far as MPI's counts allow.
-  int64_t piece_length() const { return memory().on_device() ? kLongestPiece : std::min(piece_bytes(), kLongestPiece); }
+  int64_t chunk_length() const {
+    return memory().on_device() ? kMaxChunkBytes : std::min(chunk_bytes(), kMaxChunkBytes);
+  }
 
   void end_overlap() final {
     if (!deferred_) return;
@@ -186,7 +188,8 @@ class MpiTransport : public Transport {
   /// Collective if a plan is new.
   void take_routes(const std::vector<Route>& routes) {
     routes_ = routes;
-    for (const Route& route : routes) graphs_.try_emplace(route.plan, communicator(), *route.plan, options_.left_out);
+    for (const Route& route : routes)
+      graphs_.try_emplace(route.plan, communicator(), *route.plan, options_.excluded_ranks);
   }
 
   /// Adds a request. Once all earlier ones are complete, `readable` leading bytes of every message have arrived.
@@ -195,45 +198,45 @@ class MpiTransport : public Transport {
     return requests_.emplace_back(MPI_REQUEST_NULL);
   }
 
-  /// Notes a piece of the last request, for hang reports.
-  void add_piece(const Message& piece, bool is_sent, bool is_certain) {
-    pieces_.push_back({requests_.size() - 1, {piece.edge.from, piece.edge.to, piece.bytes, is_sent, is_certain}});
+  /// Notes a chunk of the last request, for hang reports.
+  void add_chunk(const Message& chunk, bool is_sent, bool is_certain) {
+    chunks_.push_back({requests_.size() - 1, {chunk.edge.from, chunk.edge.to, chunk.bytes, is_sent, is_certain}});
   }
 
-  /// Calls call(offset, piece) for the messages that no collective carries.
+  /// Calls call(offset, chunk) for the messages that no collective carries.
   template <class Call>
-  void for_each_piece(const std::vector<Message>& messages, Call call) {
-    const int64_t length = piece_length();
+  void for_each_chunk(const std::vector<Message>& messages, Call call) {
+    const int64_t length = chunk_length();
     bool has_more = !messages.empty();
     for (int64_t begin = 0; has_more; begin += length) {
       has_more = false;
       for (const Message& message : messages) {
         if (message.bytes <= begin || (options_.uses_collectives && message.route >= 0)) continue;
-        call(begin, piece_of(message, begin, length));
+        call(begin, message_chunk(message, begin, length));
         has_more = has_more || message.bytes > begin + length;
       }
     }
   }
 
   void start(const std::vector<Message>& sends, const std::vector<Message>& receives) {
-    for_each_piece(receives, [&](int64_t offset, const Message& piece) {
+    for_each_chunk(receives, [&](int64_t offset, const Message& chunk) {
       MPI_Request& request = add_request(routes_.empty() ? offset : 0);  // the collectives come later
-      MPI_CALL(MPI_Irecv(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, tag_, communicator().handle(),
+      MPI_CALL(MPI_Irecv(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag_, communicator().handle(),
                          &request));
-      add_piece(piece, /*is_sent=*/false, /*is_certain=*/true);
+      add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/true);
     });
     start_collectives(sends, receives);
-    for_each_piece(sends, [&](int64_t, const Message& piece) {
+    for_each_chunk(sends, [&](int64_t, const Message& chunk) {
       MPI_Request& request = add_request(0);  // pending sends need further polling
-      MPI_CALL(MPI_Isend(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, tag_, communicator().handle(),
+      MPI_CALL(MPI_Isend(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag_, communicator().handle(),
                          &request));
-      add_piece(piece, /*is_sent=*/true, /*is_certain=*/true);
+      add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/true);
     });
   }
 
-  /// Starts one collective for each piece of each route. All ranks must agree on their number,
+  /// Starts one collective for each chunk of each route. All ranks must agree on their number,
   /// so it follows from the routes alone. Messages of variable length are often far below their bound.
-  /// They get the longest pieces, which saves empty collectives.
+  /// They get the longest chunks, which saves empty collectives.
   void start_collectives(const std::vector<Message>& sends, const std::vector<Message>& receives) {
     std::size_t started = 0;
     bool has_more = !routes_.empty();
@@ -241,21 +244,21 @@ class MpiTransport : public Transport {
       has_more = false;
       for (int at = 0; at < std::ssize(routes_); ++at) {
         const Route& route = routes_[static_cast<std::size_t>(at)];
-        const int64_t length = route.fixed_length ? piece_length() : kLongestPiece, begin = number * length;
+        const int64_t length = route.fixed_length ? chunk_length() : kMaxChunkBytes, begin = number * length;
         if (route.max_bytes <= begin) continue;
         has_more = has_more || route.max_bytes > begin + length;
-        const std::vector<Message> sent = pieces_of(sends, at, begin, length),
-                                   received = pieces_of(receives, at, begin, length);
+        const std::vector<Message> sent = route_chunks(sends, at, begin, length),
+                                   received = route_chunks(receives, at, begin, length);
         if (started == arguments_.size()) arguments_.emplace_back();
-        add_request(number * piece_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
-        for (const Message& piece : received) add_piece(piece, /*is_sent=*/false, /*is_certain=*/false);
-        for (const Message& piece : sent) add_piece(piece, /*is_sent=*/true, /*is_certain=*/false);
+        add_request(number * chunk_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
+        for (const Message& chunk : received) add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/false);
+        for (const Message& chunk : sent) add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/false);
       }
     }
   }
 
   const Options options_;
-  const int tag_;   // its own, so that unrelated messages cannot match
+  const int tag_;   // unique, so that unrelated messages cannot match
   int exceptions_;  // uncaught exceptions at construction
   std::optional<Staging> staging_;
   std::optional<device::Event> ready_;  // on a device: MPI may use the buffers of deferred_
@@ -265,7 +268,7 @@ class MpiTransport : public Transport {
   std::deque<RankGraph::Arguments> arguments_;  // [collective of a round]
   std::vector<MPI_Request> requests_;           // receives, then collectives, then sends
   std::vector<int64_t> readable_;               // [request]: see add_request()
-  std::vector<Piece> pieces_;
+  std::vector<Chunk> chunks_;
   std::size_t next_ = 0;  // the first request that is not complete
   bool is_complete_ = true;
 };
@@ -277,8 +280,9 @@ std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, 
 }
 
 std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
-                                                     std::vector<int> left_out) {
-  MpiTransport::Options options{.is_staged = is_staged, .uses_collectives = true, .left_out = std::move(left_out)};
+                                                     std::vector<int> excluded_ranks) {
+  MpiTransport::Options options{
+      .is_staged = is_staged, .uses_collectives = true, .excluded_ranks = std::move(excluded_ranks)};
   return std::make_unique<MpiTransport>(communicator, memory, std::move(options));
 }
 

@@ -9,11 +9,11 @@
 namespace skewbench::exchange {
 namespace {
 
-/// Runs on each host transport. Pieces of 4,096 bytes split most messages.
+/// Runs on each host transport. Chunks of 4,096 bytes split most messages.
 class HostTransport : public testing::TestWithParam<std::string> {
  protected:
-  HostTransport() { piece_bytes() = 4096; }
-  ~HostTransport() override { piece_bytes() = 1 << 20; }
+  HostTransport() { chunk_bytes() = 4096; }
+  ~HostTransport() override { chunk_bytes() = 1 << 20; }
   std::unique_ptr<Arena> arena = make_arena(*test_communicator(), GetParam());
   std::unique_ptr<Transport> transport =
       make_transport(*test_communicator(), arena ? Memory(*arena) : Memory(), GetParam());
@@ -76,7 +76,7 @@ TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
 TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
   if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank receives nothing";
   const int ranks = test_communicator()->size(), me = test_communicator()->rank();
-  piece_bytes() = 64;
+  chunk_bytes() = 64;
   const auto transport = make_transport(*test_communicator(), Memory(), "mpi");
   const int other = (me + 1) % ranks, before = (me + ranks - 1) % ranks;
   const std::vector<uint8_t> mine = transport_cases::content(me, other, 0, 0, 1000);
@@ -91,7 +91,7 @@ TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
     ASSERT_TRUE(std::equal(theirs.begin(), theirs.begin() + here, want.begin()));
   }
   transport->await_release();
-  piece_bytes() = 1 << 20;
+  chunk_bytes() = 1 << 20;
 }
 
 TEST(Transport, RejectsUnsupportedMemory) {
@@ -104,8 +104,8 @@ TEST(Transport, RejectsUnsupportedMemory) {
 }
 
 TEST(Transport, NcclNeedsOneGpuPerRank) {
-  EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
-  EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
+  EXPECT_EQ(shared_gpu_error({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
+  EXPECT_EQ(shared_gpu_error({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
             "NCCL needs one GPU per rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, "
             "or use transport mpi");
 }

@@ -107,7 +107,7 @@ class NcclTransport : public Transport {
 };
 
 /// Returns a name for the selected GPU that is unique across hosts.
-std::string name_of_gpu() {
+std::string gpu_name() {
   int index = 0;
   cudaDeviceProp properties{};
   CUDA_CALL(cudaGetDevice(&index));
@@ -132,11 +132,11 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory) {
   constexpr int kLength = 320;
   std::array<char, kLength> mine{};
   std::vector<char> all(static_cast<std::size_t>(kLength * communicator.size()));
-  agree(communicator, [&] { std::strncpy(mine.data(), name_of_gpu().c_str(), kLength - 1); });
+  agree(communicator, [&] { std::strncpy(mine.data(), gpu_name().c_str(), kLength - 1); });
   MPI_CALL(MPI_Allgather(mine.data(), kLength, MPI_CHAR, all.data(), kLength, MPI_CHAR, communicator.handle()));
   std::vector<std::string> gpus;
   for (std::size_t at = 0; at < all.size(); at += kLength) gpus.emplace_back(all.data() + at);
-  return why_gpus_do_not_fit_nccl(gpus);
+  return shared_gpu_error(gpus);
 }
 
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory) {

@@ -58,7 +58,7 @@ struct Peer {
   topology::Edge edge{};           ///< edge and size of one sent message, for hang reports
   int64_t bytes = 0;
   bool has_arrived = true, has_read = true;
-  bool is_lent = false;  ///< the last list points into the caller's memory
+  bool is_zero_copy = false;  ///< the last list points into the caller's memory
 };
 
 class SharedTransport : public Transport {
@@ -66,7 +66,7 @@ class SharedTransport : public Transport {
   SharedTransport(const Communicator& communicator, Memory memory, const Communicator& host)
       : Transport(communicator, memory), host_(host.handle()),
         mailboxes_(static_cast<Mailbox*>(arena().allocate(host_.size() * static_cast<int64_t>(sizeof(Mailbox))))),
-        peer_of_(static_cast<std::size_t>(communicator.size()), -1), exceptions_(std::uncaught_exceptions()) {
+        peer_index_(static_cast<std::size_t>(communicator.size()), -1), exceptions_(std::uncaught_exceptions()) {
     const ArenaInfo own{communicator.rank(), describe_file(arena().file(), static_cast<std::size_t>(arena().bytes())),
                         offset_of(mailboxes_)};
     std::vector<ArenaInfo> infos(static_cast<std::size_t>(host_.size()));
@@ -76,7 +76,7 @@ class SharedTransport : public Transport {
         if (i == host_.rank()) continue;
         const ArenaInfo& info = infos[static_cast<std::size_t>(i)];
         const std::byte* const begin = map(info);
-        peer_of_[static_cast<std::size_t>(info.rank)] = static_cast<int>(peers_.size());
+        peer_index_[static_cast<std::size_t>(info.rank)] = static_cast<int>(peers_.size());
         peers_.push_back({begin, reinterpret_cast<const Mailbox*>(begin + info.mailboxes) + host_.rank(),
                           mailboxes_ + i, Buffer<Extent>(memory), Buffer<std::byte>(memory)});
       }
@@ -97,7 +97,7 @@ class SharedTransport : public Transport {
     return remote_ ? "shared memory within a host, " + remote_->name() + " between hosts" : "shared memory";
   }
   bool reads_in_place(int rank, int64_t bytes) const override {
-    return bytes > kShort && peer_of_[static_cast<std::size_t>(rank)] >= 0;
+    return bytes > kShort && peer_index_[static_cast<std::size_t>(rank)] >= 0;
   }
 
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
@@ -143,7 +143,7 @@ class SharedTransport : public Transport {
     bool is_free = true;
     for (Peer& peer : peers_) {
       if (!peer.receives.empty()) acknowledge(peer);
-      is_free = (is_read(peer) || !peer.is_lent) && is_free;
+      is_free = (is_read(peer) || !peer.is_zero_copy) && is_free;
     }
     is_released_ = (!remote_ || remote_->release()) && is_free;
     return is_released_;
@@ -169,7 +169,7 @@ class SharedTransport : public Transport {
     return arena().offset_of(pointer);
   }
   Peer* find(int rank) {
-    const int at = peer_of_[static_cast<std::size_t>(rank)];
+    const int at = peer_index_[static_cast<std::size_t>(rank)];
     return at < 0 ? nullptr : &peers_[static_cast<std::size_t>(at)];
   }
 
@@ -196,7 +196,7 @@ class SharedTransport : public Transport {
     int64_t to_copy = 0;
     for (const Message* message : peer.sends)
       if (is_copied(message)) to_copy += round_up(message->bytes, kAlignment);
-    peer.is_lent = false;
+    peer.is_zero_copy = false;
     std::byte* copy = peer.copies.at_least(to_copy);
     Mailbox& mailbox = *peer.ours;
     Extent* const extents =
@@ -208,7 +208,7 @@ class SharedTransport : public Transport {
         data = std::memcpy(copy, data, static_cast<std::size_t>(message.bytes));
         copy += round_up(message.bytes, kAlignment);
       } else {
-        peer.is_lent = true;
+        peer.is_zero_copy = true;
       }
       extents[i] = {offset_of(data), message.bytes};
     }
@@ -250,7 +250,7 @@ class SharedTransport : public Transport {
   Mailbox* const mailboxes_;  // [rank on this host]; never freed, because peers may read it after destruction
   std::vector<std::pair<void*, std::size_t>> mapped_;
   std::vector<Peer> peers_;
-  std::vector<int> peer_of_;           // [rank]: position in peers_, -1 on another host
+  std::vector<int> peer_index_;        // [rank]: position in peers_, -1 on another host
   std::unique_ptr<Transport> remote_;  // to other hosts
   std::vector<Message> remote_sends_, remote_receives_;
   int exceptions_;  // uncaught exceptions at construction

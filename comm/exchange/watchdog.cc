@@ -27,8 +27,8 @@ namespace skewbench::exchange {
 namespace {
 
 constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the rest are only counted
-// Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher
-// or a failure detector.
+// Minimum traffic between two samples that counts as progress. It is below one full packet,
+// and above the control traffic of a launcher or a failure detector.
 constexpr int64_t kMinTcpBytes = 1000;
 // The timeout after SIGTERM. Slurm and Kubernetes send SIGKILL after 30 s.
 constexpr double kStoppingTimeoutSeconds = 15;
@@ -82,7 +82,7 @@ int64_t delivered_tcp_bytes() {
   return bytes;
 }
 
-/// Formats one entry per edge, summing the pieces of its message.
+/// Formats one entry per edge, summing the chunks of its message.
 std::string describe(const std::vector<PendingMessage>& missing) {
   struct Missing {
     int64_t bytes = 0;

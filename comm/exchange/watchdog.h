@@ -2,7 +2,7 @@
 //
 // Once a second the watchdog checks whether the main thread is still in the same wait or MPI call.
 // It makes no MPI calls itself. Ranks that make progress notify all others (progress_beacon.h),
-// so a long computation is not a hang. After `patience` seconds without a byte or a notification,
+// so a long computation is not a hang. After `timeout` seconds without a byte or a notification,
 // the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
 // SIGTERM and SIGINT trigger the same report, so killing one rank of a hung run shows the state of all others:
 //
@@ -92,7 +92,7 @@ class ProgressBeacon;
 /// The watchdog thread. MpiSession owns the only instance in a process.
 class Watchdog {
  public:
-  /// `patience` is the timeout in seconds. 0 disables it.
+  /// `timeout` is in seconds. 0 disables it.
   explicit Watchdog(double timeout);
   ~Watchdog();
   Watchdog(const Watchdog&) = delete;

@@ -29,8 +29,9 @@ void Gossip<T>::encode_as(const low_precision::Encoding& encoding) {
 template <class T>
 void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Averaged<T>> vectors,
                         std::optional<int64_t> phase, exchange::VectorOf<double> number) {
-  const int64_t of = phase.value_or(exchange_.rounds());
-  exchange_.overlap(of, prepare, [&] { begin(of, std::move(vectors), std::move(number)); }, [&] { end(); });
+  const int64_t round_phase = phase.value_or(exchange_.rounds());
+  exchange_.overlap(
+      round_phase, prepare, [&] { begin(round_phase, std::move(vectors), std::move(number)); }, [&] { end(); });
 }
 
 /// Opens the channels that this round needs and earlier rounds did not.
@@ -253,7 +254,7 @@ void Gossip<T>::mix_numbers() {
 
 template <class T>
 void Gossip<T>::await_and_mix() {
-  for (int64_t begin = 0; begin < count_;) {  // mix each piece as it arrives
+  for (int64_t begin = 0; begin < count_;) {  // mix each chunk as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     mix_vectors(begin, end);

@@ -49,11 +49,11 @@ class Gossip {
   Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {},
          int64_t length = 0);
 
-  /// Before the first round: each round asks which workers are absent.
-  /// Messages then go by edge, and are empty if either end is.
+  /// Sets the predicate for absent workers, which every round evaluates. Call it before the first round.
+  /// Messages are then posted per edge, and are empty if either end is absent.
   void leave_out(std::function<bool(int worker)> is_absent) { is_absent_ = std::move(is_absent); }
 
-  /// Before the first round: sends the `count` elements in this format. Each lane has scale blocks of its own.
+  /// Sets the wire format of the `count` elements. Call it before the first round. Each lane has its own scale blocks.
   /// Throws if the exchange loses messages.
   void encode_as(const low_precision::Encoding& encoding);
 
@@ -96,7 +96,7 @@ class Gossip {
   std::vector<Averaged<T>> vectors_;
   exchange::VectorOf<double> number_;
   int number_channel_ = -1;                // opened on demand
-  std::function<bool(int)> is_absent_;     // null if nobody ever is
+  std::function<bool(int)> is_absent_;     // null if all workers always participate
   topology::MixingRow present_;            // the result of row_without_absent()
   topology::MixingRow arrived_;            // the result of row() after message loss
   mix::Sums<T> sums_{exchange_.memory()};  // empty between calls; a member, so that short rounds need not allocate

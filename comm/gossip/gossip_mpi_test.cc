@@ -55,17 +55,17 @@ TEST(Gossip, FloatMatchesTheReferenceBitwise) { expect_same_bits<float>(0); }
 TEST(Gossip, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(0); }
 TEST(Gossip, RenormalisesWeightsAfterMessageLoss) { expect_same_bits<double>(0.2); }
 
-// Long vectors bypass the caches, and are mixed piece by piece as they arrive. The odd length makes one lane shorter.
+// Long vectors bypass the caches, and are mixed chunk by chunk as they arrive. The odd length makes one lane shorter.
 TEST(Gossip, LongVectorsOnTwoTreesMatchTheReferenceBitwise) {
   constexpr int64_t kCount = 140001;
-  const int64_t usual_piece = std::exchange(exchange::piece_bytes(), 1 << 16);
+  const int64_t usual_chunk = std::exchange(exchange::chunk_bytes(), 1 << 16);
   exchange::TestWorld world(exchange::TestTopology{"double_binary_trees", 8});
   Gossip<float> gossip(world.exchange, kCount);
   auto x = random_vectors<float>(8, 0, kCount), got = x, want = x;
   gossip.run(0, {{by_worker(x), by_worker(got)}});
   gossip_ref(world.topology, 0, x, want);
   expect_local_bits(world.placement, got, want, "two trees");
-  exchange::piece_bytes() = usual_piece;
+  exchange::chunk_bytes() = usual_chunk;
 }
 
 // On a ring, max_degree gives a self-weight of zero. A worker that loses both messages must still keep its vector.

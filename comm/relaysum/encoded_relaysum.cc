@@ -58,7 +58,7 @@ void EncodedRelaySum<T>::add_lane(const codec::Choice& choice, int64_t count, in
 
 /// With an estimate of zero, the change of a message is the message itself.
 template <class T>
-void EncodedRelaySum<T>::forget_statistics(const Lane& lane, T* estimate) {
+void EncodedRelaySum<T>::zero_statistics(const Lane& lane, T* estimate) {
   const int64_t statistics = lane.length - lane.parameters;
   if (statistics > 0) exchange_.memory().zero(estimate + lane.parameters, statistics * int64_t{sizeof(T)});
 }
@@ -100,7 +100,7 @@ void EncodedRelaySum<T>::form_messages(bool with_remote_receivers) {
       const auto [i, j] = edge;
       if (exchange_.crosses(0, i) != with_remote_receivers) continue;
       T* const estimate = hat(lane.sent, i, j);
-      forget_statistics(lane, estimate);
+      zero_statistics(lane, estimate);
       Inputs inputs = {{source_(i) + lane.id, stride_, 1}};
       if (lane.origin.size() > 0) inputs.push_back({lane.origin.data(), 1, -1});
       inputs.push_back({estimate, 1, -1});
@@ -135,7 +135,7 @@ void EncodedRelaySum<T>::receive() {
     for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
       for (const int j : lane.tree->in(i)) {
         T* const estimate = hat(lane.received, i, j);
-        forget_statistics(lane, estimate);
+        zero_statistics(lane, estimate);
         add_decoded(lane, exchange_.received(lane.channel, j, i).template as<uint32_t>(), estimate);
       }
     advance_counts(lane);

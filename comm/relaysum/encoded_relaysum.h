@@ -5,7 +5,7 @@
 //
 // The estimates are those of CHOCO-SGD (Koloskova et al. 2019), but each edge has its own.
 // Running statistics are sent as they are, without origin and estimate, so a variance cannot become negative.
-// A lost message would spoil an estimate for good, so message loss is rejected.
+// A lost message would corrupt an estimate permanently, so message loss is rejected.
 // The counts then follow from the tree, and are not sent.
 #pragma once
 
@@ -54,7 +54,7 @@ class EncodedRelaySum {
   void add_lane(const codec::Choice& choice, int64_t count, int64_t parameters, const T* origin);
   /// Worker i's estimate of what it has `sent` to its neighbour j, or `received` from it.
   T* hat(int direction, int i, int j) { return exchange_.state().template edge<T>(direction, i, j).data(); }
-  void forget_statistics(const Lane& lane, T* estimate);
+  void zero_statistics(const Lane& lane, T* estimate);
   void encode_change(const Lane& lane, topology::Edge edge, uint32_t* message);
   void add_decoded(const Lane& lane, const uint32_t* message, T* estimate);
   void form_messages(bool with_remote_receivers);

@@ -153,7 +153,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     add_messages(/*to_other_ranks=*/false, 0, lanes_[0].length);
   }
-  for (int64_t begin = 0; begin < lanes_[0].length;) {  // mix each piece as it arrives; the first lane is the longest
+  for (int64_t begin = 0; begin < lanes_[0].length;) {  // mix each chunk as it arrives; the first lane is the longest
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     if (!on_device) add_messages(/*to_other_ranks=*/false, begin, end);
@@ -182,12 +182,12 @@ void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::Vecto
       const Lane& lane = lanes_[static_cast<std::size_t>(id)];
       const int64_t length = std::min(end, lane.length) - begin, offset = id + begin * stride;
       if (length <= 0) continue;
-      const int64_t count = count_of(i, id, round), all = reference ? placement.workers() : count;
-      const T share = T(1) / static_cast<T>(all);
-      inputs.assign(1, {source_(i) + offset, stride, share});
+      const int64_t count = relayed_count(i, id, round), all = reference ? placement.workers() : count;
+      const T weight = T(1) / static_cast<T>(all);
+      inputs.assign(1, {source_(i) + offset, stride, weight});
       for (const int j : lane.tree->in(i)) {
         const exchange::Slice message = exchange_.received(generation(id, round).message_channel, j, i);
-        if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, share});
+        if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, weight});
       }
       if (const T* const missing = count < all ? reference(i) : nullptr)
         inputs.push_back({missing + offset, stride, static_cast<T>(all - count) / static_cast<T>(all)});
@@ -203,7 +203,7 @@ void RelaySum<T>::run(const exchange::VectorOf<const T>& source, const exchange:
 }
 
 template <class T>
-int64_t RelaySum<T>::count_of(int worker, int lane, int64_t round) const {
+int64_t RelaySum<T>::relayed_count(int worker, int lane, int64_t round) const {
   int64_t count = 1;
   for (const int j : lanes_[static_cast<std::size_t>(lane)].tree->in(worker)) {
     const exchange::Slice number = exchange_.received(generation(lane, round).count_channel, j, worker);

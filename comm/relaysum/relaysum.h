@@ -9,7 +9,7 @@
 // Until then, `reference` replaces the missing values. epfml/relaysgd uses the initial model by default.
 //
 // Sums run by ascending neighbour id in the scalar type, with weights 1/n and (n - C)/n applied by fused multiply-adds
-// (kernels/mix), so the result is the same to the bit on any number of ranks and in relaysum_ref.
+// (kernels/mix), so the result is bit-identical on any number of ranks and in relaysum_ref.
 #pragma once
 
 #include <vector>
@@ -43,7 +43,7 @@ class RelaySum {
   void end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
 
   /// C of the last round in a lane: how many workers' values are in worker i's sum.
-  int64_t count_of(int worker, int lane) const { return count_of(worker, lane, rounds() - 1); }
+  int64_t relayed_count(int worker, int lane) const { return relayed_count(worker, lane, rounds() - 1); }
 
  private:
   /// Channels alternate as well, because a round reads the messages of the previous one.
@@ -67,7 +67,7 @@ class RelaySum {
   void add_messages(bool to_other_ranks, int64_t begin, int64_t end);
   void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
                     const exchange::VectorOf<const T>& reference);
-  int64_t count_of(int worker, int lane, int64_t round) const;
+  int64_t relayed_count(int worker, int lane, int64_t round) const;
   std::vector<int> channels(int64_t round) const;
 
   exchange::Exchange& exchange_;

@@ -50,7 +50,8 @@ void expect_same_bits(double loss, bool has_reference) {
                        [&](int from, int to, int lane) { return world.exchange.loses(from, to, lane, round); });
       expect_local_bits(world.placement, got, want, fmt::format("{} round {}", example.name, round));
       for (int i = world.placement.first(); i < world.placement.last() && loss == 0 && round == 15; ++i)
-        for (int lane = 0; lane < world.topology.lanes; ++lane) EXPECT_EQ(relaysum.count_of(i, lane), example.workers);
+        for (int lane = 0; lane < world.topology.lanes; ++lane)
+          EXPECT_EQ(relaysum.relayed_count(i, lane), example.workers);
     }
   }
 }
@@ -60,10 +61,10 @@ TEST(RelaySum, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(0, t
 TEST(RelaySum, LostMessagesAreForgottenWithTheirCounts) { expect_same_bits<double>(0.2, true); }
 TEST(RelaySum, DividesByTheCountWithoutAReference) { expect_same_bits<float>(0.2, false); }
 
-// Long vectors bypass the caches, and are mixed piece by piece as they arrive. The odd length makes one lane shorter.
+// Long vectors bypass the caches, and are mixed chunk by chunk as they arrive. The odd length makes one lane shorter.
 TEST(RelaySum, LongVectorsOnTwoTreesMatchTheReferenceBitwise) {
   constexpr int64_t kCount = 140001;
-  const int64_t usual_piece = std::exchange(exchange::piece_bytes(), 1 << 16);
+  const int64_t usual_chunk = std::exchange(exchange::chunk_bytes(), 1 << 16);
   exchange::TestWorld world(exchange::TestTopology{"double_binary_trees", 8});
   RelaySum<float> relaysum(world.exchange, kCount);
   RelaySumReference<float> one_process(world.topology);
@@ -75,7 +76,7 @@ TEST(RelaySum, LongVectorsOnTwoTreesMatchTheReferenceBitwise) {
     expect_local_bits(world.placement, got, want, fmt::format("round {}", round));
     std::rotate(value.begin(), value.begin() + 1, value.end());
   }
-  exchange::piece_bytes() = usual_piece;
+  exchange::chunk_bytes() = usual_chunk;
 }
 
 // With values that never change, x_i is the exact mean of all of them from step diameter - 1 on, and the reference

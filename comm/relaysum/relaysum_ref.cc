@@ -47,11 +47,11 @@ void RelaySumReference<T>::step(const std::vector<std::vector<T>>& value, const 
       int64_t count = 1;
       for (const int j : tree.in(static_cast<int>(i))) count += old_counts[edge(j, static_cast<int>(i))];
       for (std::size_t e = lane; e < value[i].size(); e += lanes) {
-        const T share = T(1) / static_cast<T>(reference.empty() ? count : n);
-        T sum = share * value[i][e];
+        const T weight = T(1) / static_cast<T>(reference.empty() ? count : n);
+        T sum = weight * value[i][e];
         for (const int j : tree.in(static_cast<int>(i)))
           if (const auto& message = old_messages[edge(j, static_cast<int>(i))]; !message.empty())
-            sum = std::fma(share, message[e], sum);
+            sum = std::fma(weight, message[e], sum);
         if (count < n && !reference.empty())
           sum = std::fma(static_cast<T>(n - count) / static_cast<T>(n), reference[i][e], sum);
         average[i][e] = sum;
@@ -65,7 +65,7 @@ EncodedRelaySumReference<T>::EncodedRelaySumReference(const topology::Topology& 
                                                       const low_precision::Encoding& encoding, std::vector<T> origin)
     : topology_(topology), encoding_(encoding), origin_(std::move(origin)), estimates_(topology.lanes) {
   require_trees(topology_);
-  origin_.resize(encoding.rounded());  // that of the running statistics is zero
+  origin_.resize(encoding.rounded());  // the origin of running statistics is zero
   origin_.resize(encoding.count());
   for (int lane = 0; lane < topology.lanes; ++lane)
     for (const topology::Edge& edge : topology.graph(0, lane).edges())

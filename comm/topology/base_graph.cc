@@ -25,7 +25,7 @@ std::vector<int> small_factors(int n, int base) {
   return factors;
 }
 
-int product_of(std::span<const int> factors) {
+int factor_product(std::span<const int> factors) {
   return std::accumulate(factors.begin(), factors.end(), 1, std::multiplies());
 }
 
@@ -34,7 +34,7 @@ int product_of(std::span<const int> factors) {
 void average_along_axis(Phase& phase, int first, int count, std::span<const int> sides, size_t step, int stride = 1) {
   if (sides.empty()) return;
   const int side = sides[step % sides.size()];
-  stride *= product_of(sides.first(step % sides.size()));
+  stride *= factor_product(sides.first(step % sides.size()));
   for (int i = 0; i < count; ++i)
     for (int hops = 1; hops <= i / stride % side; ++hops)
       phase.push_back({first + i, first + i - hops * stride, 1.0 / side});
@@ -98,12 +98,12 @@ std::vector<Phase> simple_base_graph(int n, int base) {
 std::vector<Phase> base_phases(int n, int base) {
   if (n == 1) return {Phase()};
   const std::vector<int> sides = small_factors(n, base);
-  const int row = n / product_of(sides);
+  const int row = n / factor_product(sides);
   std::vector<Phase> phases;
-  for (const Phase& of_row : simple_base_graph(row, base)) {
+  for (const Phase& row_phase : simple_base_graph(row, base)) {
     Phase& phase = phases.emplace_back();
     for (int first = 0; first < n; first += row)
-      for (const auto& [one, other, weight] : of_row) phase.push_back({first + one, first + other, weight});
+      for (const auto& [one, other, weight] : row_phase) phase.push_back({first + one, first + other, weight});
   }
   for (size_t step = 0; step < sides.size(); ++step) average_along_axis(phases.emplace_back(), 0, n, sides, step, row);
   if (row == 1 || row == n) return phases;
@@ -111,7 +111,7 @@ std::vector<Phase> base_phases(int n, int base) {
   return simple.size() < phases.size() ? simple : phases;
 }
 
-MixingMatrix matrix_of_phase(const Phase& phase, int n) {
+MixingMatrix phase_matrix(const Phase& phase, int n) {
   MixingMatrix matrix;
   for (int i = 0; i < n; ++i) matrix.rows.push_back({{i}, {1.0}});
   const auto take = [&](int i, int from, double weight) {
@@ -140,7 +140,7 @@ std::vector<MixingMatrix> base_graph(int workers, const std::string& argument) {
           workers, edges);
   std::vector<MixingMatrix> matrices;
   for (const Phase& phase : base_phases(workers, static_cast<int>(base)))
-    matrices.push_back(matrix_of_phase(phase, workers));
+    matrices.push_back(phase_matrix(phase, workers));
   return matrices;
 }
 

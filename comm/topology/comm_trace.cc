@@ -20,7 +20,7 @@ const std::vector<std::string> kEventNames = {
     "compute",    "send",  "round",      "mean",         "gather",
     "start_mean", "await", "mean_among", "encoded_mean", "encoded_mean_among"};
 
-/// A line of a timetable's text.
+/// A line of a trace's text.
 struct Line {
   std::string text, word;
   std::vector<double> numbers;
@@ -88,7 +88,7 @@ class Clocks {
     return offsets;
   }
 
-  void follow(const Event& event) {
+  void apply(const Event& event) {
     const std::vector<double>& numbers = event.numbers;
     switch (event.kind) {
       case Kind::compute:
@@ -98,17 +98,17 @@ class Clocks {
       case Kind::round:
         return end_round();
       case Kind::mean:
-        return set_all(now_, end_of(Collective::mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::mean, numbers[0]));
       case Kind::gather:
-        return set_all(now_, end_of(Collective::gather, numbers[0]));
+        return set_all(now_, collective_end(Collective::gather, numbers[0]));
       case Kind::start_mean:
-        return set_all(busy_until_, end_of(Collective::mean, numbers[0]));
+        return set_all(busy_until_, collective_end(Collective::mean, numbers[0]));
       case Kind::await:
         return await();
       case Kind::mean_among:
         return mean_among(numbers[0], numbers[0], std::span(numbers).subspan(1));
       case Kind::encoded_mean:
-        return set_all(now_, end_of(Collective::encoded_mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::encoded_mean, numbers[0]));
       case Kind::encoded_mean_among:
         return mean_among(numbers[0], numbers[1], std::span(numbers).subspan(2));
     }
@@ -137,7 +137,7 @@ class Clocks {
     for (int i = 0; i < workers_; ++i) now_[i] = std::max(now_[i], busy_until_[i]);
   }
 
-  double end_of(Collective collective, double bytes) {
+  double collective_end(Collective collective, double bytes) {
     return latest() + routed_.collective_seconds(collective, bytes);
   }
 
@@ -160,7 +160,7 @@ class Clocks {
 /// steps has doubled (Brent, BIT 20, 1980).
 class PeriodFinder {
  public:
-  /// Call it after each cycle of the timetable. Returns the period in steps, or 0 if none is known yet.
+  /// Call it after each cycle of the trace. Returns the period in steps, or 0 if none is known yet.
   int64_t observe(const Clocks& clocks, int64_t step) {
     if (clocks.has_unreceived_messages()) return 0;
     const double rounding = 1e-13 * clocks.latest();
@@ -228,7 +228,7 @@ CommTrace::CommTrace(std::istream& text) {
             "the line '{}' is no event in a step of {} workers", line.text, workers_);
     kinds_.back().push_back(event);
   }
-  for (std::size_t kind = 0; kind < kinds_.size(); ++kind) numbers_.emplace(kinds_[kind], kind);
+  for (std::size_t kind = 0; kind < kinds_.size(); ++kind) kind_indices_.emplace(kinds_[kind], kind);
   for (const double kind : line.numbers) {
     REQUIRE(is_index(kind, static_cast<double>(kinds_.size())),
             "the cycle has a step of kind {}, but there are {} kinds", kind, kinds_.size());
@@ -238,10 +238,10 @@ CommTrace::CommTrace(std::istream& text) {
 }
 
 void CommTrace::end_step() {
-  const auto [known, is_first] = numbers_.try_emplace(present_step_, kinds_.size());
-  if (is_first) kinds_.push_back(present_step_);
+  const auto [known, is_first] = kind_indices_.try_emplace(current_step_, kinds_.size());
+  if (is_first) kinds_.push_back(current_step_);
   steps_.push_back(known->second);
-  present_step_.clear();
+  current_step_.clear();
 }
 
 std::string CommTrace::text() const {
@@ -274,7 +274,7 @@ std::vector<double> CommTrace::replay(const Network& network, const Route& route
   for (const int64_t last : steps) {
     REQUIRE(last >= step, "the steps of a replay must ascend, but {} follows {}", last, step);
     for (; step < last; ++step)
-      for (const Event& event : step_at(step)) clocks.follow(event);
+      for (const Event& event : step_at(step)) clocks.apply(event);
     seconds.push_back(clocks.latest());
   }
   return seconds;
@@ -292,7 +292,7 @@ std::vector<double> CommTrace::fast_replay(RoutedNetwork& network, const Placeme
   for (const int64_t last : steps) {
     REQUIRE(last >= 0, "the steps of a replay must be at least 0, not {}", last);
     while (step < last && period == 0) {
-      for (const Event& event : step_at(step)) clocks.follow(event);
+      for (const Event& event : step_at(step)) clocks.apply(event);
       simulated.push_back(clocks.latest());
       ++step;
       if (step % std::ssize(steps_) == 0) period = finder.observe(clocks, step);

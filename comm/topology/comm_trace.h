@@ -1,15 +1,15 @@
-// The work and the messages of each step of a run, apart from any network. Replaying them gives the virtual time of
-// the run on every network, without its model, data or algorithm. As text:
+// A communication trace: the computation and messages of each step of a run, independent of the network. Replaying
+// it gives the run's simulated time on any network, without its model, data or algorithm. The text format is:
 //
 //   timetable 2 4000      workers, and the bytes of a model
 //   step                  starts a kind of step; the kinds count from 0
 //   compute 0 0.032       a worker, and its seconds before the slowdown of its site
 //   send 0 1 4000         a sender, then the receiver and the bytes of each message
-//   round                 everybody waits for their messages
-//   mean 4000             an exact mean of that many bytes; `gather` is an all-gather
-//   start_mean 4000       the same, but the workers go on until `await`
+//   round                 all workers wait for their messages
+//   mean 4000             an all-reduce of that many bytes; `gather` is an all-gather
+//   start_mean 4000       the same, but non-blocking until `await`
 //   mean_among 4000 0 1   a mean of the listed workers, through a hub
-//   encoded_mean 1016     a mean in bf16 or int8, which takes the direct route in every replay
+//   encoded_mean 1016     an all-reduce in bf16 or int8, which takes the direct route in every replay
 //   encoded_mean_among 1016 4000 0 1     like mean_among, with the bytes to the hub and those from it
 //   cycle 0 0 1           the kinds of the run's steps; the list repeats
 #pragma once
@@ -32,7 +32,7 @@ class RoutedNetwork {
 
   const Network& network() const { return network_; }
   double collective_seconds(Collective collective, double bytes);
-  /// Returns the seconds of a mean of some workers, through the hub that a mean of all would take.
+  /// Returns the seconds to average `members` through the hub that a full all-reduce would use.
   double partial_mean_seconds(const std::vector<int>& members, double up, double down);
 
  private:
@@ -72,18 +72,18 @@ class CommTrace {
   explicit CommTrace(std::istream& text);
 
   void set_model_bytes(double bytes) { model_bytes_ = bytes; }
-  void add(Event event) { present_step_.push_back(std::move(event)); }
+  void add(Event event) { current_step_.push_back(std::move(event)); }
   void end_step();
 
   int workers() const { return workers_; }
   double model_bytes() const { return model_bytes_; }
-  /// Writes the shortest cycle that the steps follow.
+  /// Serialises the trace, with the shortest cycle that generates its steps.
   std::string text() const;
-  /// Repeats the cycle, or cuts it, so that there are that many steps. Further steps can then be added.
+  /// Repeats or truncates the cycle to that many steps. Further steps can then be added.
   void set_steps(int64_t steps);
 
-  /// Returns the time of the latest worker after each of the `steps`, in seconds. They must ascend.
-  /// `route` is that of the collectives.
+  /// Returns the time of the slowest worker after each of the `steps`, in seconds. They must ascend.
+  /// `route` selects the algorithm of the collectives.
   std::vector<double> replay(const Network& network, const Route& route, const std::vector<int64_t>& steps) const;
   /// Like replay(), but with a placement, and much faster: once all clocks advance periodically, it skips whole
   /// periods. So the times agree only to about nine digits. Throws unless the placement is a permutation.
@@ -97,10 +97,10 @@ class CommTrace {
 
   int workers_ = 0;
   double model_bytes_ = 0;
-  std::map<Step, std::size_t> numbers_;  // of the kinds
+  std::map<Step, std::size_t> kind_indices_;  // index into kinds_
   std::vector<Step> kinds_;
-  std::vector<std::size_t> steps_;  // their kinds
-  Step present_step_;
+  std::vector<std::size_t> steps_;  // [step]: index into kinds_
+  Step current_step_;
 };
 
 }  // namespace skewbench::topology

@@ -1,4 +1,4 @@
-// Tests a timetable's text, and its replay against times by hand.
+// Tests a trace's text, and its replay against times by hand.
 // python/tests/train/train_network_test.py compares replays with the clocks of real runs.
 #include "comm/topology/comm_trace.h"
 
@@ -8,7 +8,7 @@
 
 #include "kernels/base/error.h"
 
-namespace skewbench::topology::timetable_test {
+namespace skewbench::topology::comm_trace_test {
 
 using Kind = CommTrace::Kind;
 using Seconds = std::vector<double>;
@@ -112,7 +112,7 @@ TEST(CommTrace, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
 }
 
-TEST(CommTrace, RefusesADamagedText) {
+TEST(CommTrace, RejectsMalformedText) {
   for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
                            "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
                            "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",
@@ -121,4 +121,4 @@ TEST(CommTrace, RefusesADamagedText) {
     EXPECT_THROW(parsed(text), Error) << text;
 }
 
-}  // namespace skewbench::topology::timetable_test
+}  // namespace skewbench::topology::comm_trace_test

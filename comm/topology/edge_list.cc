@@ -15,7 +15,7 @@ namespace skewbench::topology {
 namespace {
 
 constexpr std::string_view kBlank = " \t";
-constexpr double kWeightTolerance = 1e-9;  // of a row's or a column's sum
+constexpr double kWeightTolerance = 1e-9;  // for the sum of a row or a column
 
 std::string_view trimmed(std::string_view text) {
   const size_t first = text.find_first_not_of(kBlank);
@@ -70,39 +70,40 @@ const char* hint_for_line(std::string_view text, bool is_weighted) {
   return "";
 }
 
-/// Returns the end of an error about a file that another program may have written.
+/// Returns advice to append to an error, for a file that another program may have written.
 std::string conversion_hint(const std::string& path, bool is_weighted) {
   return is_weighted ? "" : fmt::format("; try `skewbench convert topology {}`", path);
 }
 
-std::string text_of_edge_list(const std::string& path) {
+std::string read_edge_list_text(const std::string& path) {
   REQUIRE(!path.ends_with(".gz"), "edge list '{}' is compressed{}", path, conversion_hint(path, /*is_weighted=*/false));
   return read_text_file(path, "the edge list");
 }
 
 /// An undirected file lists all edges once, or all in both directions. A mixture may mean a directed graph.
-void require_undirected(const std::map<Edge, int>& line_of, const std::string& path) {
+void require_undirected(const std::map<Edge, int>& line_by_edge, const std::string& path) {
   std::size_t with_reverse = 0;
-  for (const auto& [edge, line] : line_of) with_reverse += line_of.count({edge.to, edge.from});
-  REQUIRE(with_reverse == 0 || with_reverse == line_of.size(),
+  for (const auto& [edge, line] : line_by_edge) with_reverse += line_by_edge.count({edge.to, edge.from});
+  REQUIRE(with_reverse == 0 || with_reverse == line_by_edge.size(),
           "edge list '{0}' has {1} of its {2} edges in both directions; run `skewbench convert topology {0} "
           "--undirected`, or use --directed there",
-          path, with_reverse / 2, line_of.size() - with_reverse / 2);
+          path, with_reverse / 2, line_by_edge.size() - with_reverse / 2);
 }
 
-/// Completes the weights of the edges by what each worker keeps of its own vector.
+/// Builds the mixing matrix from the edge weights, with self-weights that make each row sum to 1.
 /// Throws unless the result is doubly stochastic.
-MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& weight_of, const std::string& path) {
+MixingMatrix with_self_weights(const Graph& graph, const std::map<Edge, double>& weight_by_edge,
+                               const std::string& path) {
   MixingMatrix matrix;
   for (int i = 0; i < graph.workers(); ++i) {
     MixingRow& row = matrix.rows.emplace_back();
     double received = 0, sent = 0;
     for (const int from : graph.in(i)) {
       row.worker.push_back(from);
-      row.weight.push_back(weight_of.at({from, i}));
+      row.weight.push_back(weight_by_edge.at({from, i}));
       received += row.weight.back();
     }
-    for (const int to : graph.out(i)) sent += weight_of.at({i, to});
+    for (const int to : graph.out(i)) sent += weight_by_edge.at({i, to});
     REQUIRE(received <= 1 + kWeightTolerance,
             "edge list '{}': the weights of the edges to worker {} sum to {:.12g}, which is more than 1", path, i,
             received);
@@ -120,7 +121,7 @@ MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& w
 }  // namespace
 
 std::optional<int> workers_in_edge_list(const std::string& path) {
-  std::istringstream file(text_of_edge_list(path));
+  std::istringstream file(read_edge_list_text(path));
   std::optional<int> workers;
   for (std::string line; std::getline(file, line);) {
     for (const bool is_weighted : {false, true}) {
@@ -132,16 +133,16 @@ std::optional<int> workers_in_edge_list(const std::string& path) {
 }
 
 EdgeList read_edge_list(const std::string& path, int workers) {
-  std::istringstream file(text_of_edge_list(path));
+  std::istringstream file(read_edge_list_text(path));
   bool is_directed = false, is_weighted = false;
-  std::map<Edge, int> line_of;  // an undirected edge with a weight is kept as (smaller, larger)
-  std::map<Edge, double> weight_of;
+  std::map<Edge, int> line_by_edge;  // an undirected edge with a weight is kept as (smaller, larger)
+  std::map<Edge, double> weight_by_edge;
   int highest = -1, number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
     const std::string_view text = without_comment(line);
     if (text.empty()) continue;
-    if (line_of.empty() && (text == "directed" || text == "weighted")) {
+    if (line_by_edge.empty() && (text == "directed" || text == "weighted")) {
       (text == "directed" ? is_directed : is_weighted) = true;
       continue;
     }
@@ -160,24 +161,24 @@ EdgeList read_edge_list(const std::string& path, int workers) {
             "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path, number, weight);
     highest = std::max({highest, edge.from, edge.to});
     if (is_weighted && !is_directed && edge.from > edge.to) std::swap(edge.from, edge.to);
-    const auto [first, is_added] = line_of.emplace(edge, number);
+    const auto [first, is_added] = line_by_edge.emplace(edge, number);
     REQUIRE(is_added, "edge list '{}', line {}: '{}' duplicates line {}{}", path, number, text, first->second,
             conversion_hint(path, is_weighted));
-    if (is_weighted) weight_of[edge] = weight;
-    if (is_weighted && !is_directed) weight_of[{edge.to, edge.from}] = weight;
+    if (is_weighted) weight_by_edge[edge] = weight;
+    if (is_weighted && !is_directed) weight_by_edge[{edge.to, edge.from}] = weight;
   }
 
-  if (!is_directed) require_undirected(line_of, path);
+  if (!is_directed) require_undirected(line_by_edge, path);
   std::vector<Edge> edges;
-  for (const auto& [edge, line] : line_of) {
+  for (const auto& [edge, line] : line_by_edge) {
     edges.push_back(edge);
     const Edge reverse{edge.to, edge.from};
-    if (!is_directed && !line_of.contains(reverse)) edges.push_back(reverse);
+    if (!is_directed && !line_by_edge.contains(reverse)) edges.push_back(reverse);
   }
   EdgeList list{Graph(workers, std::move(edges))};
   REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {}){}",
           path, workers, highest, highest + 1 == workers ? conversion_hint(path, is_weighted) : "");
-  if (is_weighted) list.weights.push_back(with_own_shares(list.graph, weight_of, path));
+  if (is_weighted) list.weights.push_back(with_self_weights(list.graph, weight_by_edge, path));
   return list;
 }
 

@@ -63,7 +63,7 @@ struct EdgeList {
 };
 
 /// Reads the edge list that make_topology describes. After a line "weighted", each edge is "i j w":
-/// worker j gives the weight w to the vector of i, and keeps what its edges leave of 1.
+/// worker j gives the weight w to the vector of i. Its self-weight is 1 minus the sum of its incoming weights.
 /// Throws unless these weights are positive and doubly stochastic within 1e-9.
 EdgeList read_edge_list(const std::string& path, int workers);
 
@@ -72,7 +72,7 @@ EdgeList read_edge_list(const std::string& path, int workers);
 std::optional<int> workers_in_edge_list(const std::string& path);
 
 /// A topology whose circulant graphs are not expanded into edges, so that it can be very large.
-struct Outline {
+struct CompactTopology {
   const char* description;
   int lanes;
   std::vector<std::variant<Circulant, Graph>> graphs;  ///< [phase * lanes + lane]
@@ -80,7 +80,7 @@ struct Outline {
 };
 
 /// Requires at least one worker. Throws like make_topology(), but only base graphs limit the number of workers.
-Outline outline(const std::string& name, int workers);
+CompactTopology make_compact_topology(const std::string& name, int workers);
 
 /// Row 0 of mixing_matrix(), and spectrum(), for circulant graphs.
 MixingRow mixing_row(const Circulant& graph, const std::string& weights);

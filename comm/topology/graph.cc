@@ -10,10 +10,10 @@ namespace {
 
 constexpr int64_t kMaxEdgeVisits = 300'000'000;  // edge visits allowed for finding the diameter: about a second
 
-int64_t pairs_of(int workers) { return int64_t{workers} * (workers - 1); }
+int64_t complete_edge_count(int workers) { return int64_t{workers} * (workers - 1); }
 
 /// The result of a breadth-first search.
-struct Reach {
+struct BfsResult {
   int workers = 0;    ///< workers reached, including the start
   int farthest = 0;   ///< a worker at maximum distance
   int hops = 0;       ///< its distance
@@ -22,7 +22,7 @@ struct Reach {
 
 /// Searches from `start`, along or against the edges. Stops once all workers are found,
 /// so the diameter of a dense graph costs O(n^2) instead of O(n^3).
-Reach reach(const Graph& graph, int start, bool against_edges) {
+BfsResult breadth_first_search(const Graph& graph, int start, bool against_edges) {
   std::vector<int> hops(static_cast<size_t>(graph.workers()), -1);
   std::vector<int> queue = {start};
   hops[start] = 0;
@@ -94,7 +94,7 @@ const Graph::Lists& Graph::lists() const {
   return *lists_;
 }
 
-int64_t Graph::edge_count() const { return lists_ ? std::ssize(lists_->edges) : pairs_of(workers_); }
+int64_t Graph::edge_count() const { return lists_ ? std::ssize(lists_->edges) : complete_edge_count(workers_); }
 
 std::span<const int> Graph::out(int worker) const {
   const Lists& all = lists();
@@ -118,7 +118,7 @@ int Graph::edge_index(int from, int to) const {
   return at < last && receivers[at] == to ? at : -1;
 }
 
-bool Graph::is_complete() const { return edge_count() == pairs_of(workers_); }
+bool Graph::is_complete() const { return edge_count() == complete_edge_count(workers_); }
 
 bool Graph::is_symmetric() const {
   if (is_complete()) return true;
@@ -128,16 +128,19 @@ bool Graph::is_symmetric() const {
 }
 
 bool Graph::is_connected() const {
-  return reach(*this, 0, false).workers == workers_ && reach(*this, 0, true).workers == workers_;
+  return breadth_first_search(*this, 0, false).workers == workers_ &&
+         breadth_first_search(*this, 0, true).workers == workers_;
 }
 
 bool Graph::is_tree() const { return edge_count() == 2 * (int64_t{workers_} - 1) && is_symmetric() && is_connected(); }
 
 std::optional<int> Graph::diameter() const {
   if (is_complete()) return workers_ > 1 ? 1 : 0;
-  const Reach first = reach(*this, 0, false);
+  const BfsResult first = breadth_first_search(*this, 0, false);
   if (first.workers < workers_) return -1;
-  if (is_tree()) return reach(*this, first.farthest, false).hops;  // in a tree, the farthest worker ends a longest path
+  if (is_tree())
+    return breadth_first_search(*this, first.farthest, false)
+        .hops;  // in a tree, the farthest worker ends a longest path
   const auto matches_worker_0 = [this](const Grid& grid, int worker) {
     return out(worker).size() == out(0).size() && std::ranges::all_of(out(0), [&](int to) {
              return std::ranges::binary_search(out(worker), grid.moved(worker, to));
@@ -149,7 +152,7 @@ std::optional<int> Graph::diameter() const {
   int64_t steps = first.steps;
   for (int worker = 1; worker < workers_; ++worker) {
     if (steps > kMaxEdgeVisits) return {};
-    const Reach reached = reach(*this, worker, false);
+    const BfsResult reached = breadth_first_search(*this, worker, false);
     if (reached.workers < workers_) return -1;
     longest = std::max(longest, reached.hops);
     steps += reached.steps;

@@ -27,12 +27,12 @@ const Rule kRules[] = {
     {"edge", ":W", "W on every edge", [](double, double argument) { return argument; }},
 };
 
-struct Chosen {
+struct ParsedRule {
   const Rule* rule;
   double argument;
 };
 
-Chosen parse_weights(const std::string& weights) {
+ParsedRule parse_weights(const std::string& weights) {
   const NameWithArgument typed = split_argument(weights);
   std::vector<std::string> known;
   for (const Rule& rule : kRules) {
@@ -48,25 +48,26 @@ Chosen parse_weights(const std::string& weights) {
   fail_unknown("mixing weights", typed.name, known);
 }
 
-/// Computes row i of W. degree_of(j) returns the degree of sender j.
-template <class DegreeOf>
-MixingRow row_of(int i, std::span<const int> senders, DegreeOf degree_of, const Chosen& rule) {
+/// Computes row i of W. sender_degree(j) returns the degree of sender j.
+template <class SenderDegree>
+MixingRow compute_row(int i, std::span<const int> senders, SenderDegree sender_degree, const ParsedRule& rule) {
   MixingRow row;
   row.worker.assign(senders.begin(), senders.end());
-  double given = 0;
+  double neighbour_sum = 0;
   for (const int j : senders) {
-    row.weight.push_back(rule.rule->weight(static_cast<double>(std::max(senders.size(), degree_of(j))), rule.argument));
-    given += row.weight.back();
+    row.weight.push_back(
+        rule.rule->weight(static_cast<double>(std::max(senders.size(), sender_degree(j))), rule.argument));
+    neighbour_sum += row.weight.back();
   }
   const double rounding = 1e-12 + 1e-15 * static_cast<double>(senders.size());  // d times 1/d is only approximately 1
-  const double own = std::fabs(1 - given) < rounding ? 0 : 1 - given;
-  REQUIRE(own >= 0,
+  const double self_weight = std::fabs(1 - neighbour_sum) < rounding ? 0 : 1 - neighbour_sum;
+  REQUIRE(self_weight >= 0,
           "with {} on every edge worker {} would keep {:.4g} of its own vector: it has {} neighbours, so at most "
           "{:.4g} is possible",
-          rule.argument, i, own, senders.size(), 1 / static_cast<double>(senders.size()));
+          rule.argument, i, self_weight, senders.size(), 1 / static_cast<double>(senders.size()));
   const auto place = std::lower_bound(row.worker.begin(), row.worker.end(), i) - row.worker.begin();
   row.worker.insert(row.worker.begin() + place, i);
-  row.weight.insert(row.weight.begin() + place, own);
+  row.weight.insert(row.weight.begin() + place, self_weight);
   return row;
 }
 
@@ -93,17 +94,17 @@ std::string why_no_weights(const Graph& graph) {
 }
 
 MixingMatrix mixing_matrix(const Graph& graph, const std::string& weights) {
-  const Chosen rule = parse_weights(weights);
-  const std::string obstacle = why_no_weights(graph);
-  REQUIRE(obstacle.empty(), "{}", obstacle);
+  const ParsedRule rule = parse_weights(weights);
+  const std::string error = why_no_weights(graph);
+  REQUIRE(error.empty(), "{}", error);
   MixingMatrix matrix;
   for (int i = 0; i < graph.workers(); ++i)
-    matrix.rows.push_back(row_of(i, graph.in(i), [&](int j) { return graph.in(j).size(); }, rule));
+    matrix.rows.push_back(compute_row(i, graph.in(i), [&](int j) { return graph.in(j).size(); }, rule));
   return matrix;
 }
 
 MixingRow mixing_row(const Circulant& graph, const std::string& weights) {
-  return row_of(0, graph.senders(), [&](int) { return graph.receivers.size(); }, parse_weights(weights));
+  return compute_row(0, graph.senders(), [&](int) { return graph.receivers.size(); }, parse_weights(weights));
 }
 
 std::vector<MixingMatrix> push_weights(const Topology& topology) {

@@ -1,4 +1,4 @@
-// The named networks. Their figures are stated, not measured; docs/networks.md gives the sources.
+// The built-in networks. Their parameters are assumed, not measured; docs/networks.md gives the sources.
 #include "comm/topology/network.h"
 
 #include <algorithm>
@@ -102,7 +102,7 @@ constexpr NamedNetwork kNetworks[] = {
 
 Link Network::link(int from, int to) const {
   if (!has_sites()) return {latency_(from, to), bandwidth_(from, to)};
-  return sites_.links[site_of(from) * sites_.sites.size() + site_of(to)];
+  return sites_.links[site_index(from) * sites_.sites.size() + site_index(to)];
 }
 
 std::string with_file_prefix(const std::string& name) {

@@ -1,4 +1,4 @@
-// The simulated links between workers: who sits where, and how fast they can talk.
+// The simulated network: the placement of workers on sites, and the latency and bandwidth between them.
 // timing.h says how long messages take on them.
 #pragma once
 
@@ -16,7 +16,7 @@ struct Link {
   double bandwidth = 0;  ///< bytes per second
 };
 
-/// A place for workers. Each of its workers has an uplink and a downlink of its own.
+/// A location that hosts workers. Each worker has its own uplink and downlink.
 struct Site {
   std::string name;
   double uplink = 0, downlink = 0;  ///< bytes per second
@@ -31,12 +31,12 @@ struct Sites {
 class Network {
  public:
   Network() = default;
-  /// Workers are dealt over the sites in turn: worker i sits at site i mod sites.
+  /// Places workers round-robin: worker i is at site i mod sites.
   explicit Network(Sites sites) : sites_(std::move(sites)) {}
   /// The links of --latency and --bandwidth. A worker's uplink and downlink have the bandwidth from it to itself.
   Network(SpreadValues latency, SpreadValues bandwidth)
       : latency_(std::move(latency)), bandwidth_(std::move(bandwidth)) {}
-  /// All links, uplinks and downlinks are alike.
+  /// A homogeneous network: all links, uplinks and downlinks are identical.
   explicit Network(Link link) : sites_{{{"site", link.bandwidth, link.bandwidth}}, {link}} {}
 
   Link link(int from, int to) const;
@@ -44,13 +44,13 @@ class Network {
   double downlink(int worker) const { return has_sites() ? site(worker).downlink : bandwidth_(worker, worker); }
   double slowdown(int worker) const { return has_sites() ? site(worker).slowdown : 1; }
   std::string site_name(int worker) const { return has_sites() ? site(worker).name : "worker"; }
-  /// Whether it is known that all workers are alike, so that one stands for all.
+  /// Whether the network is known to be homogeneous.
   bool is_uniform() const { return sites_.sites.size() == 1; }
 
  private:
   bool has_sites() const { return !sites_.sites.empty(); }
-  std::size_t site_of(int worker) const { return static_cast<std::size_t>(worker) % sites_.sites.size(); }
-  const Site& site(int worker) const { return sites_.sites[site_of(worker)]; }
+  std::size_t site_index(int worker) const { return static_cast<std::size_t>(worker) % sites_.sites.size(); }
+  const Site& site(int worker) const { return sites_.sites[site_index(worker)]; }
 
   Sites sites_;
   SpreadValues latency_, bandwidth_;
@@ -71,10 +71,10 @@ Sites read_sites(const std::string& path, int workers);
 int count_sites(const std::string& path);
 /// Returns a warning if `network`, as make_network() takes it, is a file with more sites than workers. Otherwise "".
 std::string unused_sites_warning(const std::string& network, int workers);
-/// Returns the sites in the order of their numbers, if their names differ in nothing else. Otherwise the order stays.
-std::vector<int> order_of_sites(const std::vector<Site>& sites);
+/// Returns the site indices, sorted numerically if the names differ only in their numbers, and otherwise unsorted.
+std::vector<int> site_order(const std::vector<Site>& sites);
 
-/// Returns the text of such a file, in which every worker has a site of its own.
+/// Formats a network file in which every worker has its own site.
 std::string links_text(const Network& network, int workers);
 
 /// Parses "10Gbit/s" or "1.25GB/s" into bytes per second.

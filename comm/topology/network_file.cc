@@ -27,7 +27,7 @@ constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8},    {"kbit/s", 1e3 / 8}, {"Mbi
 constexpr const char* kAnySite = "*";
 const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
 
-/// A site's name, taken apart. Of a name such as "lima/3", only the number counts.
+/// A site's name, split into text and numbers. In a name such as "lima/3", only the number counts.
 struct NumberedName {
   std::string pattern;  // with a # for each number
   std::vector<double> numbers;
@@ -63,7 +63,7 @@ class LinkRows {
             "it must name two sites, or one and a *");
     REQUIRE(slowdown.empty() || to == kAnySite, "a slowdown belongs in the row '{},*'", from);
     const double bandwidth = parse_bandwidth(fields[3], "the bandwidth");
-    const int sender = number_of(from), receiver = number_of(to);
+    const int sender = site_index(from), receiver = site_index(to);
     const bool is_link = sender != kAny && receiver != kAny;
     REQUIRE(is_link || latency.empty(), "only a link between two sites has a latency, so omit '{}'", latency);
     const Link link{is_link ? parse_quantity(latency, "the latency", kTimes) : 0, bandwidth};
@@ -80,7 +80,7 @@ class LinkRows {
   std::vector<std::string> unused_sites(int workers) const {
     if (site_count() <= workers) return {};
     std::vector<std::string> names;
-    for (const int site : order_of_sites(sites_)) names.push_back(sites_[static_cast<std::size_t>(site)].name);
+    for (const int site : site_order(sites_)) names.push_back(sites_[static_cast<std::size_t>(site)].name);
     names.erase(names.begin(), names.begin() + workers);
     return names;
   }
@@ -90,7 +90,7 @@ class LinkRows {
     REQUIRE(!sites_.empty(), "lists no link");
     const int all = site_count(), used = std::min(all, workers);
     Sites network;
-    std::vector<int> order = order_of_sites(sites_);
+    std::vector<int> order = site_order(sites_);
     order.resize(static_cast<std::size_t>(used));
     for (const int from : order) {
       const bool is_shared = std::ssize(network.sites) + all < workers;
@@ -112,7 +112,7 @@ class LinkRows {
  private:
   static constexpr int kAny = -1;
 
-  int number_of(const std::string& name) {
+  int site_index(const std::string& name) {
     if (name == kAnySite) return kAny;
     const auto [at, is_first] = numbers_.emplace(name, static_cast<int>(sites_.size()));
     if (is_first) sites_.push_back({name});
@@ -177,7 +177,7 @@ double parse_bandwidth(std::string_view text, std::string_view what) {
   return bandwidth;
 }
 
-std::vector<int> order_of_sites(const std::vector<Site>& sites) {
+std::vector<int> site_order(const std::vector<Site>& sites) {
   std::vector<NumberedName> names;
   for (const Site& site : sites) names.emplace_back(site.name);
   std::vector<int> order(sites.size());

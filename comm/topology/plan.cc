@@ -11,7 +11,7 @@ namespace skewbench::topology {
 namespace {
 
 /// Returns the graphs, indexed [phase * lanes + lane], if all are circulant.
-std::optional<std::vector<Circulant>> as_circulants(const Outline& topology) {
+std::optional<std::vector<Circulant>> as_circulants(const CompactTopology& topology) {
   std::vector<Circulant> graphs;
   for (const auto& graph : topology.graphs) {
     if (!std::holds_alternative<Circulant>(graph)) return {};
@@ -21,7 +21,7 @@ std::optional<std::vector<Circulant>> as_circulants(const Outline& topology) {
 }
 
 /// Returns the vectors that each worker sends, or receives, in a phase. A single entry stands for all workers.
-std::vector<double> vectors_in_phase(const Outline& topology, size_t phase, bool are_sent) {
+std::vector<double> vectors_in_phase(const CompactTopology& topology, size_t phase, bool are_sent) {
   const auto lanes = static_cast<size_t>(topology.lanes);
   std::vector<double> vectors(1);
   for (const auto& lane : std::span(topology.graphs).subspan(phase * lanes, lanes)) {
@@ -38,33 +38,35 @@ std::vector<double> vectors_in_phase(const Outline& topology, size_t phase, bool
   return vectors;
 }
 
-size_t period_of(const Outline& topology) { return topology.graphs.size() / static_cast<size_t>(topology.lanes); }
+size_t phase_count(const CompactTopology& topology) {
+  return topology.graphs.size() / static_cast<size_t>(topology.lanes);
+}
 
 }  // namespace
 
-std::vector<double> bytes_sent(const Outline& topology, double vector_bytes) {
+std::vector<double> bytes_sent(const CompactTopology& topology, double vector_bytes) {
   std::vector<double> bytes;
-  for (size_t phase = 0; phase < period_of(topology); ++phase) {
+  for (size_t phase = 0; phase < phase_count(topology); ++phase) {
     const std::vector<double> vectors = vectors_in_phase(topology, phase, /*are_sent=*/true);
     bytes.resize(vectors.size());
     for (size_t i = 0; i < vectors.size(); ++i)
-      bytes[i] += vectors[i] * vector_bytes / static_cast<double>(period_of(topology));
+      bytes[i] += vectors[i] * vector_bytes / static_cast<double>(phase_count(topology));
   }
   return bytes;
 }
 
-double exchange_seconds(const Outline& topology, double vector_bytes, Link link) {
+double exchange_seconds(const CompactTopology& topology, double vector_bytes, Link link) {
   double seconds = 0;
-  for (size_t phase = 0; phase < period_of(topology); ++phase) {
+  for (size_t phase = 0; phase < phase_count(topology); ++phase) {
     const double sent = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/true));
     const double received = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/false));
     if (sent > 0)
       seconds += message_seconds(Network(link), 0, 1, /*bytes=*/0, sent * vector_bytes, received * vector_bytes);
   }
-  return seconds / static_cast<double>(period_of(topology));
+  return seconds / static_cast<double>(phase_count(topology));
 }
 
-std::optional<int> tree_diameter(const Outline& topology) {
+std::optional<int> tree_diameter(const CompactTopology& topology) {
   int longest = 0;
   for (const auto& graph : topology.graphs) {
     const Graph* tree = std::get_if<Graph>(&graph);
@@ -74,7 +76,7 @@ std::optional<int> tree_diameter(const Outline& topology) {
   return longest;
 }
 
-Spectrum spectrum(const Outline& topology, const std::string& weights) {
+Spectrum spectrum(const CompactTopology& topology, const std::string& weights) {
   if (const auto graphs = as_circulants(topology)) return spectrum(*graphs, weights);
   if (!topology.own_weights.empty()) return spectrum(topology.own_weights);
   const Graph& graph = std::get<Graph>(topology.graphs[0]);

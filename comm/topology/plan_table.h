@@ -11,8 +11,8 @@ struct PlanOptions {
   std::string latency, bandwidth, model, weights = "metropolis";
   double accuracy = 0.01;
   std::string network{};       ///< replaces latency and bandwidth
-  std::string compute = "0s";  ///< of a step
-  std::string route = "hub";   ///< that of the last row: "hub" or "hub:WORKER"
+  std::string compute = "0s";  ///< compute time per step
+  std::string route = "hub";   ///< route of the last row: "hub" or "hub:WORKER"
 };
 
 /// Prints a line for each family that exists at this size. The optional `name` supplies the argument of one family.

@@ -21,7 +21,7 @@ constexpr double kBytes = 40e6;
 TEST(Plan, SpectraWithoutEdgesAreThoseOfTheGraphs) {
   for (int n = 1; n <= 40; ++n) {
     for (const std::string& name : names_for(n)) {
-      const Outline outlined = outline(name, n);
+      const CompactTopology outlined = make_compact_topology(name, n);
       for (const std::string rule : {"metropolis", "lazy", "max_degree", "edge:0.025"}) {
         const Topology topology = make_topology(name, n, rule);
         if (topology.lanes > 1) continue;
@@ -48,7 +48,7 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
         is_tree &= graph.is_tree();
         diameter = std::max(diameter, graph.diameter().value());
       }
-      const Outline outlined = outline(name, n);
+      const CompactTopology outlined = make_compact_topology(name, n);
       const std::vector<double> sent = bytes_sent(outlined, kBytes);
       EXPECT_NEAR(std::reduce(sent.begin(), sent.end()) / std::ssize(sent), edges / topology.lanes / n * kBytes, 1e-3)
           << name << " " << n;
@@ -68,25 +68,25 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
 TEST(Plan, LinesByHand) {
   // Two messages of 4 ms share the uplink, and their latencies of 25 us overlap.
   // lambda_2 = (1 + 2 cos(2 pi / 16)) / 3 = 0.949253, ln 0.01 / ln lambda_2 = 88.4.
-  const Outline ring = outline("ring", 16);
+  const CompactTopology ring = make_compact_topology("ring", 16);
   EXPECT_NEAR(exchange_seconds(ring, kBytes, kLink), 8.025e-3, 1e-12);
   EXPECT_EQ(gossip_steps(spectrum(ring, "metropolis"), 1, 0.01), 89);
   // 0 - 1 - {2, 3}
-  EXPECT_EQ(bytes_sent(outline("binary_tree", 4), kBytes), (std::vector{40e6, 120e6, 40e6, 40e6}));
+  EXPECT_EQ(bytes_sent(make_compact_topology("binary_tree", 4), kBytes), (std::vector{40e6, 120e6, 40e6, 40e6}));
 }
 
 TEST(Plan, ConsensusInWholePeriodsOrNever) {
   // Exact after one period.
-  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);
-  EXPECT_EQ(gossip_steps(spectrum(outline("complete", 50), "metropolis"), 1, 1e-6), 1);
+  EXPECT_EQ(gossip_steps(spectrum(make_compact_topology("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);
+  EXPECT_EQ(gossip_steps(spectrum(make_compact_topology("complete", 50), "metropolis"), 1, 1e-6), 1);
   // Even and odd workers swap.
-  EXPECT_TRUE(std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));
+  EXPECT_TRUE(std::isinf(gossip_steps(spectrum(make_compact_topology("ring", 16), "max_degree"), 1, 0.01)));
   EXPECT_TRUE(std::isnan(gossip_steps({true, 0.5, std::nan("")}, 1, 0.01)));
   EXPECT_TRUE(std::isnan(gossip_steps({true, std::nan(""), 0}, 1, 0.01)));
 }
 
 TEST(Plan, AveragesOverThePhasesOfABaseGraph) {
-  const Outline base = outline("base", 3);  // the pairs 0 1, then 1 2, then 0 1
+  const CompactTopology base = make_compact_topology("base", 3);  // the pairs 0 1, then 1 2, then 0 1
   EXPECT_DOUBLE_EQ(bytes_sent(base, kBytes).at(0), kBytes * 2 / 3);
   EXPECT_DOUBLE_EQ(bytes_sent(base, kBytes).at(2), kBytes / 3.);
   EXPECT_EQ(gossip_steps(spectrum(base, "metropolis"), 3, 1e-9), 3);
@@ -94,12 +94,12 @@ TEST(Plan, AveragesOverThePhasesOfABaseGraph) {
 
 TEST(Plan, AMillionWorkersWithoutTheirEdges) {
   constexpr int n = 1'000'000;
-  EXPECT_EQ(bytes_sent(outline("complete", n), kBytes).at(0), (n - 1) * kBytes);
-  EXPECT_NEAR(spectrum(outline("complete", n), "metropolis").gap(), 1, 1e-9);
-  EXPECT_NEAR(spectrum(outline("exponential", n), "metropolis").gap(), 2.0 / 21, 1e-9);  // 20 hops
-  const double ring = spectrum(outline("ring", n), "metropolis").gap();
+  EXPECT_EQ(bytes_sent(make_compact_topology("complete", n), kBytes).at(0), (n - 1) * kBytes);
+  EXPECT_NEAR(spectrum(make_compact_topology("complete", n), "metropolis").gap(), 1, 1e-9);
+  EXPECT_NEAR(spectrum(make_compact_topology("exponential", n), "metropolis").gap(), 2.0 / 21, 1e-9);  // 20 hops
+  const double ring = spectrum(make_compact_topology("ring", n), "metropolis").gap();
   EXPECT_NEAR(ring, 4.0 / 3 * std::pow(std::sin(std::numbers::pi / n), 2), 1e-4 * ring);
-  EXPECT_EQ(tree_diameter(outline("binary_tree", n)), 38);
+  EXPECT_EQ(tree_diameter(make_compact_topology("binary_tree", n)), 38);
 }
 
 std::string printed(const std::function<void()>& print) {

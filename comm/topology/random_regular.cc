@@ -72,10 +72,10 @@ class SwitchChain {
 
 void require_regular_graph(int workers, int64_t degree) {
   REQUIRE(workers <= kMaxRegularWorkers, "random_regular has at most {} workers, not {}", kMaxRegularWorkers, workers);
-  const int least = std::min(2, workers - 1);
-  REQUIRE(degree >= least && degree < workers,
-          "a connected regular graph of {} workers has a degree from {} to {}, not {}", workers, least, workers - 1,
-          degree);
+  const int min_degree = std::min(2, workers - 1);
+  REQUIRE(degree >= min_degree && degree < workers,
+          "a connected regular graph of {} workers has a degree from {} to {}, not {}", workers, min_degree,
+          workers - 1, degree);
   REQUIRE(degree * workers % 2 == 0,
           "no graph of {} workers has degree {} everywhere: one of the two numbers must be even", workers, degree);
   REQUIRE(degree * workers <= kMaxRegularEdges, "random_regular of {} workers has a degree of at most {}, not {}",

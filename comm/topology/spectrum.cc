@@ -23,7 +23,7 @@ using Vector = std::vector<double>;
 constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
 constexpr int64_t kMaxMultiplications = 200'000'000;  // scalar multiplications: about half a second
 
-double weight_of(const MixingRow& row, int worker) {
+double row_weight(const MixingRow& row, int worker) {
   const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), worker);
   return at != row.worker.end() && *at == worker ? row.weight[static_cast<size_t>(at - row.worker.begin())] : 0;
 }
@@ -37,14 +37,14 @@ bool all_entries(const MixingMatrix& matrix, Entry entry) {
   return true;
 }
 
-std::optional<Grid> grid_of(Steps steps) {
+std::optional<Grid> circulant_grid(Steps steps) {
   return find_invariant_grid(static_cast<int>(steps[0].rows.size()), [&](const Grid& grid, int worker) {
     return std::ranges::all_of(steps, [&](const MixingMatrix& matrix) {
       const MixingRow& first = matrix.rows[0];
       const MixingRow& row = matrix.rows[static_cast<size_t>(worker)];
       if (row.worker.size() != first.worker.size()) return false;
       for (size_t k = 0; k < first.worker.size(); ++k)
-        if (weight_of(row, grid.moved(worker, first.worker[k])) != first.weight[k]) return false;
+        if (row_weight(row, grid.moved(worker, first.worker[k])) != first.weight[k]) return false;
       return true;
     });
   });
@@ -128,8 +128,8 @@ double distance_to_spectrum(const Tridiagonal& t, double beta, double value) {
     for (double* scaled : {&entry, &under, &last}) *scaled *= 1e-100;
     squares *= 1e-200;
   }
-  const double of_first_row = (t.diagonal[0] - value) * entry + (t.below.empty() ? 0 : t.below[0] * under);
-  return (std::fabs(of_first_row) + beta * last) / std::sqrt(squares);
+  const double first_row_residual = (t.diagonal[0] - value) * entry + (t.below.empty() ? 0 : t.below[0] * under);
+  return (std::fabs(first_row_residual) + beta * last) / std::sqrt(squares);
 }
 
 /// y <- W x or W' x.
@@ -200,8 +200,8 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
   Tridiagonal t;
   Spectrum found{is_symmetric, kNan, kNan};
   double beta = 0;
-  const int64_t most = kMaxMultiplications / per_product;
-  for (int64_t products = 1, next_check = 8; products <= most; ++products) {
+  const int64_t max_products = kMaxMultiplications / per_product;
+  for (int64_t products = 1, next_check = 8; products <= max_products; ++products) {
     matrix.apply(v, next);
     const double alpha = dot(next, v);
     for (size_t i = 0; i < v.size(); ++i) next[i] -= alpha * v[i] + beta * previous[i];
@@ -211,7 +211,7 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
     found.multiplications += per_product;
 
     const bool is_exhausted = beta < 1e-14;  // the Krylov space is complete
-    if (is_exhausted || products == next_check || products == most) {
+    if (is_exhausted || products == next_check || products == max_products) {
       next_check += next_check / 4;
       const auto resolved = [&](size_t rank) {
         const double value = eigenvalue(t, rank);
@@ -231,8 +231,9 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
 }  // namespace
 
 bool has_symmetric_weights(const MixingMatrix& matrix) {
-  return all_entries(
-      matrix, [&](int i, int j, double weight) { return weight_of(matrix.rows[static_cast<size_t>(j)], i) == weight; });
+  return all_entries(matrix, [&](int i, int j, double weight) {
+    return row_weight(matrix.rows[static_cast<size_t>(j)], i) == weight;
+  });
 }
 
 Spectrum spectrum(std::span<const MixingMatrix> steps) {
@@ -241,7 +242,7 @@ Spectrum spectrum(std::span<const MixingMatrix> steps) {
     REQUIRE(step.rows.size() == n, "steps of {} and {} workers have no common spectrum", n, step.rows.size());
   if (n == 1) return {};
   const bool is_symmetric = steps.size() == 1 && has_symmetric_weights(steps[0]);
-  if (const auto grid = grid_of(steps)) {
+  if (const auto grid = circulant_grid(steps)) {
     std::vector<MixingRow> rows;
     for (const MixingMatrix& step : steps) rows.push_back(step.rows[0]);
     return spectrum_on_grid(rows, *grid, is_symmetric);
@@ -250,8 +251,8 @@ Spectrum spectrum(std::span<const MixingMatrix> steps) {
     Tridiagonal t;
     for (int i = 0; i < static_cast<int>(n); ++i) {
       const MixingRow& row = steps[0].rows[static_cast<size_t>(i)];
-      t.diagonal.push_back(weight_of(row, i));
-      if (i > 0) t.below.push_back(weight_of(row, i - 1));
+      t.diagonal.push_back(row_weight(row, i));
+      if (i > 0) t.below.push_back(row_weight(row, i - 1));
     }
     return {true, eigenvalue(t, n - 2), eigenvalue(t, 0)};
   }

@@ -25,12 +25,12 @@ struct RouteTimer {
   bool is_mean;
   double bytes;
 
-  /// Workers 0 to distinct() - 1 stand for all.
+  /// The number of workers to evaluate. Two are enough on a homogeneous network.
   int distinct() const { return network.is_uniform() ? 2 : workers; }
   double slice() const { return is_mean ? bytes / workers : bytes; }
 
   double ring() const {
-    double sum = 0, slowest = 0, its_latency = 0;
+    double sum = 0, slowest = 0, slowest_latency = 0;
     for (int from = 0; from < distinct(); ++from) {
       const int to = (from + 1) % workers;
       const double latency = network.link(from, to).latency,
@@ -38,12 +38,12 @@ struct RouteTimer {
       sum += latency + transfer;
       if (transfer > slowest) {
         slowest = transfer;
-        its_latency = latency;
+        slowest_latency = latency;
       }
     }
     const double rounds = (is_mean ? 2. : 1.) * (workers - 1);
     // The slowest link must carry all slices.
-    return std::max(rounds * sum / distinct(), its_latency + rounds * slowest);
+    return std::max(rounds * sum / distinct(), slowest_latency + rounds * slowest);
   }
 
   double tree() const {
@@ -74,14 +74,14 @@ struct RouteTimer {
   }
 
   double through(int hub) const {
-    const double others = workers - 1, answer = is_mean ? bytes : others * bytes;
-    double there = 0, back = 0;
+    const double others = workers - 1, reply_bytes = is_mean ? bytes : others * bytes;
+    double upload = 0, download = 0;
     for (int i = 0; i < distinct(); ++i) {
       if (i == hub) continue;
-      there = std::max(there, message_seconds(network, i, hub, bytes, bytes, others * bytes));
-      back = std::max(back, message_seconds(network, hub, i, answer, others * answer, answer));
+      upload = std::max(upload, message_seconds(network, i, hub, bytes, bytes, others * bytes));
+      download = std::max(download, message_seconds(network, hub, i, reply_bytes, others * reply_bytes, reply_bytes));
     }
-    return there + back;
+    return upload + download;
   }
 };
 
@@ -102,7 +102,7 @@ double Incoming::due(double downlink) const { return bytes > 0 ? std::max(ends_a
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages,
                   std::span<Incoming> incoming) {
   std::ranges::sort(messages, {}, &Outgoing::to);
-  double sent = 0, left = start;
+  double sent = 0, send_end = start;
   for (const Outgoing& message : messages) sent += message.bytes;
   for (std::size_t at = 0; at < messages.size();) {
     const int to = messages[at].to;
@@ -113,13 +113,13 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
     // Incoming::due() adds the downlink.
     const double transfer = transfer_seconds(network, from, to, bytes, sent, /*received=*/0);
     incoming[static_cast<std::size_t>(to)].merge({begins_at, begins_at + transfer, bytes});
-    left = std::max(left, start + transfer);
+    send_end = std::max(send_end, start + transfer);
   }
-  return left;
+  return send_end;
 }
 
-double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
-                    double& downlink_free) {
+double send_async(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
+                  double& downlink_free) {
   const Link link = network.link(from, to);
   uplink_free = std::max(uplink_free, start) + bytes / network.uplink(from);
   downlink_free = std::max(downlink_free, start) + bytes / network.downlink(to);
@@ -128,7 +128,7 @@ double send_in_turn(const Network& network, int from, int to, double bytes, doub
 
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute) {
   const auto workers = static_cast<std::size_t>(topology.workers);
-  std::vector<double> now(workers), left(workers);
+  std::vector<double> now(workers), send_end(workers);
   std::vector<Outgoing> messages;
   const auto take_steps = [&](int steps) {
     for (int step = 0; step < steps; ++step) {
@@ -139,7 +139,7 @@ double step_seconds(const Network& network, const Topology& topology, double byt
         messages.clear();
         for (int lane = 0; lane < topology.lanes; ++lane)
           for (const int to : topology.graph(step, lane).out(from)) messages.push_back({to, bytes / topology.lanes});
-        left[i] = send_round(network, from, std::max(now[i], left[i]), messages, incoming);
+        send_end[i] = send_round(network, from, std::max(now[i], send_end[i]), messages, incoming);
       }
       for (std::size_t i = 0; i < workers; ++i)
         now[i] = std::max(now[i], incoming[i].due(network.downlink(static_cast<int>(i))));
@@ -213,13 +213,13 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
 
 double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double up, double down) {
   const auto others = static_cast<double>(std::ssize(members) - std::ranges::count(members, hub));
-  double there = 0, back = 0;
+  double upload = 0, download = 0;
   for (const int i : members) {
     if (i == hub) continue;
-    there = std::max(there, message_seconds(network, i, hub, up, up, up * others));
-    back = std::max(back, message_seconds(network, hub, i, down, down * others, down));
+    upload = std::max(upload, message_seconds(network, i, hub, up, up, up * others));
+    download = std::max(download, message_seconds(network, hub, i, down, down * others, down));
   }
-  return there + back;
+  return upload + download;
 }
 
 }  // namespace skewbench::topology

@@ -1,14 +1,14 @@
-// How long messages take on a network. The virtual clock of a run and `topology --compare` both use this model.
+// How long messages take on a network. The simulated clock of a run and `topology --compare` both use this model.
 //
 //   a message    takes its latency plus the longest of three times: its bytes over the link, all its sender's bytes of
 //                the round over the uplink, and all its receiver's over the downlink (Marfoq et al., NeurIPS 2020). So
 //                latencies overlap. All bytes for one receiver in a round form one message, and an empty one is free.
-//   a sender     computes on while its messages travel. Those of its next round leave when these have left.
+//   a sender     keeps computing while its messages are in flight. Its next round queues behind them.
 //   a receiver   waits until all its messages of the round are due.
 //   a collective starts when the last worker is ready, and ends for all at once.
-//                Route lists the ways in which it can travel.
+//                Route lists its algorithms.
 // Asynchronous messages have no rounds. They queue for their sender's uplink and their receiver's downlink,
-// in the order of sending. Their latency comes after both queues, so that a message from afar keeps no link waiting.
+// in the order of sending. Their latency comes after both queues, so a high-latency message blocks no link.
 #pragma once
 
 #include <optional>
@@ -48,14 +48,14 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
 /// which must not decrease from call to call.
 /// `uplink_free` and `downlink_free` are the times at which the sender's uplink and the receiver's downlink have
 /// carried all earlier messages. They are advanced.
-double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
-                    double& downlink_free);
+double send_async(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
+                  double& downlink_free);
 
 /// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and
 /// then sends a vector of `bytes` along its edges.
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute);
 
-/// The way of a collective.
+/// The algorithm that the network model assumes for a collective.
 ///   ring     n - 1 rounds from worker i to i + 1, each with one slice of 1/n.
 ///            A slice passes every link, so a round takes their mean time.
 ///   tree     ceil(log2 n) rounds over doubling distances, so that each slice has a binomial tree of its own
@@ -65,7 +65,7 @@ double step_seconds(const Network& network, const Topology& topology, double byt
 ///   fastest  the best of ring, tree and hub. It is never direct, because stored times rest on these three.
 ///   best     the best of all these and of one hop, in which every worker sends its whole vector to every other.
 ///            Only replays offer it.
-/// On a ring, a tree or directly, a mean goes through the rounds twice: to sum the slices, and to spread them.
+/// With ring, tree and direct, an all-reduce runs the rounds twice: a reduce-scatter, then an all-gather.
 struct Route {
   enum class Kind { fastest, ring, tree, hub, direct, best };
   Kind kind = Kind::fastest;
@@ -78,9 +78,9 @@ struct Route {
 Route parse_route(const std::string& text, int workers);
 
 enum class Collective {
-  mean,          ///< of one vector of `bytes` from each worker
-  gather,        ///< every worker gets the `bytes` of every other
-  encoded_mean,  ///< a mean in bf16 or int8; it is always direct, because other routes would round differently
+  mean,          ///< all-reduce of one vector of `bytes` per worker
+  gather,        ///< all-gather of `bytes` per worker
+  encoded_mean,  ///< all-reduce in bf16 or int8; always direct, because other routes would round differently
 };
 
 struct TimedRoute {
@@ -92,7 +92,7 @@ struct TimedRoute {
 TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
                            const Route& allowed = {});
 
-/// Returns the seconds of a mean of some workers' vectors through a hub, which need not be one of them.
+/// Returns the seconds to average the vectors of `members` through a hub, which need not be a member.
 /// Each member sends `up` bytes and receives `down`.
 double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double up, double down);
 

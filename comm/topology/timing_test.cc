@@ -119,7 +119,7 @@ TEST(Network, ARowServesBothDirectionsAndASiteHasItsFastestLink) {
   EXPECT_EQ(network.downlink(0), 1e6);
 }
 
-TEST(Network, AWrongFileGetsASentence) {
+TEST(Network, RejectsInvalidFiles) {
   for (const auto& [rows, expected] : std::vector<std::pair<std::string, std::string>>{
            {"", "lists no link"},
            {"a,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s", "has no row for a,c"},

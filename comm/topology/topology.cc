@@ -9,7 +9,7 @@ namespace skewbench::topology {
 
 namespace {
 
-using Graphs = decltype(Outline::graphs);
+using Graphs = decltype(CompactTopology::graphs);
 
 struct Family {
   const char* name;
@@ -62,7 +62,8 @@ const Family kFamilies[] = {
     {"spanning_tree", ":GRAPH", "Shortest paths from worker 0 in an undirected graph", 1, spanning_tree},
     {"none", "", "No links, for the algorithm no_communication", 1,
      [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
-    {"file", ":PATH", "Edge list: 'i j' per line; may be directed, weighted", 1, nullptr},  // outline() reads it
+    {"file", ":PATH", "Edge list: 'i j' per line; may be directed, weighted", 1,
+     nullptr},  // make_compact_topology() reads it
 };
 
 const Family& find_family(const std::string& name) {
@@ -74,9 +75,9 @@ const Family& find_family(const std::string& name) {
   fail_unknown("topology", name, known);
 }
 
-/// Expands a graph into its edge list. A complete graph does that by itself, when it has to.
-Graph listed(const Graph& graph) { return graph; }
-Graph listed(const Circulant& graph) {
+/// Expands a graph into its edge list. A complete graph is expanded lazily.
+Graph expand_graph(const Graph& graph) { return graph; }
+Graph expand_graph(const Circulant& graph) {
   if (std::ssize(graph.receivers) == graph.workers() - 1) return Graph::complete(graph.workers());
   const int64_t count = std::ssize(graph.receivers) * int64_t{graph.workers()};
   REQUIRE(count <= kMaxEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}",
@@ -88,7 +89,7 @@ Graph listed(const Circulant& graph) {
   return Graph(graph.workers(), std::move(edges));
 }
 
-Graph listed(const MixingMatrix& matrix) {
+Graph expand_graph(const MixingMatrix& matrix) {
   const int workers = static_cast<int>(matrix.rows.size());
   std::vector<Edge> edges;
   for (int to = 0; to < workers; ++to)
@@ -98,10 +99,10 @@ Graph listed(const MixingMatrix& matrix) {
 }
 
 Graphs spanning_tree(int workers, const std::string& name) {
-  const Outline whole = outline(name, workers);
+  const CompactTopology whole = make_compact_topology(name, workers);
   REQUIRE(whole.graphs.size() == 1, "spanning_tree needs a single graph, but {} consists of {}", name,
           whole.graphs.size());
-  const Graph graph = std::visit([](const auto& each) { return listed(each); }, whole.graphs.front());
+  const Graph graph = std::visit([](const auto& each) { return expand_graph(each); }, whole.graphs.front());
   if (graph.is_complete()) return {star(workers)};  // without listing all pairs
   REQUIRE(graph.is_symmetric(), "spanning_tree needs an undirected graph, but {} is directed", name);
   REQUIRE(graph.is_connected(), "spanning_tree needs a connected graph, which {} is not", name);
@@ -114,7 +115,7 @@ const Graph& Topology::graph(int64_t step, int lane) const {
   return graphs[static_cast<size_t>(step % period * lanes + lane)];
 }
 
-Outline outline(const std::string& name, int workers) {
+CompactTopology make_compact_topology(const std::string& name, int workers) {
   const NameWithArgument typed = split_argument(name);
   const Family& family = find_family(typed.name);
   const std::string_view argument = family.argument;
@@ -127,25 +128,25 @@ Outline outline(const std::string& name, int workers) {
     return {family.description, family.lanes, {std::move(list.graph)}, std::move(list.weights)};
   }
   if (family.graphs) return {family.description, family.lanes, family.graphs(workers, typed.argument)};
-  Outline described{family.description, family.lanes, {}, family.weights(workers, typed.argument)};
-  for (const MixingMatrix& matrix : described.own_weights) described.graphs.emplace_back(listed(matrix));
-  return described;
+  CompactTopology compact{family.description, family.lanes, {}, family.weights(workers, typed.argument)};
+  for (const MixingMatrix& matrix : compact.own_weights) compact.graphs.emplace_back(expand_graph(matrix));
+  return compact;
 }
 
 Topology make_topology(const std::string& name, int workers, const std::string& weights) {
   REQUIRE(workers >= 1 && workers <= kMaxWorkers, "a topology has 1 to {} workers, not {}", kMaxWorkers, workers);
-  Outline described = outline(name, workers);
-  REQUIRE(described.own_weights.empty() || weights == "metropolis",
+  CompactTopology compact = make_compact_topology(name, workers);
+  REQUIRE(compact.own_weights.empty() || weights == "metropolis",
           "the graph {} has its own mixing weights, so it cannot take '{}'", name, weights);
   Topology topology;
   topology.name = name;
   topology.workers = workers;
-  topology.lanes = described.lanes;
-  for (const auto& graph : described.graphs)
-    topology.graphs.push_back(std::visit([](const auto& each) { return listed(each); }, graph));
+  topology.lanes = compact.lanes;
+  for (const auto& graph : compact.graphs)
+    topology.graphs.push_back(std::visit([](const auto& each) { return expand_graph(each); }, graph));
   topology.period = static_cast<int>(topology.graphs.size()) / topology.lanes;
-  topology.description = described.description;
-  topology.weights = std::move(described.own_weights);
+  topology.description = compact.description;
+  topology.weights = std::move(compact.own_weights);
   topology.weight_rule = weights;
   // An impossible rule is rejected now. One row of a complete graph is enough for that.
   if (name == "complete")

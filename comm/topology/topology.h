@@ -35,7 +35,7 @@ class Graph {
 
   int workers() const { return workers_; }
   int64_t edge_count() const;
-  /// False for a complete graph whose edges nobody has asked for.
+  /// False for a complete graph whose edge list has not been built yet.
   bool is_listed() const { return lists_.has_value(); }
   const std::vector<Edge>& edges() const { return lists().edges; }  ///< sorted by (from, to)
 
@@ -85,10 +85,10 @@ struct Topology {
   int lanes = 1;
   int period = 1;
   std::vector<Graph> graphs;  ///< [phase * lanes + lane], phase in 0..period-1
-  /// Likewise; read them with mixing(), which computes those of `complete` at first use.
+  /// Indexed like `graphs`. Read them with mixing(), which computes the weights of `complete` lazily.
   mutable std::vector<MixingMatrix> weights;
   std::string weight_rule = "metropolis";  ///< for mixing_matrix()
-  std::string description;                 ///< a short description
+  std::string description;                 ///< one line, as in list_topologies()
 
   /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;
@@ -120,7 +120,7 @@ struct NestedName {
 };
 NestedName split_spanning_tree(const std::string& name);
 
-/// Spells a name as list_topologies() does: "Spanning-Tree:Torus" -> "spanning_tree:torus". Paths are unchanged.
+/// Returns the name in list_topologies(): "Spanning-Tree:Torus" -> "spanning_tree:torus". Paths are unchanged.
 std::string listed_name(const std::string& typed);
 
 /// Lists the topologies with their descriptions; an argument is shown as in "file:PATH".

@@ -12,10 +12,10 @@
 
 namespace skewbench::topology {
 
-#define EXPECT_REJECTED(action, part)                                                            \
-  do {                                                                                           \
-    const std::string description = refusal([&] { action; });                                    \
-    EXPECT_NE(description.find(part), std::string::npos) << description << "\nlacks " << (part); \
+#define EXPECT_REJECTED(action, part)                                                                \
+  do {                                                                                               \
+    const std::string error_message = refusal([&] { action; });                                      \
+    EXPECT_NE(error_message.find(part), std::string::npos) << error_message << "\nlacks " << (part); \
   } while (0)
 
 /// The first graph of that topology.

@@ -88,7 +88,7 @@ void print_weighted_edges(const MixingMatrix& matrix, int phase, int lane) {
 
 void run(const std::string& name, int workers, const std::string& weights, bool with_edges) {
   const Topology topology = make_topology(name, workers, weights);
-  const bool has_own_weights = !outline(name, workers).own_weights.empty();
+  const bool has_own_weights = !make_compact_topology(name, workers).own_weights.empty();
   if (!with_edges) return print_topology(topology, has_own_weights ? "its own" : weights);
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) {
@@ -116,8 +116,8 @@ std::vector<Integer> read_integers(std::istream& input, const char* what) {
   return integers;
 }
 
-/// Reads timetables. Each is followed by a line of steps, and optionally by a line for each placement.
-/// Prints a line for each timetable and placement: the seconds of one all-reduce of the model, and then the seconds
+/// Reads traces. Each is followed by a line of steps, and optionally by a line for each placement.
+/// Prints a line for each trace and placement: the seconds of one all-reduce of the model, and then the seconds
 /// after each of those steps.
 void replay(std::istream& input, const PlanOptions& options, const std::string& mean_route) {
   const Route route = mean_route == "best" ? Route{Route::Kind::best} : parse_route(mean_route, options.workers);

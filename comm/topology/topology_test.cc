@@ -107,7 +107,7 @@ TEST(Graph, DiameterOfManyWorkers) {
   EXPECT_EQ(Graph(65536, lollipop).diameter(), std::nullopt);
 }
 
-TEST(Topology, EveryNameHasOneSentence) {
+TEST(Topology, EveryNameHasADescription) {
   const auto list = list_topologies();
   EXPECT_EQ(list.size(), 16u);
   for (const Named& each : list) EXPECT_FALSE(each.description.empty()) << each.name;

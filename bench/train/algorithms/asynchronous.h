@@ -79,8 +79,8 @@ class Asynchronous : public Algorithm {
   /// Returns when a model arrives that is ready to leave now. It queues behind earlier ones.
   double arrival(int from, int to) {
     if (from == to) return now;
-    return topology::send_in_turn(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from],
-                                  downlink_free_[to]);
+    return topology::send_async(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from],
+                                downlink_free_[to]);
   }
   void count_update(int worker, int64_t staleness) {
     ++updates[worker];

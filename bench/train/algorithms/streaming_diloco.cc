@@ -66,7 +66,7 @@ struct StreamingDiLoCo : Algorithm {
     const int64_t begin = begin_of(p);
     const std::vector<double> weights(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers());
     const auto source = [&](int i) { return ctx.x(i) + begin; };
-    const T* result = reductions[static_cast<std::size_t>(p)].combine(weights, source, exchange::Waiting::later);
+    const T* result = reductions[static_cast<std::size_t>(p)].combine(weights, source, exchange::WaitMode::later);
     ctx.copy(result, mean + begin, begin_of(p + 1) - begin);
   }
 

@@ -36,7 +36,7 @@ void prepare_trace_path(const std::string& path) {
 std::string trace_event(std::size_t rank, const exchange::PhaseSpan& span) {
   const double start = std::round(1e9 * span.start) / 1e3, end = std::round(1e9 * span.end) / 1e3;
   return fmt::format(R"({{"ph":"X","pid":1,"tid":{},"name":"{}","ts":{:.3f},"dur":{:.3f},"args":{{"step":{}}}}})",
-                     rank + 1, exchange::name_of(span.phase), start, end - start, span.step + 1);
+                     rank + 1, exchange::phase_name(span.phase), start, end - start, span.step + 1);
 }
 
 /// The case is a process, and each rank is one of its threads.

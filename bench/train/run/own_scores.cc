@@ -18,7 +18,7 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
   const auto kinds = [&](const partitions::Split& split) {
     return is_by_group ? split.groups : std::vector<int64_t>(split.labels.begin(), split.labels.end());
   };
-  samples_ = partitions::deal_alike(data.partition, kinds(train), kinds(test), settings.hyper.seed);
+  samples_ = partitions::partition_test_set(data.partition, kinds(train), kinds(test), settings.hyper.seed);
 
   int64_t dealt = 0, without = 0;
   for (const std::vector<int64_t>& own : samples_) {

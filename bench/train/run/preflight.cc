@@ -151,7 +151,7 @@ Platform compare_platforms(std::vector<std::pair<std::string, std::string>> own,
   platform.facts = std::move(own);
   std::vector<std::string> differences;
   for (auto& [name, value] : platform.facts) {
-    const std::string of_all = harness::text_of_ranks(all.at(name));
+    const std::string of_all = harness::format_by_rank(all.at(name));
     if (of_all != value) differences.push_back(fmt::format("{} ({})", name, of_all));
     value = of_all;
   }

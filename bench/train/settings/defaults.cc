@@ -80,13 +80,13 @@ Fit fit_device(const Wishes& wishes) {
 bool is_collaboration(const Options& options) { return options.text("dataset").starts_with("collaboration:"); }
 
 /// Throws for quadratics, and for a task's own data.
-partitions::Outline dataset_info(const Wishes& wishes) {
+partitions::DatasetInfo dataset_info(const Wishes& wishes) {
   const std::string dataset = partitions::without_dataset_checksum(wishes.options.text("dataset"));
   const NameWithArgument parts = split_argument(dataset);
   REQUIRE(wishes.options.text("model") != "quadratics", "quadratics have no samples");
   if (parts.name == "pca" || wishes.options.text("model") == "pca")
     return {.dims = {}, .samples = Parameters("pca", pca_parameters(), parts.argument).count("samples")};
-  return partitions::outline_of(is_collaboration(wishes.options) ? parts.argument : dataset, wishes.data);
+  return partitions::dataset_info(is_collaboration(wishes.options) ? parts.argument : dataset, wishes.data);
 }
 
 int64_t samples_for_training(const Wishes& wishes) {

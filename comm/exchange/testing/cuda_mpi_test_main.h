@@ -9,7 +9,7 @@ namespace skewbench::exchange {
 
 /// Collective.
 inline void select_device_of_rank() {
-  const int local = Communicator(test_communicator()->handle(), Ranks::of_this_host).rank();
+  const int local = Communicator(test_communicator()->handle(), Ranks::local_host).rank();
   if (device::why_unusable().empty()) device::select(local);
 }
 
