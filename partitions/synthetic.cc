@@ -4,8 +4,8 @@
 
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
+#include "partitions/dataset_info.h"
 #include "partitions/loaders.h"
-#include "partitions/outline.h"
 
 namespace skewbench::partitions {
 namespace {

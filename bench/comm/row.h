@@ -9,7 +9,7 @@
 #include "bench/comm/case.h"
 #include "bench/comm/fit.h"
 #include "bench/harness/results.h"
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 
 namespace skewbench::bench_comm {
 

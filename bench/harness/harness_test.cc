@@ -6,7 +6,7 @@
 #include <numeric>
 
 #include "bench/harness/results.h"
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"

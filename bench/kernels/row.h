@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "bench/harness/results.h"
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 #include "bench/kernels/benchmark.h"
 #include "bench/step/device_peaks.h"
 

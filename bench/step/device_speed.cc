@@ -5,7 +5,7 @@
 #include <array>
 #include <deque>
 
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 #include "bench/step/clock.h"
 #include "bench/step/device_peaks.h"
 #include "bench/step/speed.h"

@@ -14,8 +14,8 @@
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "partitions/dataset_info.h"
 #include "partitions/dataset_name.h"
-#include "partitions/outline.h"
 #include "partitions/partition_file.h"
 #include "partitions/value_name.h"
 

@@ -1,4 +1,4 @@
-#include "partitions/outline.h"
+#include "partitions/dataset_info.h"
 
 #include <map>
 #include <set>

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 #include "bench/step/clock.h"
 #include "bench/step/verdict.h"
 #include "bench/train/models/models.h"

@@ -1,4 +1,4 @@
-#include "bench/harness/spread.h"
+#include "bench/harness/sample_stats.h"
 
 #include <fmt/format.h>
 
