@@ -122,8 +122,12 @@ void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
     smallest.members.clear();
     Cluster& largest = *std::ranges::max_element(clusters, {}, size);
     std::vector<std::size_t> remaining;
-    for (std::size_t k = 0; k < largest.members.size(); ++k)
-      (k % 2 ? smallest.members : remaining).push_back(largest.members[k]);
+    for (std::size_t k = 0; k < largest.members.size(); ++k) {
+      if (k % 2 == 1)
+        smallest.members.push_back(largest.members[k]);
+      else
+        remaining.push_back(largest.members[k]);
+    }
     largest.members = std::move(remaining);
     for (Cluster* changed : {&smallest, &neighbour, &largest}) changed->centre_on(points);
   }

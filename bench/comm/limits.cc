@@ -76,7 +76,8 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
     if (edges == Edges::between_ranks && placement.rank_of(edge.from) == placement.rank_of(edge.to)) continue;
     for (const bool sent : {true, false}) {
       if (!placement.hosts(sent ? edge.from : edge.to)) continue;
-      (sent ? out_ : in_).edges.push_back(edge);
+      Direction& direction = sent ? out_ : in_;
+      direction.edges.push_back(edge);
       neighbours.insert(peer_rank(edge, sent));
     }
   }

@@ -245,15 +245,15 @@ double limit_fraction(Limit& limit, double median) {
 /// Collective. Fills in the times of a round and its phases, the bandwidth and the fraction of the limit.
 void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples,
                  const exchange::Communicator& communicator) {
-  std::vector<double> seconds, processing, phase_seconds[4];  // [sample]
+  std::vector<double> seconds, processing, encode, communicate, decode, mix;  // [sample]
   for (int k = 0; k < samples; ++k) {
     const exchange::PhaseSeconds then = fixture.meter.seconds, &now = fixture.meter.seconds;
     seconds.push_back(sampler.sample());
-    phase_seconds[0].push_back(now.encode - then.encode);
-    phase_seconds[1].push_back(now.exchange + now.wait - then.exchange - then.wait);
-    phase_seconds[2].push_back(now.decode - then.decode);
-    phase_seconds[3].push_back(now.mix - then.mix);
-    processing.push_back(phase_seconds[0].back() + phase_seconds[2].back() + phase_seconds[3].back());
+    encode.push_back(now.encode - then.encode);
+    communicate.push_back(now.exchange + now.wait - then.exchange - then.wait);
+    decode.push_back(now.decode - then.decode);
+    mix.push_back(now.mix - then.mix);
+    processing.push_back(encode.back() + decode.back() + mix.back());
     limit.sample();
   }
   row.seconds = slowest_rank_stats(seconds, communicator);
@@ -262,11 +262,14 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
   // Kernels run asynchronously, so on a device the phase timers see only their launches.
   if (row.config.is_baseline() || fixture.memory().on_device()) return;
   row.processing = slowest_rank_stats(processing, communicator).p50 / fixture.slots;
-  double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
-  for (int k = 0; k < 4; ++k) {
-    reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);
-    *phases[k] = harness::summarise(phase_seconds[k]).p50 / (fixture.slots * communicator.size());
-  }
+  const auto mean_over_ranks = [&](std::vector<double>& phase) {
+    reduce(phase, MPI_DOUBLE, MPI_SUM, communicator);
+    return harness::summarise(phase).p50 / (fixture.slots * communicator.size());
+  };
+  row.encode = mean_over_ranks(encode);
+  row.exchange = mean_over_ranks(communicate);
+  row.decode = mean_over_ranks(decode);
+  row.mix = mean_over_ranks(mix);
 }
 
 /// `cost` is the seconds of one sample, with its inputs and checks.
@@ -309,11 +312,11 @@ Row measure(const Case& config, const exchange::Communicator& communicator, cons
   }
   Sampler sampler(*fixture, *operation, communicator);
   sampler.sample();
-  std::vector<double> cost = {MPI_Wtime()};
+  const double trial_start = MPI_Wtime();
   sampler.sample();
-  cost[0] = MPI_Wtime() - cost[0];
-  reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
-  const int samples = sample_count(config, budget, cost[0]);
+  double cost = MPI_Wtime() - trial_start;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &cost, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
+  const int samples = sample_count(config, budget, cost);
   row.rounds_per_sample = fixture->slots;
   // The graphs of a period carry different loads.
   while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();

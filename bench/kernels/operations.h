@@ -95,7 +95,10 @@ struct BenchmarkList {
       const Addresses inputs = c.generate_inputs();
       if (prepare) prepare(inputs.as<Arguments>());
       const Addresses outputs = c.allocate_expected();
-      reference ? reference(outputs.as<Arguments>()) : run_ref(outputs.as<Arguments>());
+      if (reference)
+        reference(outputs.as<Arguments>());
+      else
+        run_ref(outputs.as<Arguments>());
     };
     bench.on_host("own", "", [](const Addresses& at) {
       const Arguments& arguments = at.as<Arguments>();

@@ -128,7 +128,8 @@ Runner::~Runner() = default;
 void Runner::add(Benchmark given) {
   const auto bench = std::make_shared<Benchmark>(std::move(given));
   for (const Variant& variant : bench->variants) {
-    if (!(!variant.on_device ? options_.on_host : options_.on_device)) continue;
+    const bool is_selected = variant.on_device ? options_.on_device : options_.on_host;
+    if (!is_selected) continue;
     const bool is_counted = variant.on_device && is_emulated_;
     for (const bool is_cold : {true, false}) {
       // Counts do not depend on the cache.

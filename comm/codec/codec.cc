@@ -53,7 +53,8 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
   for (const skewbench::Tensor& tensor : tensors_for(choice, layout, exchanged)) {
     if (tensor.offset >= exchanged) break;
     const bool is_raw = !tensor_codec_ || tensor.kind == TensorKind::running_statistic;
-    (is_raw ? raw : coded).push_back({tensor.offset, tensor.length, words_});
+    std::vector<quantize::Segment>& segments = is_raw ? raw : coded;
+    segments.push_back({tensor.offset, tensor.length, words_});
     if (!is_raw) ++coded_;
     words_ += is_raw ? tensor.length * static_cast<int64_t>(sizeof(T)) / 4 : tensor_codec_->words(tensor.length);
     sent += fmt::format(", {} {} {}", tensor.name, tensor.offset, tensor.length);

@@ -79,13 +79,13 @@ void SimulatedClock::catch_up(const std::map<int, std::vector<int>>& dependencie
 }
 
 void SimulatedClock::wait_until(int worker, double seconds) {
-  if (is_running()) times(worker)[0] = std::max(times(worker)[0], seconds);
+  if (is_running()) clock(worker).now = std::max(clock(worker).now, seconds);
 }
 
 void SimulatedClock::compute(int worker, double samples) {
   if (comm_trace_)
-    comm_trace_->add({EventKind::compute, {static_cast<double>(worker), samples * speeds_->sample_time(worker)}});
-  if (is_running()) times(worker)[0] += seconds_for(worker, samples);
+    comm_trace_->add({.kind = EventKind::compute, .worker = worker, .seconds = samples * speeds_->sample_time(worker)});
+  if (is_running()) clock(worker).now += seconds_for(worker, samples);
 }
 
 double SimulatedClock::seconds_for(int worker, double samples) const {
@@ -93,13 +93,9 @@ double SimulatedClock::seconds_for(int worker, double samples) const {
 }
 
 void SimulatedClock::send(int from, std::vector<topology::Outgoing>& messages) {
-  if (comm_trace_) {
-    std::vector<double> numbers = {static_cast<double>(from)};
-    for (const auto [to, bytes] : messages) numbers.insert(numbers.end(), {static_cast<double>(to), bytes});
-    comm_trace_->add({EventKind::send, numbers});
-  }
-  double& left = busy_until(from);
-  left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
+  if (comm_trace_) comm_trace_->add({.kind = EventKind::send, .worker = from, .messages = messages});
+  double& busy_until = clock(from).busy_until;
+  busy_until = topology::send_round(speeds_->network, from, std::max(busy_until, now(from)), messages, sent_);
 }
 
 void SimulatedClock::end_round(std::span<const topology::Incoming> remote) {
@@ -124,29 +120,27 @@ const topology::TimedRoute& SimulatedClock::cached_route(topology::Collective co
 
 void SimulatedClock::run_collective(topology::Collective collective, double bytes, WaitMode wait_mode) {
   if (!is_running()) return;
-  if (comm_trace_) comm_trace_->add({event_kind(collective, wait_mode), {bytes}});
+  if (comm_trace_) comm_trace_->add({.kind = event_kind(collective, wait_mode), .bytes = bytes});
   const double end = start_of_collective() + cached_route(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
     if (wait_mode == WaitMode::now)
       wait_until(i, end);
     else
-      busy_until(i) = end;
+      clock(i).busy_until = end;
   }
 }
 
 void SimulatedClock::await_collective() {
   if (!is_running()) return;
   if (comm_trace_) comm_trace_->add({EventKind::await});
-  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
+  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, clock(i).busy_until);
 }
 
 void SimulatedClock::run_mean_among(const std::vector<int>& members, double up, double down) {
   if (!is_running()) return;
   if (comm_trace_) {
-    topology::CommTrace::Event event{EventKind::mean_among, {up}};
-    if (up != down) event = {EventKind::encoded_mean_among, {up, down}};
-    for (const int i : members) event.numbers.push_back(i);
-    comm_trace_->add(event);
+    const EventKind kind = up == down ? EventKind::mean_among : EventKind::encoded_mean_among;
+    comm_trace_->add({.kind = kind, .bytes = up, .reply_bytes = down, .members = members});
   }
   const int hub = cached_route(topology::Collective::mean, down).route.hub.value_or(0);  // a single worker has no route
   const double end = start_of_collective() + topology::hub_seconds(network(), hub, members, up, down);

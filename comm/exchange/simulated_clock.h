@@ -36,8 +36,8 @@ class SimulatedClock {
   void start(StateTable& state, const Communicator& communicator, const Placement& placement, const Speeds& speeds);
   bool is_running() const { return speeds_ != nullptr; }
 
-  double now(int worker) const { return is_running() ? times(worker)[0] : 0; }  ///< seconds
-  double latest() const;                                                        ///< maximum over the local workers
+  double now(int worker) const { return is_running() ? clock(worker).now : 0; }  ///< seconds
+  double latest() const;                                                         ///< maximum over the local workers
   double latest_of_all() const;  ///< maximum over all workers; a blocking collective
   void wait_until(int worker, double seconds);
   void compute(int worker, double samples);
@@ -49,8 +49,8 @@ class SimulatedClock {
   double seconds_for(int worker, double samples) const;  ///< compute time on any worker
   const topology::Network& network() const { return speeds_->network; }
   void set(int worker, double seconds) {
-    busy_until(worker) = seconds;
-    times(worker)[0] = seconds;
+    clock(worker).busy_until = seconds;
+    clock(worker).now = seconds;
   }
 
   /// Sends a local worker's messages of a round.
@@ -79,9 +79,16 @@ class SimulatedClock {
   /// Returns the route that a collective takes, and its time.
   const topology::TimedRoute& cached_route(topology::Collective collective, double bytes);
   double start_of_collective();  // the latest of the announced times
-  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, busy_until}
-  /// When the worker's last bytes have left, or when the collective ends that it has started.
-  double& busy_until(int worker) const { return times(worker)[1]; }
+
+  /// A view of one worker's entry in the state table, in seconds.
+  struct WorkerClock {
+    double& now;
+    double& busy_until;  ///< when its last send or its non-blocking collective completes
+  };
+  WorkerClock clock(int worker) const {
+    const std::span<double> times = state_->worker<double>(times_, worker);
+    return {times[0], times[1]};
+  }
 
   const Speeds* speeds_ = nullptr;
   StateTable* state_ = nullptr;

@@ -88,7 +88,7 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
   const int64_t round = rounds();
   if (round > 0 && !exchange_.has_had_round(generation(0, round - 1).message_channel)) {
     post(round - 1);  // after a resume, resend the last round to refill the receive buffers
-    exchange_.repeat(exchange_.state().template global<int64_t>(rounds_)[1], 0, channels(round - 1));
+    exchange_.repeat(last_exchange_round(), 0, channels(round - 1));
   }
   {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
@@ -97,7 +97,7 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
     sums_.form();
   }
   post(round);
-  exchange_.state().template global<int64_t>(rounds_)[1] = exchange_.rounds();
+  last_exchange_round() = exchange_.rounds();
   exchange_.begin(0, channels(round));
 }
 
@@ -166,7 +166,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
   // Their senders overwrite this generation only two rounds later, after they have received this rank's next messages.
   exchange_.release();
   for (const Lane& lane : lanes_) exchange_.state().swap(lane.last_messages, lane.new_messages);
-  ++exchange_.state().template global<int64_t>(rounds_)[0];
+  ++rounds();
 }
 
 /// Adds x_i of every local worker to the sums, for elements [begin, end) of each lane.

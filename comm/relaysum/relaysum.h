@@ -58,7 +58,8 @@ class RelaySum {
     int last_messages, new_messages;  // state handles; their memory is swapped after each round
   };
 
-  int64_t rounds() const { return exchange_.state().template global<int64_t>(rounds_)[0]; }
+  int64_t& rounds() const { return exchange_.state().template global<int64_t>(rounds_)[0]; }
+  int64_t& last_exchange_round() const { return exchange_.state().template global<int64_t>(rounds_)[1]; }
   const Generation& generation(int lane, int64_t round) const {
     return lanes_[static_cast<std::size_t>(lane)].generations[round % 2];
   }

@@ -39,14 +39,13 @@ Line read_line(std::istream& text) {
 
 bool is_index(double number, double count) { return number < count && number == std::floor(number); }
 
-bool is_valid(const Event& event, int workers) {
-  const std::vector<double>& numbers = event.numbers;
+bool is_valid(Kind kind, const std::vector<double>& numbers, int workers) {
   const auto are_workers = [&](std::size_t first, std::size_t stride) {
     for (std::size_t at = first; at < numbers.size(); at += stride)
       if (!is_index(numbers[at], workers)) return false;
     return true;
   };
-  switch (event.kind) {
+  switch (kind) {
     case Kind::compute:
       return numbers.size() == 2 && is_index(numbers[0], workers);
     case Kind::send:
@@ -60,6 +59,55 @@ bool is_valid(const Event& event, int workers) {
       return numbers.empty();
     default:
       return numbers.size() == 1;
+  }
+}
+
+/// Builds an event from the numbers of its line, which must have passed is_valid().
+Event parse_event(Kind kind, const std::vector<double>& numbers) {
+  switch (kind) {
+    case Kind::compute:
+      return {.kind = kind, .worker = static_cast<int>(numbers[0]), .seconds = numbers[1]};
+    case Kind::send: {
+      Event event{.kind = kind, .worker = static_cast<int>(numbers[0])};
+      for (std::size_t at = 1; at < numbers.size(); at += 2)
+        event.messages.push_back({static_cast<int>(numbers[at]), numbers[at + 1]});
+      return event;
+    }
+    case Kind::mean_among:
+      return {.kind = kind,
+              .bytes = numbers[0],
+              .reply_bytes = numbers[0],
+              .members = {numbers.begin() + 1, numbers.end()}};
+    case Kind::encoded_mean_among:
+      return {.kind = kind,
+              .bytes = numbers[0],
+              .reply_bytes = numbers[1],
+              .members = {numbers.begin() + 2, numbers.end()}};
+    case Kind::round:
+    case Kind::await:
+      return {.kind = kind};
+    default:
+      return {.kind = kind, .bytes = numbers[0]};
+  }
+}
+
+std::string format_event(const Event& event) {
+  std::string text = kEventNames[static_cast<std::size_t>(event.kind)];
+  switch (event.kind) {
+    case Kind::compute:
+      return text + fmt::format(" {} {}", event.worker, event.seconds);
+    case Kind::send:
+      text += fmt::format(" {}", event.worker);
+      for (const Outgoing& message : event.messages) text += fmt::format(" {} {}", message.to, message.bytes);
+      return text;
+    case Kind::round:
+    case Kind::await:
+      return text;
+    default:
+      text += fmt::format(" {}", event.bytes);
+      if (event.kind == Kind::encoded_mean_among) text += fmt::format(" {}", event.reply_bytes);
+      for (const int member : event.members) text += fmt::format(" {}", member);
+      return text;
   }
 }
 
@@ -89,42 +137,39 @@ class Clocks {
   }
 
   void apply(const Event& event) {
-    const std::vector<double>& numbers = event.numbers;
     switch (event.kind) {
       case Kind::compute:
-        return compute(placed(numbers[0]), numbers[1]);
+        return compute(placed(event.worker), event.seconds);
       case Kind::send:
-        return send(numbers);
+        return send(placed(event.worker), event.messages);
       case Kind::round:
         return end_round();
       case Kind::mean:
-        return set_all(now_, collective_end(Collective::mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::mean, event.bytes));
       case Kind::gather:
-        return set_all(now_, collective_end(Collective::gather, numbers[0]));
+        return set_all(now_, collective_end(Collective::gather, event.bytes));
       case Kind::start_mean:
-        return set_all(busy_until_, collective_end(Collective::mean, numbers[0]));
+        return set_all(busy_until_, collective_end(Collective::mean, event.bytes));
       case Kind::await:
         return await();
-      case Kind::mean_among:
-        return mean_among(numbers[0], numbers[0], std::span(numbers).subspan(1));
       case Kind::encoded_mean:
-        return set_all(now_, collective_end(Collective::encoded_mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::encoded_mean, event.bytes));
+      case Kind::mean_among:
       case Kind::encoded_mean_among:
-        return mean_among(numbers[0], numbers[1], std::span(numbers).subspan(2));
+        return mean_among(event.bytes, event.reply_bytes, event.members);
     }
   }
 
  private:
   static void set_all(std::vector<double>& times, double seconds) { std::ranges::fill(times, seconds); }
 
-  int placed(double worker) const { return placement_[static_cast<int>(worker)]; }
+  int placed(int worker) const { return placement_[worker]; }
 
   void compute(int worker, double seconds) { now_[worker] += seconds * network_.slowdown(worker); }
 
-  void send(const std::vector<double>& numbers) {
-    const int from = placed(numbers[0]);
+  void send(int from, const std::vector<Outgoing>& messages) {
     messages_.clear();
-    for (std::size_t at = 1; at < numbers.size(); at += 2) messages_.push_back({placed(numbers[at]), numbers[at + 1]});
+    for (const Outgoing& message : messages) messages_.push_back({placed(message.to), message.bytes});
     busy_until_[from] = send_round(network_, from, std::max(busy_until_[from], now_[from]), messages_, incoming_);
   }
 
@@ -141,9 +186,9 @@ class Clocks {
     return latest() + routed_.collective_seconds(collective, bytes);
   }
 
-  void mean_among(double up, double down, std::span<const double> workers) {
+  void mean_among(double up, double down, const std::vector<int>& workers) {
     std::vector<int> members;
-    for (const double worker : workers) members.push_back(placed(worker));
+    for (const int worker : workers) members.push_back(placed(worker));
     set_all(now_, latest() + routed_.partial_mean_seconds(members, up, down));
   }
 
@@ -223,10 +268,10 @@ CommTrace::CommTrace(std::istream& text) {
       continue;
     }
     const auto name = std::ranges::find(kEventNames, line.word);
-    const Event event{static_cast<Kind>(name - kEventNames.begin()), line.numbers};
-    REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(event, workers_),
+    const auto kind = static_cast<Kind>(name - kEventNames.begin());
+    REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(kind, line.numbers, workers_),
             "the line '{}' is no event in a step of {} workers", line.text, workers_);
-    kinds_.back().push_back(event);
+    kinds_.back().push_back(parse_event(kind, line.numbers));
   }
   for (std::size_t kind = 0; kind < kinds_.size(); ++kind) kind_indices_.emplace(kinds_[kind], kind);
   for (const double kind : line.numbers) {
@@ -248,11 +293,7 @@ std::string CommTrace::text() const {
   std::string text = fmt::format("timetable {} {}\n", workers_, model_bytes_);
   for (const Step& step : kinds_) {
     text += "step\n";
-    for (const auto& [kind, numbers] : step) {
-      text += kEventNames[static_cast<std::size_t>(kind)];
-      for (const double number : numbers) text += fmt::format(" {}", number);
-      text += '\n';
-    }
+    for (const Event& event : step) text += format_event(event) + '\n';
   }
   auto end_of_cycle = steps_.begin() + (steps_.empty() ? 0 : 1);
   while (!std::equal(end_of_cycle, steps_.end(), steps_.begin())) ++end_of_cycle;

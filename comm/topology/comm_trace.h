@@ -63,7 +63,12 @@ class CommTrace {
   };
   struct Event {
     Kind kind;
-    std::vector<double> numbers{};  ///< as in the text
+    int worker = 0;                    ///< for compute and send
+    double seconds = 0;                ///< for compute
+    std::vector<Outgoing> messages{};  ///< for send
+    double bytes = 0;                  ///< each worker's input to a collective
+    double reply_bytes = 0;            ///< from the hub to each member
+    std::vector<int> members{};        ///< for mean_among and encoded_mean_among
     auto operator<=>(const Event&) const = default;
   };
 

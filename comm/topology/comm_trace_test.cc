@@ -24,9 +24,9 @@ CommTrace parsed(const std::string& text) {
 /// Worker 0 computes in each step, and sends to worker 1 in every third.
 void add_steps(CommTrace& comm_trace, int first, int last) {
   for (int step = first; step < last; ++step) {
-    comm_trace.add({Kind::compute, {0, 0.5}});
+    comm_trace.add({.kind = Kind::compute, .worker = 0, .seconds = 0.5});
     if (step % 3 == 2) {
-      comm_trace.add({Kind::send, {0, 1, 20}});
+      comm_trace.add({.kind = Kind::send, .worker = 0, .messages = {{1, 20}}});
       comm_trace.add({Kind::round});
     }
     comm_trace.end_step();
@@ -110,6 +110,13 @@ TEST(CommTrace, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 4), 1 + 3 * 0.4);
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::encoded_mean, 4), 2 * (1 + 3 * 0.1));  // has no choice
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
+}
+
+TEST(CommTrace, EveryEventRoundTrips) {
+  const std::string text =
+      "timetable 3 40\nstep\ncompute 1 0.5\nsend 2 0 8 1 16\nsend 1\nround\nmean 40\ngather 4\nstart_mean 20\nawait\n"
+      "mean_among 40 0 2\nencoded_mean 12\nencoded_mean_among 12 40 1 2\ncycle 0\n";
+  EXPECT_EQ(parsed(text).text(), text);
 }
 
 TEST(CommTrace, RejectsMalformedText) {

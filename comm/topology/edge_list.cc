@@ -143,7 +143,10 @@ EdgeList read_edge_list(const std::string& path, int workers) {
     const std::string_view text = without_comment(line);
     if (text.empty()) continue;
     if (line_by_edge.empty() && (text == "directed" || text == "weighted")) {
-      (text == "directed" ? is_directed : is_weighted) = true;
+      if (text == "directed")
+        is_directed = true;
+      else
+        is_weighted = true;
       continue;
     }
     const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);

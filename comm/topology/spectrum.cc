@@ -110,8 +110,12 @@ double eigenvalue(const Tridiagonal& t, size_t rank) {
     bound = std::max(bound, left + std::fabs(t.diagonal[i]) + right);
   }
   double low = -bound, high = bound;
-  for (double middle = 0; low < middle && middle < high && high - low > 1e-17; middle = low + (high - low) / 2)
-    (eigenvalues_below(t, middle) > rank ? high : low) = middle;
+  for (double middle = 0; low < middle && middle < high && high - low > 1e-17; middle = low + (high - low) / 2) {
+    if (eigenvalues_below(t, middle) > rank)
+      high = middle;
+    else
+      low = middle;
+  }
   return high;
 }
 

@@ -179,8 +179,11 @@ Route parse_route(const std::string& text, int workers) {
   }
   std::vector<std::string> known;
   using enum Route::Kind;
-  for (const Route::Kind kind : {fastest, ring, tree, hub, direct})
-    if (known.emplace_back(Route{kind}.name()) == text) return {kind};
+  for (const Route::Kind kind : {fastest, ring, tree, hub, direct}) {
+    const Route route{kind};
+    if (route.name() == text) return route;
+    known.push_back(route.name());
+  }
   fail_unknown("--mean-route", text, known);
 }
 

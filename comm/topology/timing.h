@@ -27,6 +27,7 @@ double message_seconds(const Network& network, int from, int to, double bytes, d
 struct Outgoing {
   int to;
   double bytes;
+  auto operator<=>(const Outgoing&) const = default;
 };
 
 /// A summary of one worker's incoming messages in a round. Summaries of different senders can be merged in any order.
