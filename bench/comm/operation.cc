@@ -314,7 +314,7 @@ const OperationEntry kOperations[] = {
      false},
     {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},
     {{"all_reduce", "Average all workers' vectors; also with :bf16 or :int8"}, make<AllReduceOperation>, false, false},
-    {{"all_reduce_library", "Sum them by MPI_Allreduce or ncclAllReduce; bits vary with ranks"},
+    {{"all_reduce_library", "MPI_Allreduce or ncclAllReduce; rounding depends on the ranks"},
      make<LibraryAllReduceOperation>,
      false,
      false},

@@ -13,7 +13,7 @@ constexpr int64_t kMinSamplesForP99 = 100, kMinSamplesForInterval = 6;
 
 constexpr const char* kLegend = R"(#
 # min, p50, p99: time per round; p99 needs 100 single rounds (--iterations 100)
-# busbw: bytes per second at the busiest worker; limit: share of a copy's speed
+# busbw: bytes per second at the busiest worker; limit: % of the copy bandwidth
 # cod, exc, mix: % of the time in the codec, the exchange and the averaging
 # NOISY: the result is correct, but the timing was disturbed
 )";
@@ -121,7 +121,7 @@ void Table::print(const Row& row) {
   }
   const std::string what = row.config.label();
   if (!row.has_times()) {
-    fmt::print("{} {}\n{}", row.verdict, what, two_columns("", row.reason, kIndent));
+    fmt::print("{} {}\n{}", harness::format_status(row.verdict), what, two_columns("", row.reason, kIndent));
   } else {
     std::string label = fmt::format("{:<6} {}", row.verdict, what);
     const std::string samples = fmt::format(" {}", row.seconds.samples);

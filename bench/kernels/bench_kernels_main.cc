@@ -71,7 +71,8 @@ void require_known_benchmark_option(const CLI::App& app, const std::string& word
 
 void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
-  app.add_option("--networks", line.models, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
+  app.add_option("--models", line.models, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
+  app.add_option("--networks", line.models)->delimiter(',')->group("");  // hidden alias
   app.add_option("--batches", line.batches, "Batch sizes")
       ->delimiter(',')
       ->check(CLI::PositiveNumber)
@@ -91,7 +92,7 @@ void describe(CLI::App& app, CommandLine& line) {
       ->transform(without_unit)
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--limit", line.run.limit, "Max multiply-adds + words per translated kernel")
+  app.add_option("--limit", line.run.limit, "Max multiply-adds + words per emulated kernel")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--out", line.out, "Write OUT.jsonl and OUT.h5");
@@ -104,7 +105,7 @@ void describe(CLI::App& app, CommandLine& line) {
 std::string why_no_gpu() {
   const std::string reason = device::why_unusable();
   if (!reason.empty()) return reason;
-  return device::properties().is_on_cpu ? "these kernels run translated on the CPU" : "";
+  return device::properties().is_on_cpu ? "these kernels run on the CUDA emulator" : "";
 }
 
 harness::Columns result_attributes(const Peaks& host, const Peaks& on_device, const std::string& device_name,
@@ -144,7 +145,7 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
   for (const Shape& shape : shapes)
     if (known.empty() || known.back() != shape.model) known.push_back(shape.model);
   for (const std::string& model : line.models)
-    if (std::ranges::count(known, model) == 0) fail_unknown("network", model, known);
+    if (std::ranges::count(known, model) == 0) fail_unknown("model", model, known);
   for (const Shape& shape : shapes) {
     if (!line.models.empty() && std::find(line.models.begin(), line.models.end(), shape.model) == line.models.end())
       continue;

@@ -32,7 +32,7 @@ std::string format_times(const Row& row) {
                      row.ratio > 0 ? fmt::format(" {:>5}", three_digits(row.ratio)) : "");
 }
 
-constexpr const char* kCountColumns = "    instr.      bytes  of least";
+constexpr const char* kCountColumns = "    instr.      bytes   vs. min";
 std::string format_counts(const Row& row) {
   const int64_t requested_bytes =
       sum(row.launches, &LaunchCount::bytes_read) + sum(row.launches, &LaunchCount::bytes_written);
@@ -130,7 +130,7 @@ void Table::print(const Row& row, const std::string& bench) {
   }
   std::string label = row.name.substr(bench.size() + 1);
   if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
-  fmt::print("{:<6} {:<19} {}\n", row.verdict, label,
+  fmt::print("{:<6} {:<19} {}\n", harness::format_status(row.verdict), label,
              !has_numbers   ? row.reason
              : row.is_timed ? format_times(row)
                             : format_counts(row));

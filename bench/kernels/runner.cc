@@ -84,7 +84,7 @@ struct Runner::Entry {
     if (!variant.why_not.empty()) return stop(state, "SKIPPED", variant.why_not);
     if (is_counted && work > limit)
       return stop(state, "SKIPPED",
-                  fmt::format("{:.1e} multiply-adds and words are too many for a translated kernel (--limit {:.0e})",
+                  fmt::format("{:.1e} multiply-adds and words are too many for an emulated kernel (--limit {:.0e})",
                               work, limit));
     try {
       measure(state);
@@ -172,7 +172,7 @@ void Runner::finish(Entry& entry) {
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") all_passed_ = false;
   if (row.verdict == "PASSED" && row.seconds.cv > kMaxVariation) {
     row.verdict = "NOISY";
-    row.reason = fmt::format("the result is right, but the times vary by {:.0f} %", 100 * row.seconds.cv);
+    row.reason = fmt::format("the result is correct, but the times vary by {:.0f} %", 100 * row.seconds.cv);
   }
   table_.print(row, entry.bench->name());
   on_row_(row);

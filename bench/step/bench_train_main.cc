@@ -40,22 +40,22 @@ struct CommandLine {
 void describe(CLI::App& app, CommandLine& line) {
   std::vector<std::string> models;
   for (const Named& model : list_models()) models.push_back(model.name);
-  app.add_flag("--list")->description("List the networks");
+  app.add_flag("--list")->description("List the models");
   app.add_option("--batch", line.speed.batch, "Samples per worker and step")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--repetitions", line.speed.repetitions, "Repetitions per median")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--micro-batch", line.speed.micro_batch, "Networks: micro-batch size; 0: the model's default")
+  app.add_option("--micro-batch", line.speed.micro_batch, "Models: micro-batch size; 0: the model's default")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
-  app.add_flag("--layers", line.speed.layers, "Networks: also print the time per layer");
+  app.add_flag("--layers", line.speed.layers, "Models: also print the time per layer");
   app.add_flag("--training", line.is_training, "Time whole training steps on all ranks");
-  app.add_option("--model", line.speed.model, "Time only this network")
+  app.add_option("--model", line.speed.model, "Time only this model")
       ->transform([](const std::string& model) { return as_listed(model, list_models()); })
       ->check(CLI::IsMember(models).description(""));
-  app.add_option("--threads", line.speed.threads, "Networks: compute threads")
+  app.add_option("--threads", line.speed.threads, "Models: compute threads")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_flag("--turns", line.speed.is_interactive, "Read step counts from stdin (for 'skewbench bench pytorch')")
@@ -108,7 +108,7 @@ std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator&
   const int ranks = communicator.size();
   if (line.memory_workers == 0) {
     REQUIRE(!line.is_training || ranks >= 2, "--training needs at least 2 ranks, not {}", ranks);
-    REQUIRE(line.is_training || ranks == 1, "networks are timed on 1 rank, not {}; use --training for more", ranks);
+    REQUIRE(line.is_training || ranks == 1, "models are timed on 1 rank, not {}; use --training for more", ranks);
     return std::nullopt;
   }
   line.options.set("workers", std::to_string(line.memory_workers));

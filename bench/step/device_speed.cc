@@ -90,8 +90,7 @@ class DeviceRun {
     events.back().wait();
     trainer_.queue()->use_graphs(settings_.cuda_graph);
     ctx_.task().between_layers = original;
-    REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the network has {}", done,
-            layers);
+    REQUIRE(done > 0 && done % (2 * layers) == 0, "a gradient reported {} layers, but the model has {}", done, layers);
     if (was_too_short && hold_ < kMaxHoldRounds) {
       hold_ *= 2;
       return time_phases();
@@ -185,7 +184,7 @@ bool print_device_row(const std::string& name, const Architecture& architecture,
   const std::string why =
       harness::why_timing_invalid(by_compute, samples * architecture.min_flops_per_sample() / flops_peak);
   if (!why.empty())
-    fmt::print("MISTRUSTED {}, {} workers: {}\n", name, workers, why);
+    fmt::print("INVALID {}, {} workers: {}\n", name, workers, why);
   else
     fmt::print("PASSED {:<29}{:>4}{:>9.3f}{:>11.0f}{:>9.0f}{:>7.1f} % {}\n", name, workers, 1e3 * seconds, samples,
                1e-9 * rate, 100 * std::max(by_compute, by_memory), by_compute > by_memory ? 'c' : 'm');
@@ -220,7 +219,7 @@ bool measure_device(const SpeedOptions& options, const exchange::Communicator& c
         "# Measured peaks: {:.0f} GFLOP/s, {:.0f} GB/s; medians of {}, per worker and "
         "step\n{:<33}{:>7}{:>9}{:>11}{:>9}{:>11}\n",
         1e-9 * flops_peak(*peaks, options.precision), 1e-9 * peaks->bytes_per_second, options.repetitions,
-        "# verdict network", "workers", "ms", "samples/s", "GFLOP/s", "roofline");
+        "# status  model", "workers", "ms", "samples/s", "GFLOP/s", "roofline");
   else
     fmt::print("# The device is emulated: steps are checked, but not timed.\n");
   bool is_correct = true;

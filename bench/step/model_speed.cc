@@ -55,7 +55,7 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
 
 void print_as_json(const ModelConfig& c, const Architecture& architecture, double peak) {
   REQUIRE(!architecture.has_norm() || c.norm == std::string("group"),
-          "only networks with group norm or none are compared with PyTorch");
+          "only models with group norm or none are compared with PyTorch");
   std::vector<std::string> layers;
   for (const LayerNode& node : architecture.nodes())
     layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual,
@@ -158,13 +158,13 @@ bool measure(const ModelConfig& c, const SpeedOptions& options, double peak) {
   const double rate = architecture.flops_per_sample() * samples / seconds,
                least = architecture.min_host_flops_per_sample() * samples / seconds;
   if (const std::string why = harness::why_timing_invalid(rate / peak, least / peak); !why.empty()) {
-    fmt::print("MISTRUSTED {}: {}\n", c.name(), why);
+    fmt::print("INVALID {}: {}\n", c.name(), why);
     return false;
   }
   fmt::print("{:<7}{:<28}{:>7.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name(), samples / seconds,
              1e-9 * rate, 100 * rate / peak, 1e3 * median(forwards), 1e3 * median(backwards), 1e3 * median(updates));
   if (options.layers) {
-    fmt::print("    first step {:.0f} ms, {:.2f} MFLOP a sample\n", 1e3 * first,
+    fmt::print("    first step {:.0f} ms, {:.2f} MFLOP per sample\n", 1e3 * first,
                1e-6 * architecture.flops_per_sample());
     print_layers(network, before, peak, static_cast<double>(options.repetitions * inner) * samples);
   }
@@ -196,9 +196,9 @@ void serve_timing_requests(const ModelConfig& c, const Architecture& architectur
 
 bool measure_models(const SpeedOptions& options, double peak) {
   if (options.is_interactive) return measure(model_configs(options.model).front(), options, peak);
-  fmt::print("# The network alone: forward, backward and update of one worker, batch {}\n", options.batch);
+  fmt::print("# The model alone: forward, backward and update of one worker, batch {}\n", options.batch);
   fmt::print("# FMA peak of the core: {:.1f} GFLOP/s float32; medians of {}\n", 1e-9 * peak, options.repetitions);
-  fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms",
+  fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# status  model", "samples/s", "GFLOP/s", "% peak", "fwd ms",
              "bwd ms", "upd ms");
   const CpuUtilisation core;
   bool is_correct = true;

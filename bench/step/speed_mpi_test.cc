@@ -25,7 +25,7 @@ void expect_mistrusted(int rows, Measure measure, std::size_t others = 0) {
   EXPECT_FALSE(measure());
   const std::string text = testing::internal::GetCapturedStdout();
   if (exchange::test_communicator()->rank() != 0) return;
-  EXPECT_EQ(count(text, "MISTRUSTED"), rows) << text;
+  EXPECT_EQ(count(text, "INVALID"), rows) << text;
   EXPECT_EQ(count(text, "PASSED"), static_cast<int>(others)) << text;
 }
 

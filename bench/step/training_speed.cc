@@ -98,7 +98,7 @@ struct Row {
     if (const std::string why =
             harness::why_timing_invalid(fraction, samples * architecture.min_host_flops_per_sample() / peak);
         !why.empty()) {
-      fmt::print("MISTRUSTED {}, {} workers: {}\n", network.name(), workers, why);
+      fmt::print("INVALID {}, {} workers: {}\n", network.name(), workers, why);
       return false;
     }
     const auto required = kMinPeakFractions.find(network.model);
@@ -122,7 +122,7 @@ struct Row {
 
   std::string status(const std::string& what, bool is_reached) const {
     if (options.is_oversubscribed) return "OVERSUBSCRIBED";
-    return cpu_utilisation < kMinCpuUtilisation ? "DISTURBED" : requirement(what, is_reached);
+    return cpu_utilisation < kMinCpuUtilisation ? "NOISY" : requirement(what, is_reached);
   }
 };
 
@@ -244,9 +244,9 @@ bool measure_training(const SpeedOptions& options, double peak, const exchange::
                communicator.size());
     fmt::print("# FMA peak of a core, all ranks at once: {:.1f} GFLOP/s; medians of {}, interleaved\n", 1e-9 * peak,
                options.repetitions);
-    fmt::print("{:<37}{:>9}{:>8}{:>7}  required\n", "# verdict network         workers", "samples/s", "GFLOP/s",
+    fmt::print("{:<37}{:>9}{:>8}{:>7}  required\n", "# status  model           workers", "samples/s", "GFLOP/s",
                "% peak");
-    fmt::print("#  ms of a step      all forward  backw.  update   exch.    wait     mix    rest\n");
+    fmt::print("#  ms per step       all forward  backw.  update   exch.    wait     mix    rest\n");
   }
   if (!options.model.empty()) return measure_case(model_configs(options.model).front(), options, peak, communicator);
   bool is_correct = true;

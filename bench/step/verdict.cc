@@ -65,8 +65,8 @@ std::string requirement(const std::string& what, bool is_reached) {
 }
 
 std::string format_cpu_utilisation(double cpu_utilisation) {
-  return fmt::format("# Each rank had its core for {:.1f} % of the time{}.\n", 100 * cpu_utilisation,
-                     cpu_utilisation >= kMinCpuUtilisation ? "" : ": DISTURBED, timings are unreliable");
+  return fmt::format("# CPU utilisation per rank: {:.1f} %{}.\n", 100 * cpu_utilisation,
+                     cpu_utilisation >= kMinCpuUtilisation ? "" : ": NOISY, timings are unreliable");
 }
 
 }  // namespace skewbench::train

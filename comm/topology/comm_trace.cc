@@ -28,12 +28,12 @@ struct Line {
 
 Line read_line(std::istream& text) {
   Line line;
-  REQUIRE(std::getline(text >> std::ws, line.text), "the timetable ends before its cycle");
+  REQUIRE(std::getline(text >> std::ws, line.text), "the communication trace ends before its cycle");
   std::istringstream words(line.text);
   words >> line.word;
   line.numbers.assign(std::istream_iterator<double>(words), {});
   const bool has_negative = std::ranges::any_of(line.numbers, [](double number) { return number < 0; });
-  REQUIRE(words.eof() && !has_negative, "the timetable's line '{}' needs numbers of at least 0", line.text);
+  REQUIRE(words.eof() && !has_negative, "the communication trace's line '{}' needs numbers of at least 0", line.text);
   return line;
 }
 
@@ -259,7 +259,7 @@ CommTrace::CommTrace(std::istream& text) {
   Line line = read_line(text);
   REQUIRE(line.word == "timetable" && line.numbers.size() == 2 && line.numbers[0] >= 1 &&
               is_index(line.numbers[0], kMaxWorkers + 1),
-          "a timetable starts with 'timetable WORKERS BYTES', not with '{}'", line.text);
+          "a communication trace starts with 'timetable WORKERS BYTES', not with '{}'", line.text);
   workers_ = static_cast<int>(line.numbers[0]);
   model_bytes_ = line.numbers[1];
   for (line = read_line(text); line.word != "cycle"; line = read_line(text)) {
@@ -270,7 +270,7 @@ CommTrace::CommTrace(std::istream& text) {
     const auto name = std::ranges::find(kEventNames, line.word);
     const auto kind = static_cast<Kind>(name - kEventNames.begin());
     REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(kind, line.numbers, workers_),
-            "the line '{}' is no event in a step of {} workers", line.text, workers_);
+            "the line '{}' is not a valid event in a step of {} workers", line.text, workers_);
     kinds_.back().push_back(parse_event(kind, line.numbers));
   }
   for (std::size_t kind = 0; kind < kinds_.size(); ++kind) kind_indices_.emplace(kinds_[kind], kind);
@@ -279,7 +279,7 @@ CommTrace::CommTrace(std::istream& text) {
             "the cycle has a step of kind {}, but there are {} kinds", kind, kinds_.size());
     steps_.push_back(static_cast<std::size_t>(kind));
   }
-  REQUIRE(!steps_.empty(), "the timetable's cycle has no step");
+  REQUIRE(!steps_.empty(), "the communication trace's cycle has no step");
 }
 
 void CommTrace::end_step() {

@@ -159,7 +159,7 @@ EdgeList read_edge_list(const std::string& path, int workers) {
               workers - 1, conversion_hint(path, is_weighted));
     }
     REQUIRE(edge.from != edge.to, "edge list '{}', line {}: worker {} cannot be its own neighbour{}", path, number,
-            edge.from, is_weighted ? "; it keeps what its edges leave of 1" : conversion_hint(path, is_weighted));
+            edge.from, is_weighted ? "; self-weights are implicit" : conversion_hint(path, is_weighted));
     REQUIRE(!is_weighted || (weight > 0 && weight <= 1),
             "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path, number, weight);
     highest = std::max({highest, edge.from, edge.to});

@@ -27,9 +27,8 @@ struct Row {
 
 void print_rows(const char* scheme, const char* reason, const std::vector<Row>& rows) {
   if (rows.empty()) return;
-  fmt::print("#\n# {:<19}{:>8}{:>9}{:>10}{:>21}\n", "", "a worker", "busiest", "a step", "until consensus");
-  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sends", "sends", "takes", "steps", "time",
-             reason);
+  fmt::print("#\n# {:<19}{:>8}{:>9}{:>10}{:>21}\n", "", "mean", "max", "step", "until consensus");
+  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sent", "sent", "time", "steps", "time", reason);
   for (const auto& [name, sent, seconds, steps, why] : rows) {
     const double mean = std::reduce(sent.begin(), sent.end()) / static_cast<double>(sent.size()),
                  max_sent = std::ranges::max(sent);
@@ -171,7 +170,7 @@ void print_plans(const std::string& name, const PlanOptions& options) {
       options.accuracy);
   print_rows("gossip", "gap", gossip);
   print_rows("relay sum", "diameter", relay_sum);
-  print_rows("exact mean", "rounds",
+  print_rows("all-reduce", "rounds",
              {scenario.all_reduce_row({Route::Kind::ring}), scenario.all_reduce_row({Route::Kind::tree}),
               scenario.all_reduce_row({Route::Kind::direct}), scenario.all_reduce_row(hub)});
   if (!missing.empty()) notes += fmt::format("# unavailable for {} workers: {}\n", workers, missing);

@@ -52,7 +52,7 @@ const Family kFamilies[] = {
        const auto phases = exponential_one_peer(n);
        return Graphs(phases.begin(), phases.end());
      }},
-    {"base", "[:B]", "Exact mean for any size at degree < B (default 2)", 1, nullptr, base_graph},
+    {"base", "[:B]", "Finite-time consensus at degree < B (default 2)", 1, nullptr, base_graph},
     {"random_regular", ":DEGREE[:SEED]", "A random connected graph; SEED is 1 by default", 1,
      [](int n, const std::string& argument) { return Graphs{random_regular(n, argument)}; }},
     {"social_network", "", "Davis southern women network: 18 women, 14 events", 1,

@@ -124,9 +124,9 @@ void replay(std::istream& input, const PlanOptions& options, const std::string& 
   RoutedNetwork network(make_network(options.network, options.workers), route, options.workers);
   while (!(input >> std::ws).eof()) {
     const CommTrace comm_trace(input);
-    REQUIRE(comm_trace.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
+    REQUIRE(comm_trace.workers() == options.workers, "a communication trace of {} workers does not fit --workers {}",
             comm_trace.workers(), options.workers);
-    const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a timetable");
+    const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a communication trace");
     std::vector<Placement> placements;
     while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
     if (placements.empty()) placements.push_back(identity_placement(options.workers));
@@ -156,15 +156,16 @@ int main(int argc, char** argv) {
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
   app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
       ->needs("--network");
-  app.add_flag("--replay", with_replay,
-               "Time the timetables of the standard input,\neach followed by a line of steps, and\noptionally by lines "
-               "of placements")
+  app.add_flag(
+         "--replay", with_replay,
+         "Replay communication traces from standard input,\neach followed by a line of steps, and\noptionally by lines "
+         "of placements")
       ->needs("--network");
   app.add_option("--mean-route", mean_route, "All-reduce route: as in training, or best")->needs("--replay");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
       "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); },
-      "Hub of the exact mean (default: the best worker)");
+      "Hub of the all-reduce (default: the best worker)");
   app.add_option("--model", options.model, "Model size, such as 40MB");
   app.add_option("--accuracy", options.accuracy,
                  "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");

@@ -52,7 +52,7 @@ class Benchmark(rfm.RunOnlyRegressionTest):
 
     @sanity_function
     def is_correct(self) -> object:
-        wrong = sn.extractall("^(?:INCORRECT|DIVERGED|MISTRUSTED|FAILED) .*", self.stdout)
+        wrong = sn.extractall("^(?:INCORRECT|DIVERGED|INVALID|FAILED) .*", self.stdout)
         return sn.all([sn.assert_eq(wrong, []), sn.assert_found("^exit code 0$", self.stdout)])
 
     @run_before("performance")
@@ -130,7 +130,7 @@ class bench_kernels(Benchmark):
     num_gpus_per_node = 1
     executable_opts = [
         shlex.quote(f"--shapes={ROOT}/bench/kernels/shapes"),
-        "--networks=resnet20",
+        "--models=resnet20",
         "--batches=128",
         "--cache=cold",
         "--place=device",

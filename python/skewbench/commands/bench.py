@@ -73,7 +73,7 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
     """Time each kernel on the shapes of real networks.
 
     \b
-        skewbench bench kernels --networks resnet20 --batches 32 --only conv2d
+        skewbench bench kernels --models resnet20 --batches 32 --only conv2d
 
     The kernels run on the host, or on a GPU that --cluster reserves. --place overrides that.
     """

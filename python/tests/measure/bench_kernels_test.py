@@ -98,5 +98,5 @@ class BenchKernelsTest(FolderTest):
             "10",
         )
         self.assertEqual(done.returncode, 0)
-        self.assertIn("too many for a translated kernel", done.stdout)
+        self.assertIn("too many for an emulated kernel", done.stdout)
         self.assertNotIn("PASSED", done.stdout)

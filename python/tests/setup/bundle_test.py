@@ -91,7 +91,7 @@ class BundleTest(unittest.TestCase):
         self.addCleanup(self.libm.write_bytes, self.libm.read_bytes())
         self.libm.write_bytes(self.libm.read_bytes().replace(b"GLIBC_2.29", b"GLIBC_2.00"))
         self.assertRegex(self.inside("./gpu_day --out old"), r"libraries: .*/lib/glibc\n")
-        self.assertIn("conv2d", self.inside("cd bin; ./bench_kernels --list --networks lenet"))
+        self.assertIn("conv2d", self.inside("cd bin; ./bench_kernels --list --models lenet"))
         self.train_as_the_readme_says()
 
     def test_python_provides_cudnn_and_does_not_see_our_libraries(self):
