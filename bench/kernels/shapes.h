@@ -1,6 +1,6 @@
 // Parses shapes/*.txt, the layers to measure. Each file is a model and each line a layer.
 //
-//     # network lenet: LeNet with group normalisation, 28x28 grey images
+//     # LeNet with group normalisation, 28x28 grey images
 //     conv2d      conv1   h28w28c1k32r5s5stride1pad2
 //     group_norm  norm1   pixels784c32groups2
 //

@@ -12,7 +12,7 @@ bool by_rank_then_edge(const RemoteEdge& a, const RemoteEdge& b) {
   return std::tie(a.remote_rank, a.from, a.to) < std::tie(b.remote_rank, b.from, b.to);
 }
 
-/// Sorts the remote edges. A vector is sent to each rank only once, so only the remote edge to its lowest receiver is kept.
+/// Sorts the remote edges. A vector is sent to each rank only once, so only the edge to its lowest receiver is kept.
 void order_and_merge(std::vector<RemoteEdge>& remote_edges, Addressing addressing) {
   std::sort(remote_edges.begin(), remote_edges.end(), by_rank_then_edge);
   if (addressing == Addressing::per_edge) return;
