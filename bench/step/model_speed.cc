@@ -75,9 +75,9 @@ void print_layers(const Network& network, const std::vector<LayerSeconds>& befor
     const double backward = network.layer_seconds()[i].backward - before[i].backward;
     const auto* conv = std::get_if<ConvLayer>(&node.kind);
     const double flops = conv ? conv->problem.flops_forward(1) * (node.input == 0 ? 2 : 3) * samples : 0;
-    const double fraction = 100 * flops / (forward + backward) / peak;
+    const double percent = 100 * flops / (forward + backward) / peak;
     fmt::print("    {:<24}{:>12.2f}{:>12.2f}{:>12}\n", node.name, 1e6 * forward / samples, 1e6 * backward / samples,
-               conv ? fmt::format("{:.0f}", fraction) : "");
+               conv ? fmt::format("{:.0f}", percent) : "");
   }
 }
 
@@ -181,7 +181,7 @@ std::vector<ModelConfig> model_configs(const std::string& model) {
                                     {"lenet", "none", kGrey},           {"lenet5", "none", kGrey},
                                     {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
                                     {"vgg11", "none", kColour},         {"resnet18", "group", kColour}};
-  std::erase_if(found, [&](const ModelConfig& network) { return !model.empty() && network.model != model; });
+  std::erase_if(found, [&](const ModelConfig& config) { return !model.empty() && config.model != model; });
   if (found.empty())
     found.push_back(find_model(model).has_norms ? ModelConfig{model, "group", kColour}
                                                 : ModelConfig{model, "none", kGrey});

@@ -27,12 +27,12 @@ std::vector<ModelConfig> model_configs(const std::string& model);
 
 /// Returns the settings of a run on `samples` synthetic images. `others` are options of train.
 /// Throws if they are invalid.
-Settings benchmark_settings(const ModelConfig& network, int workers, int64_t batch,
+Settings benchmark_settings(const ModelConfig& config, int workers, int64_t batch,
                             const std::map<std::string, std::string>& others = {}, int64_t samples = 50000);
 
 /// Prints the model and the peak as a line of JSON, then answers each step count on stdin with time(count),
 /// the seconds per step.
-void serve_timing_requests(const ModelConfig& network, const Architecture& architecture, double peak,
+void serve_timing_requests(const ModelConfig& config, const Architecture& architecture, double peak,
                            const std::function<double(int64_t)>& time);
 
 struct SpeedOptions {

@@ -80,7 +80,7 @@ Measured measure(Trainer<float>& workers, const Network& network, int64_t steps,
 }
 
 struct Row {
-  const ModelConfig& network;
+  const ModelConfig& config;
   const SpeedOptions& options;
   const Architecture& architecture;
   double peak, cpu_utilisation;
@@ -98,12 +98,12 @@ struct Row {
     if (const std::string why =
             harness::why_timing_invalid(fraction, samples * architecture.min_host_flops_per_sample() / peak);
         !why.empty()) {
-      fmt::print("INVALID {}, {} workers: {}\n", network.name(), workers, why);
+      fmt::print("INVALID {}, {} workers: {}\n", config.name(), workers, why);
       return false;
     }
-    const auto required = kMinPeakFractions.find(network.model);
-    fmt::print("{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", network.name(), workers, samples,
-               1e-9 * rate, 100 * fraction,
+    const auto required = kMinPeakFractions.find(config.model);
+    fmt::print("{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", config.name(), workers, samples, 1e-9 * rate,
+               100 * fraction,
                required == kMinPeakFractions.end()
                    ? ""
                    : status(fmt::format(">= {:.0f} %", 100 * required->second), fraction >= required->second));

@@ -1,7 +1,7 @@
 // Exchanges vectors compressed by a codec (comm/codec), with optional error feedback. e_i is the residual.
 //
 //   p_i = e_i + x_i,  q_i = C(p_i),  e_i <- p_i - q_i    with error feedback; otherwise q_i = C(x_i)
-//   out_i <- out_i + sum_j w_ij q_j                            over i and its in-neighbours, by ascending worker id
+//   out_i <- out_i + sum_j w_ij q_j                      over i and its in-neighbours, by ascending worker id
 //
 // Error feedback: Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient
 // compression schemes", ICML 2019, algorithm 1.
