@@ -20,7 +20,7 @@ int count(const std::string& text, const std::string& word) {
 }
 
 template <class Measure>
-void expect_mistrusted(int rows, Measure measure, std::size_t others = 0) {
+void expect_invalid(int rows, Measure measure, std::size_t others = 0) {
   testing::internal::CaptureStdout();
   EXPECT_FALSE(measure());
   const std::string text = testing::internal::GetCapturedStdout();
@@ -31,12 +31,12 @@ void expect_mistrusted(int rows, Measure measure, std::size_t others = 0) {
 
 TEST(Speed, WholeStepsAboveThePeakAreMistrusted) {
   const SpeedOptions options{.batch = 4, .repetitions = 1, .workers_per_rank = 2};
-  expect_mistrusted(
+  expect_invalid(
       4, [&] { return measure_training(options, kTooLow, *exchange::test_communicator()); }, algorithm_table().size());
 }
 
 TEST(Speed, NetworksAboveThePeakAreMistrusted) {
-  expect_mistrusted(8, [] { return measure_models({.batch = 4, .repetitions = 1}, kTooLow); });
+  expect_invalid(8, [] { return measure_models({.batch = 4, .repetitions = 1}, kTooLow); });
 }
 
 // 784 x 10 weights and batch 1000: 31.36 MFLOP, and 4 x (2 x 794,000 + 10 x 7,850) = 6,666,000 bytes.
@@ -49,7 +49,7 @@ TEST(Speed, TheRooflineOfADeviceIsTheLargerOfItsTwoBounds) {
   };
   EXPECT_EQ(row(1e11, 1e12), "PASSED logistic                       16    1.000    1000000       31   31.4 % c\n");
   EXPECT_TRUE(row(1e11, 1e10).ends_with("66.7 % m\n"));
-  expect_mistrusted(1, [&] { return print_device_row("logistic", logistic, 1000, 16, 1e-3, kTooLow, 1e12); });
+  expect_invalid(1, [&] { return print_device_row("logistic", logistic, 1000, 16, 1e-3, kTooLow, 1e12); });
 }
 
 TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {

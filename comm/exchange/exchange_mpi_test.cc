@@ -30,7 +30,7 @@ struct World : TestWorld {
 TEST(Exchange, EveryMessageArrivesOnItsEdge) {
   for (const std::string& transport : transport_names(/*on_device=*/false))
     for (const int64_t chunk : {int64_t{16}, chunk_bytes()}) {  // the last value restores the default
-      SCOPED_TRACE(fmt::format("{}, pieces of {} bytes", transport, chunk));
+      SCOPED_TRACE(fmt::format("{}, chunks of {} bytes", transport, chunk));
       chunk_bytes() = chunk;
       for (const TestTopology& example : kCases) {
         TestWorld world(example, transport);

@@ -141,7 +141,7 @@ TEST(Watchdog, EndsWhenTheOtherRankWaitsOrIsBlocked) {
   EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode),
               "waits in MPI_Barrier");
   const auto spin_on_device = [] {
-    const device::HostWait wait_mode;
+    const device::HostWait waiting;
     compute();
   };
   EXPECT_EXIT(wait_beside(spin_on_device, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode), "waits in MPI_Barrier");
