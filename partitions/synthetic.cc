@@ -4,8 +4,8 @@
 
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
+#include "partitions/dataset_info.h"
 #include "partitions/loaders.h"
-#include "partitions/outline.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -94,7 +94,7 @@ Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int
 
 }  // namespace
 
-Outline outline_of_recipe(const std::string& text) {
+DatasetInfo synthetic_info(const std::string& text) {
   const Recipe recipe = parse_recipe(text);
   return {{recipe.height, recipe.width, recipe.channels}, recipe.train, std::min(recipe.classes, recipe.train)};
 }
