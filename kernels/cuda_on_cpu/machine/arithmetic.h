@@ -24,26 +24,26 @@ template <unsigned bytes>
 struct Integers;
 template <>
 struct Integers<1> {
-  using natural = uint8_t;
-  using integer = int8_t;
+  using unsigned_type = uint8_t;
+  using signed_type = int8_t;
 };
 template <>
 struct Integers<2> {
-  using natural = uint16_t;
-  using integer = int16_t;
+  using unsigned_type = uint16_t;
+  using signed_type = int16_t;
 };
 template <>
 struct Integers<4> {
-  using natural = uint32_t;
-  using integer = int32_t;
+  using unsigned_type = uint32_t;
+  using signed_type = int32_t;
 };
 template <>
 struct Integers<8> {
-  using natural = uint64_t;
-  using integer = int64_t;
+  using unsigned_type = uint64_t;
+  using signed_type = int64_t;
 };
 template <class T>
-using Natural = typename Integers<sizeof(T)>::natural;
+using Unsigned = typename Integers<sizeof(T)>::unsigned_type;
 
 // --- integers --------------------------------------------------------------------------------------------------------
 
@@ -80,15 +80,15 @@ inline int64_t low_24(int32_t a) { return int32_t(uint32_t(a) << 8) >> 8; }
 
 /// Returns |a - b|, which always fits the unsigned type.
 template <class T>
-inline Natural<T> distance(T a, T b) {
-  return a < b ? Natural<T>(Natural<T>(b) - Natural<T>(a)) : Natural<T>(Natural<T>(a) - Natural<T>(b));
+inline Unsigned<T> distance(T a, T b) {
+  return a < b ? Unsigned<T>(Unsigned<T>(b) - Unsigned<T>(a)) : Unsigned<T>(Unsigned<T>(a) - Unsigned<T>(b));
 }
 
 /// Matches GPUs: division by zero gives all ones, and the smallest integer divided by -1 wraps around.
 template <class T>
 inline T quotient(T a, T b) {
   if (b == 0) return T(-1);
-  if (kSigned<T> && b == T(-1)) return T(Natural<T>(0) - Natural<T>(a));
+  if (kSigned<T> && b == T(-1)) return T(Unsigned<T>(0) - Unsigned<T>(a));
   return T(a / b);
 }
 
@@ -149,7 +149,7 @@ inline uint32_t leading_zeros(T value) {
 /// Returns the position of the highest bit that differs from the sign, or all ones if there is none.
 template <class T>
 inline uint32_t highest_bit(T value) {
-  const auto magnitude = Natural<T>(value < 0 ? ~value : value);
+  const auto magnitude = Unsigned<T>(value < 0 ? ~value : value);
   return magnitude == 0 ? ~0u : kBits<T> - 1 - leading_zeros(magnitude);
 }
 
@@ -181,20 +181,20 @@ inline uint32_t nth_set_bit(uint32_t mask, uint32_t base, int32_t n) {
 
 /// Uses only the low 8 bits of position and length. Bits beyond the value are filled with its sign.
 template <class T>
-inline T extracted_field(T value, uint32_t position, uint32_t length) {
+inline T extract_field(T value, uint32_t position, uint32_t length) {
   position &= 0xff;
   length &= 0xff;
   if (length == 0) return 0;
   const uint32_t last = position + length - 1 < kBits<T> ? position + length - 1 : kBits<T> - 1;
-  const bool sign = kSigned<T> && (Natural<T>(value) >> last & 1) != 0;
+  const bool sign = kSigned<T> && (Unsigned<T>(value) >> last & 1) != 0;
   if (position >= kBits<T>) return sign ? T(-1) : T(0);
-  const auto field = Natural<T>(Natural<T>(value) << (kBits<T> - 1 - last));  // drops the bits above the field
+  const auto field = Unsigned<T>(Unsigned<T>(value) << (kBits<T> - 1 - last));  // drops the bits above the field
   const uint32_t down = position + (kBits<T> - 1 - last);
   return sign ? T(T(field) >> down) : T(field >> down);
 }
 
 template <class T>
-inline T with_field(T field, T into, uint32_t position, uint32_t length) {
+inline T insert_field(T field, T into, uint32_t position, uint32_t length) {
   position &= 0xff;
   length &= 0xff;
   if (length == 0 || position >= kBits<T>) return into;
@@ -204,7 +204,7 @@ inline T with_field(T field, T into, uint32_t position, uint32_t length) {
 
 /// prmt: each nibble of `selector` selects a byte of `bytes`.
 /// If the nibble's high bit is set, that byte's sign is replicated.
-inline uint32_t chosen_bytes(uint64_t bytes, uint32_t selector) {
+inline uint32_t permute_bytes(uint64_t bytes, uint32_t selector) {
   uint32_t result = 0;
   for (int i = 0; i < 4; ++i) {
     const uint32_t nibble = selector >> (4 * i) & 15;
@@ -216,7 +216,7 @@ inline uint32_t chosen_bytes(uint64_t bytes, uint32_t selector) {
 }
 
 /// lop3: bit (4a + 2b + c) of `table` is the result for bits a, b, c.
-inline uint32_t logic_of_three(uint32_t a, uint32_t b, uint32_t c, uint32_t table) {
+inline uint32_t ternary_logic(uint32_t a, uint32_t b, uint32_t c, uint32_t table) {
   uint32_t result = 0;
   for (uint32_t row = 0; row < 8; ++row)
     if ((table >> row & 1) != 0)

@@ -12,31 +12,31 @@ namespace skewbench::cuda_on_cpu {
 namespace {
 
 /// Checks a read of `bytes` that starts at an aligned address and may end within a word.
-void inspect_source(Inspected what, uint32_t bytes) {
+void inspect_source(MemoryAccess what, uint32_t bytes) {
   what.bytes = bytes / 4 * 4;
   if (what.bytes > 0) inspect_global(what);
   for (uint32_t i = what.bytes; i < bytes; ++i)
-    inspect_global({what.block, what.me, what.address + i, 1, what.access, what.place});
+    inspect_global({what.block, what.me, what.address + i, 1, what.access, what.location});
 }
 
 /// Checks the read and the write of a copy. Called at both issue and completion, since a GPU may copy at any
 /// time in between.
 void inspect_copy(Block& block, MachineThread& me, const AsyncCopy& copy) {
-  inspect_shared({block, me, copy.shared_address, copy.bytes, Access::write, copy.place});
-  inspect_source({block, me, copy.global_address, copy.bytes, Access::read, copy.place}, copy.source_bytes);
+  inspect_shared({block, me, copy.shared_address, copy.bytes, Access::write, copy.location});
+  inspect_source({block, me, copy.global_address, copy.bytes, Access::read, copy.location}, copy.source_bytes);
 }
 
-void expect(Block& block, const MachineThread& me, const AsyncCopy& copy, bool is_awaited) {
-  AwaitedWords& awaited = block.checks.awaited;
-  const auto first = awaited.thread_plus_1.begin() + copy.shared_address / 4;
-  std::fill_n(first, copy.bytes / 4, is_awaited ? static_cast<uint16_t>(me.number + 1) : AwaitedWords::kNobody);
-  awaited.count += is_awaited ? copy.bytes / 4 : 0 - copy.bytes / 4;
+void set_pending(Block& block, const MachineThread& me, const AsyncCopy& copy, bool is_pending) {
+  PendingWords& pending_words = block.checks.pending_words;
+  const auto first = pending_words.thread_plus_1.begin() + copy.shared_address / 4;
+  std::fill_n(first, copy.bytes / 4, is_pending ? static_cast<uint16_t>(me.number + 1) : PendingWords::kNoThread);
+  pending_words.count += is_pending ? copy.bytes / 4 : 0 - copy.bytes / 4;
 }
 
-void carry_out(MachineThread& me, const AsyncCopy& copy) {
+void execute(MachineThread& me, const AsyncCopy& copy) {
   Block& block = *me.block;
   if (block.has_checks) {
-    expect(block, me, copy, false);
+    set_pending(block, me, copy, false);
     inspect_copy(block, me, copy);
   }
   std::byte* const to = me.shared + copy.shared_address;
@@ -54,7 +54,7 @@ void complete(MachineThread& me, std::size_t pending) {
   AsyncCopies& all = me.async;
   if (all.group_ends.size() <= pending) return;
   const std::size_t groups = all.group_ends.size() - pending, copies = all.group_ends[groups - 1];
-  for (std::size_t i = 0; i < copies; ++i) carry_out(me, all.copies[i]);
+  for (std::size_t i = 0; i < copies; ++i) execute(me, all.copies[i]);
   all.copies.erase(all.copies.begin(), all.copies.begin() + static_cast<std::ptrdiff_t>(copies));
   all.group_ends.erase(all.group_ends.begin(), all.group_ends.begin() + static_cast<std::ptrdiff_t>(groups));
   for (std::size_t& end : all.group_ends) end -= copies;
@@ -63,27 +63,27 @@ void complete(MachineThread& me, std::size_t pending) {
 void check_alignment(Block& block, MachineThread& me, const AsyncCopy& copy) {
   if (copy.shared_address % copy.bytes == 0 && copy.global_address % copy.bytes == 0) return;
   block.fail_launch(
-      me, cudaErrorMisalignedAddress, copy.place,
+      me, cudaErrorMisalignedAddress, copy.location,
       fmt::format("cp.async of {} bytes from 0x{:x} to shared memory at offset {}: both must be multiples of {}",
                   copy.bytes, copy.global_address, copy.shared_address, copy.bytes));
 }
 
 }  // namespace
 
-void check_awaited(const Inspected& what) {
-  const std::vector<uint16_t>& owners = what.block.checks.awaited.thread_plus_1;
+void check_pending_copies(const MemoryAccess& what) {
+  const std::vector<uint16_t>& owners = what.block.checks.pending_words.thread_plus_1;
   for (uint64_t word = what.address / 4; word <= (what.address + what.bytes - 1) / 4; ++word)
-    if (owners[word] != AwaitedWords::kNobody)
+    if (owners[word] != PendingWords::kNoThread)
       fail_access(what, cudaErrorLaunchFailure,
                   fmt::format("{}, where a cp.async of {} is still pending", describe_shared(what),
                               thread_name(what.block, owners[word] - 1u)));
 }
 
 void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address, uint32_t bytes, uint32_t source_bytes,
-                const SourceLine* place) {
+                const SourceLine* location) {
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
-  const AsyncCopy copy{shared_address, bytes, global_address, std::min(source_bytes, bytes), place};
+  const AsyncCopy copy{shared_address, bytes, global_address, std::min(source_bytes, bytes), location};
   if ((modes & kCounts) != 0) {
     if (copy.source_bytes > 0)
       count_access(block.counts, block.launch->number, Space::global, global_address, copy.source_bytes, Access::read);
@@ -92,10 +92,10 @@ void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address
   if (block.has_checks) {
     check_alignment(block, me, copy);
     inspect_copy(block, me, copy);
-    expect(block, me, copy, true);
+    set_pending(block, me, copy, true);
     me.async.copies.push_back(copy);
   } else {
-    carry_out(me, copy);
+    execute(me, copy);
   }
 }
 

@@ -90,7 +90,7 @@ void Block::prepare(Launch& given) {
     order_[t] = static_cast<uint16_t>(order_kind_ == Order::reversed ? count - 1 - t : t);
 }
 
-void Block::start_order() {
+void Block::shuffle_start_order() {
   if (order_kind_ != Order::random) return;
   for (uint32_t i = static_cast<uint32_t>(order_.size()); i > 1; --i) std::swap(order_[i - 1], order_[random_below(i)]);
 }
@@ -102,8 +102,8 @@ void Block::thread_returned(MachineThread& me) {
   release_full_barriers();
 }
 
-bool Block::run(uint64_t of_number) {
-  number = of_number;
+bool Block::run(uint64_t linear_index) {
+  number = linear_index;
   index = position(launch->grid, number);
   random_ += number * 0x9E3779B97F4A7C15u;
   for (MachineThread& thread : threads) {
@@ -120,7 +120,7 @@ bool Block::run(uint64_t of_number) {
   for (Barrier& barrier : barriers) {
     barrier.is_open = false;
     barrier.waiting.clear();
-    barrier.passed_on.clear();
+    barrier.arrival_clocks.clear();
   }
   std::memset(shared, 0xFF, launch->shared_bytes);
   if (has_checks) checks.start_block(static_cast<uint32_t>(threads.size()), launch->shared_bytes);
@@ -130,7 +130,7 @@ bool Block::run(uint64_t of_number) {
   at_active_mask = 0;
   started_ = 0;
   ready_.clear();
-  start_order();
+  shuffle_start_order();
 
   current_block = this;
   ThreadFibre& first = idle_fibre();
@@ -140,14 +140,14 @@ bool Block::run(uint64_t of_number) {
   switch_context(scheduler_, first.context);
   is_in_fibre = false;
   current_block = nullptr;
-  if (is_whole_) return true;
+  if (is_ok_) return true;
   idle_.clear();  // abandons the work of the other fibres
   for (const auto& fibre : fibres_) {
     fibre->restart(run_threads);
     idle_.push_back(fibre.get());
   }
-  is_whole_ = true;
-  launch->is_abandoned = true;
+  is_ok_ = true;
+  launch->is_aborted = true;
   return false;
 }
 
@@ -164,7 +164,7 @@ ThreadFibre& Block::idle_fibre() {
 
 MachineThread* Block::pick() {
   const bool may_start = started_ < order_.size();
-  if (at_active_mask > 0 && ready_.empty() && !may_start) answer_active_mask();
+  if (at_active_mask > 0 && ready_.empty() && !may_start) resolve_active_mask();
   if (order_kind_ == Order::random && !ready_.empty()) {
     if (may_start && random_below(2) == 0) return &threads[order_[started_++]];
     std::swap(ready_[random_below(static_cast<uint32_t>(ready_.size()))], ready_.back());
@@ -178,7 +178,7 @@ MachineThread* Block::pick() {
 }
 
 void Block::wait(MachineThread& me) {
-  if (timed_out.load(std::memory_order_relaxed)) stop_on_timeout(me, me.place);
+  if (timed_out.load(std::memory_order_relaxed)) stop_on_timeout(me, me.location);
   MachineThread* const next = pick();
   if (next == nullptr) deadlock();
   if (next == &me) return;  // no other thread could still reach activemask
@@ -196,27 +196,27 @@ void Block::wake(std::vector<uint16_t>& group) {
   ready_.insert(ready_.end(), group.begin(), group.end());
 }
 
-void Block::abandon() {
+void Block::abort_block() {
   is_in_fibre = false;
-  is_whole_ = false;
-  Context nowhere;
-  switch_context(nowhere, scheduler_);
+  is_ok_ = false;
+  Context discarded;
+  switch_context(discarded, scheduler_);
   __builtin_unreachable();
 }
 
-void Block::stop_on_timeout(const MachineThread& me, const SourceLine* place) {
+void Block::stop_on_timeout(const MachineThread& me, const SourceLine* location) {
   fail_launch(
-      me, cudaErrorLaunchTimeout, place,
+      me, cudaErrorLaunchTimeout, location,
       fmt::format("the block has run for {} seconds of CPU time without finishing: it may be in an infinite loop",
                   settings().watchdog_s));
 }
 
-void Block::fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place,
+void Block::fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* location,
                         const std::string& what) {
   // Report only once per launch, since blocks on other cores may have findings too.
   if (!launch->has_finding.exchange(true))
-    record({error, demangled(launch->kernel->name), report(*launch, index, thread, place, what)});
-  abandon();
+    record({error, demangled(launch->kernel->name), report(*launch, index, thread, location, what)});
+  abort_block();
 }
 
 // Reports that no thread of the block can make progress.
@@ -233,7 +233,7 @@ void Block::deadlock() {
     const std::string what =
         is_barrier ? fmt::format("at barrier {}", thread.barrier)
                    : fmt::format("in a warp operation of warp {} with mask 0x{:08x}", thread.warp, thread.mask);
-    Group& group = groups[what + ", " + at(thread.place)];
+    Group& group = groups[what + ", " + at(thread.location)];
     if (group.threads++ == 0) group.first = thread.number;
     if (named == nullptr) named = &thread;
   }
@@ -242,7 +242,7 @@ void Block::deadlock() {
     text +=
         fmt::format("\n    {} ({}{}) {}", group.threads == 1 ? "1 thread" : fmt::format("{} threads", group.threads),
                     group.threads == 1 ? "" : "first ", thread_name(*this, group.first), what);
-  fail_launch(*named, cudaErrorLaunchTimeout, named->place, text);
+  fail_launch(*named, cudaErrorLaunchTimeout, named->location, text);
 }
 
 }  // namespace skewbench::cuda_on_cpu

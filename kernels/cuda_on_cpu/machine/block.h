@@ -33,10 +33,10 @@ struct Launch {
   uint32_t shared_bytes = 0;  ///< static and dynamic
   uint32_t dynamic_shared_bytes = 0;
   const std::byte* parameters = nullptr;
-  uint32_t number = 0;     ///< sequence number within this process
-  bool is_shared = false;  ///< runs on several OS threads
-  std::atomic<bool> has_finding = false, is_abandoned = false;
-  BetweenBlocks between_blocks;  ///< only with checks
+  uint32_t number = 0;            ///< sequence number within this process
+  bool is_multithreaded = false;  ///< runs on several OS threads
+  std::atomic<bool> has_finding = false, is_aborted = false;
+  InterBlockOrder inter_block_order;  ///< only with checks
 
   uint64_t blocks() const { return uint64_t{grid[0]} * grid[1] * grid[2]; }
   uint32_t threads() const { return block[0] * block[1] * block[2]; }
@@ -49,7 +49,7 @@ struct AsyncCopy {
   uint32_t shared_address, bytes;
   uint64_t global_address;
   uint32_t source_bytes;  ///< the remainder is zero-filled
-  const SourceLine* place;
+  const SourceLine* location;
 };
 struct AsyncCopies {
   std::vector<AsyncCopy> copies;        ///< oldest first
@@ -69,11 +69,11 @@ struct MachineThread : Thread {
   enum class State : uint8_t { unstarted, ready, at_barrier, at_collective, at_active_mask, exited };
   uint32_t number;
   State state;
-  uint8_t barrier;                          ///< barrier it is waiting at, if any
-  uint32_t mask;                            ///< mask of the pending collective, or the result of activemask
-  const SourceLine* place;                  ///< location of the pending operation
-  const uint64_t* exchanged;                ///< the values of the collective that released it
-  uint32_t barrier_arrived, barrier_holds;  ///< from its last barrier: number of members, and of true predicates
+  uint8_t barrier;                               ///< barrier it is waiting at, if any
+  uint32_t mask;                                 ///< mask of the pending collective, or the result of activemask
+  const SourceLine* location;                    ///< location of the pending operation
+  const uint64_t* exchanged;                     ///< the values of the collective that released it
+  uint32_t barrier_arrived, barrier_true_count;  ///< from its last barrier: number of members, and of true predicates
   ThreadFibre* fibre;
   AsyncCopies async;
   std::vector<LocalArray> locals;
@@ -94,12 +94,12 @@ struct Barrier {
   bool has_arrivals = false;  ///< a thread arrived without waiting
   bool is_open = false;
   std::vector<uint16_t> waiting;
-  uint32_t holds = 0;  ///< number of true predicates, for bar.red
+  uint32_t true_count = 0;  ///< number of true predicates, for bar.red
   struct {
-    uint32_t lanes;           ///< lanes that have arrived
-    const SourceLine* place;  ///< location of the first arrival
-  } of_warp[kMaxThreads / kLanes];
-  std::vector<uint32_t> passed_on;  ///< HappensBefore clocks of the threads that did not wait
+    uint32_t lanes;              ///< lanes that have arrived
+    const SourceLine* location;  ///< location of the first arrival
+  } warp_arrivals[kMaxThreads / kLanes];
+  std::vector<uint32_t> arrival_clocks;  ///< HappensBefore clocks of the threads that did not wait
 };
 
 /// State of a warp's collectives with one mask. Values are double-buffered. A lane reads one collective's values until
@@ -107,8 +107,8 @@ struct Barrier {
 struct Collective {
   uint32_t mask = 0;
   uint32_t arrived = 0;
-  uint32_t turn = 0;
-  const SourceLine* place = nullptr;
+  uint32_t phase = 0;
+  const SourceLine* location = nullptr;
   uint32_t members[2];  ///< lanes that arrived; the rest of the mask had returned
   uint64_t values[2][kLanes];
 };
@@ -138,13 +138,13 @@ struct Block {
   /// Makes these threads ready. `group` must be in ascending order and may be reordered.
   void wake(std::vector<uint16_t>& group);
   /// Reports a finding and aborts all threads of the block.
-  [[noreturn]] void fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place,
+  [[noreturn]] void fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* location,
                                 const std::string& what);
-  [[noreturn]] void abandon();
+  [[noreturn]] void abort_block();
 
   void thread_returned(MachineThread& me);
   /// Reports that the block timed out while `me` was running, and aborts it.
-  [[noreturn]] void stop_on_timeout(const MachineThread& me, const SourceLine* place);
+  [[noreturn]] void stop_on_timeout(const MachineThread& me, const SourceLine* location);
 
   Launch* launch = nullptr;
   std::vector<MachineThread> threads;
@@ -159,20 +159,20 @@ struct Block {
   bool has_checks = false;
   Counts counts;  ///< summed over the launch's blocks on this OS thread
   BlockChecks checks{kMaxSharedBytes};
-  std::atomic<bool> timed_out = false;  ///< set by the watchdog
-  std::atomic<uint64_t> runs = 0;       ///< number of blocks run, for the watchdog
-  bool is_in_fibre = false;             ///< a thread is being executed, not the scheduler
-  std::vector<uint16_t> woken;          ///< scratch, for wake()
-  std::vector<uint32_t> passed_on;      ///< scratch, for HappensBefore
+  std::atomic<bool> timed_out = false;   ///< set by the watchdog
+  std::atomic<uint64_t> runs = 0;        ///< number of blocks run, for the watchdog
+  bool is_in_fibre = false;              ///< a thread is being executed, not the scheduler
+  std::vector<uint16_t> woken;           ///< scratch, for wake()
+  std::vector<uint32_t> arrival_clocks;  ///< scratch, for HappensBefore
 
  private:
   friend void run_threads();
   void release_full_barriers();           // barriers.cc
   void lane_returned(MachineThread& me);  // warp.cc
-  void answer_active_mask();              // warp.cc
+  void resolve_active_mask();             // warp.cc
   MachineThread* pick();
   ThreadFibre& idle_fibre();
-  void start_order();
+  void shuffle_start_order();
   [[noreturn]] void deadlock();
 
   std::vector<std::unique_ptr<ThreadFibre>> fibres_;
@@ -181,14 +181,14 @@ struct Block {
   std::vector<uint16_t> order_;  ///< start order of the threads
   uint32_t started_ = 0;
   Context scheduler_;
-  bool is_whole_ = true;  ///< no finding so far
+  bool is_ok_ = true;  ///< no finding so far
   Order order_kind_ = Order::forward;
   uint64_t random_ = 0;
   uint32_t random_below(uint32_t n);
 };
 
 /// Like exchange(), but the last lane to arrive calls complete() before any lane resumes.
-Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place,
+Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* location,
                 void (*complete)(Block& block, Warp& warp, const uint64_t* values) = nullptr);
 
 /// Runs every block with the configured order and number of OS threads.

@@ -24,7 +24,7 @@ Cells reserve_cells(uint64_t bytes) {
 }
 
 Cells& reserved_global_cells() {
-  static Cells cells = reserve_cells(device_reach());
+  static Cells cells = reserve_cells(device_range_bytes());
   return cells;
 }
 
@@ -45,7 +45,7 @@ std::atomic_flag locks[1024];
 BlockChecks::BlockChecks(uint32_t max_shared_bytes) : written(max_shared_bytes) {
   shared_cells = reserve_cells(max_shared_bytes);
   cell_bytes_ = max_shared_bytes;
-  awaited.thread_plus_1.assign(max_shared_bytes / 4 + 1, AwaitedWords::kNobody);
+  pending_words.thread_plus_1.assign(max_shared_bytes / 4 + 1, PendingWords::kNoThread);
 }
 
 BlockChecks::~BlockChecks() {
@@ -56,8 +56,9 @@ BlockChecks::~BlockChecks() {
 void BlockChecks::start_block(uint32_t threads, uint32_t shared_bytes) {
   order.start(threads);
   written.clear(shared_bytes);
-  if (awaited.count > 0) std::fill(awaited.thread_plus_1.begin(), awaited.thread_plus_1.end(), AwaitedWords::kNobody);
-  awaited.count = 0;
+  if (pending_words.count > 0)
+    std::fill(pending_words.thread_plus_1.begin(), pending_words.thread_plus_1.end(), PendingWords::kNoThread);
+  pending_words.count = 0;
   ++run;
 }
 

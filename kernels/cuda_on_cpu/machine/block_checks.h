@@ -16,7 +16,7 @@ namespace skewbench::cuda_on_cpu {
 /// Bytes of shared memory that were written since the block began.
 class WrittenBytes {
  public:
-  explicit WrittenBytes(uint32_t most) : words_(most / 64 + 2) {}
+  explicit WrittenBytes(uint32_t max_bytes) : words_(max_bytes / 64 + 2) {}
   void clear(uint32_t bytes) { std::fill_n(words_.begin(), bytes / 64 + 1, 0); }
   void set(uint32_t offset, uint32_t bytes) {  // bytes <= 16, within an aligned 64
     words_[offset / 64] |= mask(bytes) << offset % 64;
@@ -31,32 +31,32 @@ class WrittenBytes {
 };
 
 /// Words of shared memory that a cp.async will write.
-struct AwaitedWords {
-  static constexpr uint16_t kNobody = 0;
+struct PendingWords {
+  static constexpr uint16_t kNoThread = 0;
   std::vector<uint16_t> thread_plus_1;  ///< per word, the thread that issued the copy
   uint32_t count = 0;
 };
 
 /// Caches the allocation that each instruction accessed last.
-class KnownAllocations {
+class AllocationCache {
  public:
-  void forget() { std::fill_n(begin_, kPlaces, ~uint64_t{0}); }
-  bool has(const SourceLine* place, uint64_t address, uint32_t bytes) const {
-    const std::size_t i = slot(place);
+  void clear() { std::fill_n(begin_, kSlots, ~uint64_t{0}); }
+  bool has(const SourceLine* location, uint64_t address, uint32_t bytes) const {
+    const std::size_t i = slot(location);
     return address >= begin_[i] && address + bytes <= end_[i];
   }
-  void remember(const SourceLine* place, const Allocation& allocation) {
-    const std::size_t i = slot(place);
+  void insert(const SourceLine* location, const Allocation& allocation) {
+    const std::size_t i = slot(location);
     begin_[i] = allocation.begin;
     end_[i] = allocation.end();
   }
 
  private:
-  static constexpr std::size_t kPlaces = 64;
-  static std::size_t slot(const SourceLine* place) {
-    return reinterpret_cast<uintptr_t>(place) / sizeof(SourceLine) % kPlaces;
+  static constexpr std::size_t kSlots = 64;
+  static std::size_t slot(const SourceLine* location) {
+    return reinterpret_cast<uintptr_t>(location) / sizeof(SourceLine) % kSlots;
   }
-  uint64_t begin_[kPlaces] = {}, end_[kPlaces] = {};
+  uint64_t begin_[kSlots] = {}, end_[kSlots] = {};
 };
 
 struct BlockChecks {
@@ -65,15 +65,15 @@ struct BlockChecks {
   BlockChecks(const BlockChecks&) = delete;
   BlockChecks& operator=(const BlockChecks&) = delete;
 
-  void start_launch() { allocations.forget(); }
+  void start_launch() { allocations.clear(); }
   void start_block(uint32_t threads, uint32_t shared_bytes);
 
   HappensBefore order;
   WrittenBytes written;
-  AwaitedWords awaited;
+  PendingWords pending_words;
   Cells shared_cells;
   uint32_t run = 0;  ///< number of blocks run; the epoch of shared_cells
-  KnownAllocations allocations;
+  AllocationCache allocations;
 
  private:
   std::size_t cell_bytes_ = 0;

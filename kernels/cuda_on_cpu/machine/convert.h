@@ -6,7 +6,7 @@
 namespace skewbench::cuda_on_cpu {
 
 template <class T>
-inline constexpr T kHighest = kSigned<T> ? T(Natural<T>(~Natural<T>(0)) >> 1) : T(~T(0));
+inline constexpr T kHighest = kSigned<T> ? T(Unsigned<T>(~Unsigned<T>(0)) >> 1) : T(~T(0));
 template <class T>
 inline constexpr T kLowest = kSigned<T> ? T(~kHighest<T>) : T(0);
 
@@ -30,10 +30,10 @@ inline double integral_rpi(double x) { return __builtin_ceil(x); }
 /// NaN gives 0, or only the highest bit set if the source is f64 or the result has 64 bits.
 template <class To, class From>
 inline To to_integer(From x) {
-  constexpr From kBeyond = From(Natural<To>(1) << (kBits<To> - 1)) * (kSigned<To> ? 1 : 2);  // the maximum plus one
+  constexpr From kBeyond = From(Unsigned<To>(1) << (kBits<To> - 1)) * (kSigned<To> ? 1 : 2);  // the maximum plus one
   if (x >= kBeyond) return kHighest<To>;
   if (kSigned<To> ? x < -kBeyond : x < 0) return kLowest<To>;
-  if (is_nan(x)) return sizeof(From) == 8 || sizeof(To) == 8 ? To(Natural<To>(1) << (kBits<To> - 1)) : To(0);
+  if (is_nan(x)) return sizeof(From) == 8 || sizeof(To) == 8 ? To(Unsigned<To>(1) << (kBits<To> - 1)) : To(0);
   return To(x);
 }
 

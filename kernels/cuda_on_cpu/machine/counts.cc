@@ -26,8 +26,8 @@ class TouchedBytes {
  public:
   TouchedBytes() {
     void* const memory =
-        mmap(nullptr, device_reach(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for counting", device_reach());
+        mmap(nullptr, device_range_bytes(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for counting", device_range_bytes());
     words_ = static_cast<std::atomic<uint32_t>*>(memory);
   }
 
@@ -103,7 +103,7 @@ void count_access(Counts& counts, uint32_t launch, Space space, uint64_t address
     case Space::global:
       counts.global_bytes_read += reads;
       counts.global_bytes_written += writes;
-      if (address - device_base >= device_reach()) return;  // a fault, unless checks find it first
+      if (address - device_base >= device_range_bytes()) return;  // a fault, unless checks find it first
       if (reads > 0) counts.distinct_bytes_read += read.touch(address - device_base, bytes, launch & kLaunchBits);
       if (writes > 0)
         counts.distinct_bytes_written += written.touch(address - device_base, bytes, launch & kLaunchBits);

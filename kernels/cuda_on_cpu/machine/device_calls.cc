@@ -81,11 +81,11 @@ void device_printf(Thread& thread, std::byte* result, const std::byte* format, c
 }
 
 void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line,
-                          const std::byte* function, const std::byte*, const SourceLine* place) {
+                          const std::byte* function, const std::byte*, const SourceLine* location) {
   thread_local std::string description;  // outlives the stack that stop() abandons
   description = fmt::format("assertion '{}' failed in {}, {}:{}", text_at(thread, message), text_at(thread, function),
                             text_at(thread, file), read_parameter<uint32_t>(line));
-  stop(thread, place, description.c_str());
+  stop(thread, location, description.c_str());
 }
 
 uint64_t clock_ticks() {

@@ -22,7 +22,7 @@ struct Record {
   bool is_printed = true;
 };
 
-Record& the_record() {
+Record& global_record() {
   static Record record;
   return record;
 }
@@ -30,7 +30,7 @@ Record& the_record() {
 }  // namespace
 
 void record(Finding finding) {
-  Record& all = the_record();
+  Record& all = global_record();
   const std::lock_guard lock(all.mutex);
   if (all.is_printed) std::fputs(finding.text.c_str(), stderr);
   if (all.sticky == cudaSuccess) all.sticky = finding.error;
@@ -38,19 +38,19 @@ void record(Finding finding) {
 }
 
 std::vector<Finding> take_findings() {
-  Record& all = the_record();
+  Record& all = global_record();
   const std::lock_guard lock(all.mutex);
   all.sticky = cudaSuccess;
   return std::exchange(all.findings, {});
 }
 
-void print_findings(bool on) { the_record().is_printed = on; }
+void print_findings(bool on) { global_record().is_printed = on; }
 void set_checks(bool on) { settings().checks = on; }
 void set_watchdog(double seconds) { settings().watchdog_s = seconds; }
 bool set_order(const std::string& order) { return apply_setting(settings(), "SKEWBENCH_CUDA_ORDER", order).empty(); }
 
-cudaError_t sticky_error() { return the_record().sticky; }
-void forget_sticky_error() { the_record().sticky = cudaSuccess; }
+cudaError_t sticky_error() { return global_record().sticky; }
+void clear_sticky_error() { global_record().sticky = cudaSuccess; }
 
 std::string demangled(const char* name) {
   int status = 0;
@@ -60,25 +60,25 @@ std::string demangled(const char* name) {
   return result;
 }
 
-std::string in_brackets(std::span<const uint32_t> index) {
+std::string format_index(std::span<const uint32_t> index) {
   return fmt::format("({},{},{})", index[0], index[1], index[2]);
 }
 
 std::string thread_name(const Block& block, uint32_t thread) {
-  return "thread " + in_brackets(block.threads[thread].tid);
+  return "thread " + format_index(block.threads[thread].tid);
 }
 
-std::string at(const SourceLine* place) {
-  if (place == nullptr) return "an unknown location";
-  return fmt::format("{}:{}: {}", place->file, place->line, place->instruction);
+std::string at(const SourceLine* location) {
+  if (location == nullptr) return "an unknown location";
+  return fmt::format("{}:{}: {}", location->file, location->line, location->instruction);
 }
 
 std::string report(const Launch& launch, std::span<const uint32_t> block, const MachineThread& thread,
-                   const SourceLine* place, const std::string& what) {
+                   const SourceLine* location, const std::string& what) {
   return fmt::format(
       "CUDA on the CPU: {}\n  kernel {} <<<{}, {}>>>\n  block {}, thread {} (warp {}, lane {})\n  at {}\n", what,
-      demangled(launch.kernel->name), in_brackets(launch.grid), in_brackets(launch.block), in_brackets(block),
-      in_brackets(thread.tid), thread.warp, thread.lane, at(place));
+      demangled(launch.kernel->name), format_index(launch.grid), format_index(launch.block), format_index(block),
+      format_index(thread.tid), thread.warp, thread.lane, at(location));
 }
 
 }  // namespace skewbench::cuda_on_cpu

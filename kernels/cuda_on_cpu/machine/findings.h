@@ -39,6 +39,6 @@ void record(Finding finding);
 
 /// Returns the error of the findings not yet taken, or cudaSuccess.
 cudaError_t sticky_error();
-void forget_sticky_error();
+void clear_sticky_error();
 
 }  // namespace skewbench::cuda_on_cpu

@@ -36,7 +36,7 @@ class BlockOrder {
 };
 
 // Blocks and their stacks are reused across launches.
-Block& block_of_thread(std::size_t i) {
+Block& thread_block(std::size_t i) {
   static std::vector<std::unique_ptr<Block>>& blocks = *new std::vector<std::unique_ptr<Block>>;
   while (blocks.size() <= i) blocks.push_back(std::make_unique<Block>());
   return *blocks[i];
@@ -54,29 +54,29 @@ void run_grid(Launch& launch) {
   std::atomic<uint64_t> next = 0;
   const auto work = [&](Block& block) {
     prepare_thread_for_faults();
-    const Watched watched(block);
+    const WatchdogGuard guard(block);
     block.prepare(launch);
-    while (!launch.is_abandoned) {
+    while (!launch.is_aborted) {
       const uint64_t i = next++;
       if (i >= launch.blocks() || !block.run(order.at(i))) return;
     }
   };
-  const auto helpers =
+  const auto extra_threads =
       static_cast<std::size_t>(std::min<uint64_t>(static_cast<uint64_t>(s.threads), launch.blocks()) - 1);
-  launch.is_shared = helpers > 0;
+  launch.is_multithreaded = extra_threads > 0;
   std::vector<std::thread> threads;
-  block_of_thread(helpers);
-  for (std::size_t i = 1; i <= helpers; ++i) threads.emplace_back(work, std::ref(block_of_thread(i)));
-  work(block_of_thread(0));
+  thread_block(extra_threads);
+  for (std::size_t i = 1; i <= extra_threads; ++i) threads.emplace_back(work, std::ref(thread_block(i)));
+  work(thread_block(0));
   for (std::thread& thread : threads) thread.join();
-  if (launch.is_abandoned) return;
+  if (launch.is_aborted) return;
   const uint32_t(&grid)[3] = launch.grid, (&block)[3] = launch.block;
   LaunchReport report{launch.kernel->name,
                       {grid[0], grid[1], grid[2]},
                       {block[0], block[1], block[2]},
                       launch.dynamic_shared_bytes,
                       {}};
-  for (std::size_t i = 0; i <= helpers; ++i) report.counts.add(block_of_thread(i).counts);
+  for (std::size_t i = 0; i <= extra_threads; ++i) report.counts.add(thread_block(i).counts);
   report.counts.launches = 1;
   report_launch(report);
 }

@@ -66,7 +66,7 @@ inline uint32_t to_tf32(float x) {
   return x - x != 0 ? pattern : (pattern + 0x1000u) & ~0x1fffu;
 }
 
-inline uint32_t pair_of(uint16_t high, uint16_t low) { return uint32_t(high) << 16 | low; }
+inline uint32_t pack_halves(uint16_t high, uint16_t low) { return uint32_t(high) << 16 | low; }
 
 template <class F>
 inline uint16_t half_saturated(uint16_t x) {
@@ -112,11 +112,11 @@ inline uint16_t half_tanh(uint16_t x) {
 }
 
 // The same operations on pairs.
-#define ON_PAIRS(operation)                                                        \
-  template <class F, class... Pairs>                                               \
-  inline uint32_t operation(uint32_t first, Pairs... others) {                     \
-    return pair_of(operation<F>(uint16_t(first >> 16), uint16_t(others >> 16)...), \
-                   operation<F>(uint16_t(first), uint16_t(others)...));            \
+#define ON_PAIRS(operation)                                                            \
+  template <class F, class... Pairs>                                                   \
+  inline uint32_t operation(uint32_t first, Pairs... others) {                         \
+    return pack_halves(operation<F>(uint16_t(first >> 16), uint16_t(others >> 16)...), \
+                       operation<F>(uint16_t(first), uint16_t(others)...));            \
   }
 // clang-format off
 ON_PAIRS(half_saturated) ON_PAIRS(half_exp2) ON_PAIRS(half_tanh)

@@ -12,18 +12,19 @@ namespace {
 
 // Source locations are packed into 32-bit offsets from this origin.
 // Their tables are static data, so they are within 2 GiB of it. 0 means that the location cannot be represented.
-constexpr char kPlaceOrigin = 0;
+constexpr char kLocationOrigin = 0;
 
-int32_t pack(const SourceLine* place) {
-  const int64_t distance = reinterpret_cast<int64_t>(place) - reinterpret_cast<int64_t>(&kPlaceOrigin);
+int32_t pack(const SourceLine* location) {
+  const int64_t distance = reinterpret_cast<int64_t>(location) - reinterpret_cast<int64_t>(&kLocationOrigin);
   return static_cast<int32_t>(distance) == distance ? static_cast<int32_t>(distance) : 0;
 }
 
 const SourceLine* unpack(int32_t packed) {
-  return packed == 0 ? nullptr : reinterpret_cast<const SourceLine*>(reinterpret_cast<int64_t>(&kPlaceOrigin) + packed);
+  return packed == 0 ? nullptr
+                     : reinterpret_cast<const SourceLine*>(reinterpret_cast<int64_t>(&kLocationOrigin) + packed);
 }
 
-const char* name_of(Access access) {
+const char* access_name(Access access) {
   switch (access) {
     case Access::read:
       return "a read";
@@ -39,29 +40,29 @@ const char* name_of(Access access) {
   return "?";
 }
 
-std::string describe(const Inspected& what, const char* space) {
-  return fmt::format("{} of {} byte{} of {} memory", name_of(what.access), what.bytes, what.bytes == 1 ? "" : "s",
+std::string describe(const MemoryAccess& what, const char* space) {
+  return fmt::format("{} of {} byte{} of {} memory", access_name(what.access), what.bytes, what.bytes == 1 ? "" : "s",
                      space);
 }
 
 /// "a write by thread (3,0,0) at file:line: ..."
-std::string describe_other(const Inspected& what, const Conflict& conflict) {
+std::string describe_other(const MemoryAccess& what, const Conflict& conflict) {
   std::string who = "another block";
   if (!conflict.is_other_block)
     who = thread_name(what.block, conflict.thread);
   else if (conflict.is_known)
-    who = "block " + in_brackets(position(what.block.launch->grid, conflict.block));
-  const SourceLine* const place = unpack(conflict.place);
-  return fmt::format("{} by {}{}", name_of(conflict.access), who, place == nullptr ? "" : " at " + at(place));
+    who = "block " + format_index(position(what.block.launch->grid, conflict.block));
+  const SourceLine* const location = unpack(conflict.location);
+  return fmt::format("{} by {}{}", access_name(conflict.access), who, location == nullptr ? "" : " at " + at(location));
 }
 
-Accessor accessor(const Inspected& what, const BetweenBlocks* others, uint32_t epoch, uint32_t block) {
-  return {what.block.checks.order, others,      epoch,           block, what.me.number, what.me.warp,
-          1u << what.me.lane,      what.access, pack(what.place)};
+Accessor accessor(const MemoryAccess& what, const InterBlockOrder* others, uint32_t epoch, uint32_t block) {
+  return {what.block.checks.order, others, epoch, block, what.me.number, what.me.warp, 1u << what.me.lane, what.access,
+          pack(what.location)};
 }
 
 /// Lanes of a warp may store the same value to one address in the same instruction.
-Conflict add(Cells cells, uint64_t offset, const Inspected& what, Accessor by, const std::byte* memory) {
+Conflict add(Cells cells, uint64_t offset, const MemoryAccess& what, Accessor by, const std::byte* memory) {
   const Conflict conflict = cells.add(offset, what.bytes, by);
   if (!conflict.exists || what.stored == nullptr || std::memcmp(memory, what.stored, what.bytes) != 0) return conflict;
   by.repeats = true;
@@ -69,11 +70,11 @@ Conflict add(Cells cells, uint64_t offset, const Inspected& what, Accessor by, c
 }
 
 /// Whether the access is ld.global.nc, which nvcc emits for __ldg() and for const __restrict__ pointers.
-bool uses_read_only_cache(const Inspected& what) {
-  return what.place != nullptr && std::strstr(what.place->instruction, ".nc.") != nullptr;
+bool uses_read_only_cache(const MemoryAccess& what) {
+  return what.location != nullptr && std::strstr(what.location->instruction, ".nc.") != nullptr;
 }
 
-void inspect_local(const Inspected& what) {
+void inspect_local(const MemoryAccess& what) {
   for (const LocalArray& array : what.me.locals)
     if (what.address >= array.begin && what.address + what.bytes <= array.begin + array.bytes) return;
   if (what.address < 4096)
@@ -88,39 +89,39 @@ void inspect_local(const Inspected& what) {
 
 }  // namespace
 
-void fail_access(const Inspected& what, cudaError_t error, const std::string& text) {
-  what.block.fail_launch(what.me, error, what.place, text);
+void fail_access(const MemoryAccess& what, cudaError_t error, const std::string& text) {
+  what.block.fail_launch(what.me, error, what.location, text);
 }
 
-std::string describe_shared(const Inspected& what) {
+std::string describe_shared(const MemoryAccess& what) {
   return fmt::format("{} at offset {}", describe(what, "shared"), static_cast<int32_t>(what.address));
 }
-std::string describe_global(const Inspected& what) {
+std::string describe_global(const MemoryAccess& what) {
   return fmt::format("{} at 0x{:x}, {}", describe(what, "global"), what.address, describe_address(what.address));
 }
 
-void inspect_global(const Inspected& what) {
+void inspect_global(const MemoryAccess& what) {
   BlockChecks& checks = what.block.checks;
-  if (!checks.allocations.has(what.place, what.address, what.bytes)) {
+  if (!checks.allocations.has(what.location, what.address, what.bytes)) {
     const Allocation* const allocation = find_allocation(what.address);
     if (allocation == nullptr || what.address + what.bytes > allocation->end())
       fail_access(what, cudaErrorIllegalAddress, describe_global(what));
-    checks.allocations.remember(what.place, *allocation);
+    checks.allocations.insert(what.location, *allocation);
   }
   Launch& launch = *what.block.launch;
   const auto block = static_cast<uint32_t>(what.block.number);
-  if (is_atomic(what.access) && launch.between_blocks.is_used())
-    launch.between_blocks.atomic(block, what.me.number, checks.order, what.address, reads(what.access),
-                                 writes(what.access));
+  if (is_atomic(what.access) && launch.inter_block_order.is_used())
+    launch.inter_block_order.atomic(block, what.me.number, checks.order, what.address, reads(what.access),
+                                    writes(what.access));
   Conflict conflict;
   {
-    const CellLock lock(what.address, launch.is_shared);
-    const auto add_with = [&](const BetweenBlocks* others) {
+    const CellLock lock(what.address, launch.is_multithreaded);
+    const auto add_with = [&](const InterBlockOrder* others) {
       return add(global_cells(), what.address - device_base, what, accessor(what, others, launch.number, block),
                  locate(what.me, Space::global, what.address));
     };
     conflict = add_with(nullptr);
-    if (conflict.exists && !uses_read_only_cache(what)) conflict = add_with(&launch.between_blocks);
+    if (conflict.exists && !uses_read_only_cache(what)) conflict = add_with(&launch.inter_block_order);
   }
   if (conflict.exists)
     fail_access(
@@ -129,17 +130,17 @@ void inspect_global(const Inspected& what) {
                     uses_read_only_cache(what) ? "; fences do not order a load through the read-only cache" : ""));
 }
 
-void check_shared_bounds(const Inspected& what) {
+void check_shared_bounds(const MemoryAccess& what) {
   if (what.address + what.bytes > what.me.shared_bytes)
     fail_access(what, cudaErrorIllegalAddress,
                 fmt::format("{}, but the block has {} bytes", describe_shared(what), what.me.shared_bytes));
 }
 
-void inspect_shared(const Inspected& what) {
+void inspect_shared(const MemoryAccess& what) {
   check_shared_bounds(what);
   BlockChecks& checks = what.block.checks;
   const auto offset = static_cast<uint32_t>(what.address);
-  if (checks.awaited.count > 0) check_awaited(what);
+  if (checks.pending_words.count > 0) check_pending_copies(what);
   if (reads(what.access) && !checks.written.is_set(offset, what.bytes))
     fail_access(what, cudaErrorLaunchFailure,
                 fmt::format("{}, which no thread of the block has written", describe_shared(what)));
@@ -152,11 +153,11 @@ void inspect_shared(const Inspected& what) {
   if (writes(what.access)) checks.written.set(offset, what.bytes);
 }
 
-void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* place,
+void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* location,
              const void* stored) {
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
-  Inspected what{block, me, address, bytes, access, place, stored};
+  MemoryAccess what{block, me, address, bytes, access, location, stored};
   if (space == Space::shared) what.address = static_cast<uint32_t>(address);
   if (space == Space::generic) {
     const uint64_t offset = address - reinterpret_cast<uint64_t>(thread.shared);
@@ -171,7 +172,7 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
   }
   if ((modes & kCounts) != 0) count_access(block.counts, block.launch->number, space, what.address, bytes, access);
   if (!block.has_checks) return;
-  if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, place);
+  if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, location);
   if (address % bytes != 0)
     fail_access(
         what, cudaErrorMisalignedAddress,
@@ -190,8 +191,8 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
 
 void fence(Thread& thread) {
   Block& block = *thread.block;
-  block.launch->between_blocks.fence(static_cast<uint32_t>(block.number), block.self(thread).number,
-                                     block.checks.order);
+  block.launch->inter_block_order.fence(static_cast<uint32_t>(block.number), block.self(thread).number,
+                                        block.checks.order);
 }
 
 void count_instructions(Thread& thread, uint32_t instructions) { thread.block->counts.instructions += instructions; }
@@ -207,8 +208,8 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes) {
   locals.push_back({address, bytes});
 }
 
-void stop(Thread& thread, const SourceLine* place, const char* what) {
-  thread.block->fail_launch(thread.block->self(thread), cudaErrorAssert, place, what);
+void stop(Thread& thread, const SourceLine* location, const char* what) {
+  thread.block->fail_launch(thread.block->self(thread), cudaErrorAssert, location, what);
 }
 
 }  // namespace skewbench::cuda_on_cpu

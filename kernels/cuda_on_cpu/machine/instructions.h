@@ -13,17 +13,19 @@ void device_printf(Thread& thread, std::byte* result, const std::byte* format, c
 /// __assertfail(message, file, line, function, character size): reports a finding with the assertion's text.
 [[noreturn]] void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file,
                                        const std::byte* line, const std::byte* function, const std::byte* character,
-                                       const SourceLine* place);
+                                       const SourceLine* location);
 
 /// Returns monotonic nanoseconds, for %clock and %globaltimer.
 uint64_t clock_ticks();
 
-inline uint32_t warps_of(const Thread& thread) { return (thread.ntid[0] * thread.ntid[1] * thread.ntid[2] + 31) / 32; }
+inline uint32_t warp_count(const Thread& thread) {
+  return (thread.ntid[0] * thread.ntid[1] * thread.ntid[2] + 31) / 32;
+}
 
 /// match.any: the members that have this lane's value.
 inline uint32_t lanes_with_value(Thread& thread, uint64_t value, uint32_t mask, uint32_t& members,
-                                 const SourceLine* place) {
-  const Gathered all = exchange(thread, mask, value, place);
+                                 const SourceLine* location) {
+  const Gathered all = exchange(thread, mask, value, location);
   members = all.members;
   uint32_t same = 0;
   for (uint32_t lane = 0; lane < 32; ++lane)
@@ -33,8 +35,8 @@ inline uint32_t lanes_with_value(Thread& thread, uint64_t value, uint32_t mask, 
 
 /// redux: combine(... combine(a, b) ..., z) over the members' values.
 template <class T, class Combine>
-inline T reduced(Thread& thread, T value, uint32_t mask, Combine combine, const SourceLine* place) {
-  const auto [values, members] = exchange(thread, mask, uint64_t(value), place);
+inline T reduced(Thread& thread, T value, uint32_t mask, Combine combine, const SourceLine* location) {
+  const auto [values, members] = exchange(thread, mask, uint64_t(value), location);
   uint32_t lane = uint32_t(__builtin_ctz(members));
   T result = T(values[lane]);
   while (++lane < 32)

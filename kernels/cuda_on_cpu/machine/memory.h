@@ -9,8 +9,8 @@
 namespace skewbench::cuda_on_cpu {
 
 struct Memory {
-  explicit Memory(Thread& of)
-      : thread(of), mode_bits(modes), base(device_base), offset(device_offset), shared(of.shared) {}
+  explicit Memory(Thread& owner)
+      : thread(owner), mode_bits(modes), base(device_base), offset(device_offset), shared(owner.shared) {}
 
   Thread& thread;
   const uint32_t mode_bits;
@@ -27,26 +27,26 @@ struct Memory {
   }
 
   template <Space space, class T, Access access = Access::read>
-  T load(uint64_t address, const SourceLine* place) const {
-    if (__builtin_expect(mode_bits != 0, 0)) inspect(thread, space, address, sizeof(T), access, place);
+  T load(uint64_t address, const SourceLine* location) const {
+    if (__builtin_expect(mode_bits != 0, 0)) inspect(thread, space, address, sizeof(T), access, location);
     T value;
     __builtin_memcpy(&value, at<space>(address), sizeof(T));
     return value;
   }
 
   template <Space space, class T, Access access = Access::write>
-  void store(uint64_t address, T value, const SourceLine* place) const {
+  void store(uint64_t address, T value, const SourceLine* location) const {
     if (__builtin_expect(mode_bits != 0, 0)) {
       const T stored = value;  // a copy, so that `value` itself stays in a register
-      inspect(thread, space, address, sizeof(T), access, place, &stored);
+      inspect(thread, space, address, sizeof(T), access, location, &stored);
     }
     __builtin_memcpy(at<space>(address), &value, sizeof(T));
   }
 
   /// Atomically replaces the value with update(value) and returns the old one. Blocks may run on several cores.
   template <Space space, class T, class Update>
-  T atomic(uint64_t address, Update update, const SourceLine* place) const {
-    if (__builtin_expect(mode_bits != 0, 0)) inspect(thread, space, address, sizeof(T), Access::atomic, place);
+  T atomic(uint64_t address, Update update, const SourceLine* location) const {
+    if (__builtin_expect(mode_bits != 0, 0)) inspect(thread, space, address, sizeof(T), Access::atomic, location);
     T* const where = reinterpret_cast<T*>(at<space>(address));
     T before, after;
     __atomic_load(where, &before, __ATOMIC_RELAXED);

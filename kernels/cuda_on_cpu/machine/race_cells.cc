@@ -59,12 +59,12 @@ bool insert(Set set, const Accessor& by) {
 void put(Cell& cell, const Accessor& by) {
   switch (by.access) {
     case Access::read:
-      if (insert(reads(cell), by)) cell.read_place = by.place;
+      if (insert(reads(cell), by)) cell.read_location = by.location;
       break;
     case Access::write:
       cell.writer = static_cast<uint16_t>(by.thread);
       cell.write_stamp = by.order.now();
-      cell.write_place = by.place;
+      cell.write_location = by.location;
       // All reads and atomics are ordered before this write.
       cell.read_warp = Cell::kNone;
       cell.atomic_warp = Cell::kNone;
@@ -79,7 +79,7 @@ void put(Cell& cell, const Accessor& by) {
 }
 
 /// Returns a member of the set, or a thread in a member's warp.
-uint32_t one_of(uint8_t warp, uint32_t mask) {
+uint32_t any_member(uint8_t warp, uint32_t mask) {
   const auto bit = static_cast<uint32_t>(std::countr_zero(mask));
   return warp == Cell::kSeveral ? 32 * bit : 32u * warp + bit;
 }
@@ -87,18 +87,18 @@ uint32_t one_of(uint8_t warp, uint32_t mask) {
 /// Whether `by` has acquired the accesses of other blocks to the cell.
 bool has_acquired(const Cell& cell, const Accessor& by) {
   if (by.others == nullptr || !by.others->is_used()) return false;
-  const BetweenBlocks::Acquirer me{by.block, by.thread, by.order};
+  const InterBlockOrder::Acquirer me{by.block, by.thread, by.order};
   if ((cell.writer & Cell::kSeveralBlocks) != 0)
     return by.others->has_acquired(cell.block != by.block ? cell.block : cell.write_stamp, me);
-  const auto knows = [&](uint32_t thread, uint32_t stamp) {
+  const auto acquired = [&](uint32_t thread, uint32_t stamp) {
     return by.others->has_acquired(cell.block, thread, stamp, me);
   };
-  const auto knows_set = [&](uint8_t warp, uint32_t mask, uint32_t first) {
-    return warp == Cell::kNone || knows(one_of(warp, mask), first);
+  const auto acquired_set = [&](uint8_t warp, uint32_t mask, uint32_t first) {
+    return warp == Cell::kNone || acquired(any_member(warp, mask), first);
   };
-  return (cell.writer == Cell::kNobody || knows(cell.writer, cell.write_stamp)) &&
-         knows_set(cell.read_warp, cell.read_mask, cell.read_first) &&
-         knows_set(cell.atomic_warp, cell.atomic_mask, cell.atomic_first);
+  return (cell.writer == Cell::kNoThread || acquired(cell.writer, cell.write_stamp)) &&
+         acquired_set(cell.read_warp, cell.read_mask, cell.read_first) &&
+         acquired_set(cell.atomic_warp, cell.atomic_mask, cell.atomic_first);
 }
 
 void begin(Cell& cell, const Accessor& by) {
@@ -110,9 +110,9 @@ void begin(Cell& cell, const Accessor& by) {
 }
 
 /// Adds an access to a cell that belongs to another block or to several.
-Conflict add_of_another_block(Cell& cell, const Accessor& by) {
+Conflict add_cross_block_access(Cell& cell, const Accessor& by) {
   const bool has_reads = cell.read_warp != Cell::kNone, has_atomics = cell.atomic_warp != Cell::kNone;
-  const bool has_write = (cell.writer & Cell::kNobody) != Cell::kNobody;
+  const bool has_write = (cell.writer & Cell::kNoThread) != Cell::kNoThread;
   if (!has_write && !(has_reads && writes(by.access)) && !(has_atomics && !is_atomic(by.access))) {
     if (by.access == Access::atomic_read) return {};
     if (cell.block != by.block) {
@@ -127,13 +127,13 @@ Conflict add_of_another_block(Cell& cell, const Accessor& by) {
     return {};
   }
   const uint32_t other = cell.block != by.block ? cell.block : cell.write_stamp;
-  if (has_write) return {true, Access::write, true, true, cell.writing_thread(), other, cell.write_place};
-  if (has_reads && writes(by.access)) return {true, Access::read, true, true, 0, other, cell.read_place};
+  if (has_write) return {true, Access::write, true, true, cell.writing_thread(), other, cell.write_location};
+  if (has_reads && writes(by.access)) return {true, Access::read, true, true, 0, other, cell.read_location};
   return {true, Access::atomic, true, true, 0, other, 0};
 }
 
-Conflict in_block(Access access, uint32_t thread, int32_t place) {
-  return {true, access, false, true, thread, 0, place};
+Conflict in_block(Access access, uint32_t thread, int32_t location) {
+  return {true, access, false, true, thread, 0, location};
 }
 
 }  // namespace
@@ -143,13 +143,13 @@ Conflict add_access(Cell& cell, const Accessor& by) {
     begin(cell, by);
     return {};
   }
-  if (cell.block != by.block || (cell.writer & Cell::kSeveralBlocks) != 0) return add_of_another_block(cell, by);
-  if (cell.writer != Cell::kNobody && !by.order.is_ordered(cell.write_stamp, cell.writer, by.thread) &&
-      !(by.repeats && cell.writer / 32 == by.warp && cell.write_place == by.place))
-    return in_block(Access::write, cell.writer, cell.write_place);
+  if (cell.block != by.block || (cell.writer & Cell::kSeveralBlocks) != 0) return add_cross_block_access(cell, by);
+  if (cell.writer != Cell::kNoThread && !by.order.is_ordered(cell.write_stamp, cell.writer, by.thread) &&
+      !(by.repeats && cell.writer / 32 == by.warp && cell.write_location == by.location))
+    return in_block(Access::write, cell.writer, cell.write_location);
   if (writes(by.access))
     if (const int u = unordered_member(reads(cell), by); u != kAllOrdered)
-      return in_block(Access::read, static_cast<uint32_t>(u), cell.read_place);
+      return in_block(Access::read, static_cast<uint32_t>(u), cell.read_location);
   if (!is_atomic(by.access))
     if (const int u = unordered_member(atomics(cell), by); u != kAllOrdered)
       return in_block(Access::atomic, static_cast<uint32_t>(u), 0);
@@ -169,7 +169,7 @@ Conflict Cells::add(uint64_t offset, uint32_t bytes, const Accessor& by) {
     if (!is_split) {
       for (int i = 0; i < 4; ++i) parts[i] = cell;
       cell.epoch = by.epoch;
-      cell.writer = Cell::kSplit | Cell::kNobody;
+      cell.writer = Cell::kSplit | Cell::kNoThread;
     }
     const uint64_t first = bytes >= 4 ? 0 : offset % 4, count = bytes >= 4 ? 4 : bytes;
     for (uint64_t i = first; i < first + count; ++i)

@@ -7,7 +7,7 @@
 //
 // In global memory, a cell is owned by one block. It has several owners if they all only read it or all only update
 // it atomically, and then records the last two. Any other access by a second block in the same launch is a race,
-// unless that block has acquired all accesses of the first (BetweenBlocks).
+// unless that block has acquired all accesses of the first (InterBlockOrder).
 // In that case, ownership passes to the second block.
 //
 // A word with 1-byte or 2-byte accesses is split into one cell per byte, so neighbouring bytes do not race.
@@ -21,7 +21,7 @@
 namespace skewbench::cuda_on_cpu {
 
 struct Cell {
-  static constexpr uint16_t kSplit = 0x8000, kSeveralBlocks = 0x4000, kNobody = 0x3FFF;
+  static constexpr uint16_t kSplit = 0x8000, kSeveralBlocks = 0x4000, kNoThread = 0x3FFF;
   static constexpr uint8_t kNone = 0xFF, kSeveral = 0xFE;  ///< special warp numbers
 
   uint32_t epoch = 0;        ///< launch (global memory) or block run (shared); a stale cell counts as empty
@@ -29,21 +29,21 @@ struct Cell {
   uint32_t write_stamp = 0;  ///< with several owners: the one before `block`
   uint32_t read_first = 0, read_mask = 0;
   uint32_t atomic_first = 0, atomic_mask = 0;
-  uint16_t writer = kNobody;                       ///< thread or kNobody, and flags
+  uint16_t writer = kNoThread;                     ///< thread or kNoThread, and flags
   uint8_t read_warp = kNone, atomic_warp = kNone;  ///< warp of each set
-  int32_t write_place = 0, read_place = 0;         ///< packed locations of the last write and first read (inspect.cc)
+  int32_t write_location = 0, read_location = 0;   ///< packed locations of the last write and first read (inspect.cc)
 
-  uint32_t writing_thread() const { return writer & kNobody; }
+  uint32_t writing_thread() const { return writer & kNoThread; }
 };
 static_assert(sizeof(Cell) == 40);
 
 struct Accessor {
   const HappensBefore& order;
-  const BetweenBlocks* others;  ///< null for shared memory
+  const InterBlockOrder* others;  ///< null for shared memory
   uint32_t epoch, block;
   uint32_t thread, warp, lane_bit;
   Access access;
-  int32_t place;
+  int32_t location;
   bool repeats = false;  ///< the write stores the value already there
 };
 
@@ -55,7 +55,7 @@ struct Conflict {
   bool is_known = false;  ///< whether the thread or block is identified
   uint32_t thread = 0;    ///< if in this block
   uint32_t block = 0;     ///< if in another block
-  int32_t place = 0;      ///< 0: not recorded
+  int32_t location = 0;   ///< 0: not recorded
 };
 
 /// Adds an access to an unsplit cell, unless it conflicts with an earlier one.

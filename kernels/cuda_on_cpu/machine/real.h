@@ -53,7 +53,8 @@ enum class Rounding { rn, rz, rm, rp };
 /// Returns the sum rounded to odd: the last bit is set if the sum is inexact.
 /// A second rounding to a type with at least two fewer bits is then correct.
 inline double sum_to_odd(double a, double b) {
-  const double sum = a + b, of_b = sum - a, rest = (a - (sum - of_b)) + (b - of_b);  // sum + rest is exact
+  const double sum = a + b, b_rounded = sum - a,
+               rest = (a - (sum - b_rounded)) + (b - b_rounded);  // sum + rest is exact
   auto pattern = bits<uint64_t>(sum);
   if (!(rest > 0 || rest < 0) || (pattern & 1) != 0 || sum - sum != 0) return sum;
   pattern += (rest > 0) == (sum > 0) ? 1 : ~uint64_t{0};
@@ -97,15 +98,15 @@ inline float rounded_fma(float a, float b, float c) {
 
 // --- approximations --------------------------------------------------------------------------------------------------
 
-inline float exp2_of(float x) { return float(__builtin_exp2(double(x))); }
-inline float log2_of(float x) { return float(__builtin_log2(double(x))); }
-inline float sin_of(float x) { return float(__builtin_sin(double(x))); }
-inline float cos_of(float x) { return float(__builtin_cos(double(x))); }
-inline float tanh_of(float x) { return float(__builtin_tanh(double(x))); }
-inline float rsqrt_of(float x) { return float(1.0 / __builtin_sqrt(double(x))); }
+inline float approx_exp2(float x) { return float(__builtin_exp2(double(x))); }
+inline float approx_log2(float x) { return float(__builtin_log2(double(x))); }
+inline float approx_sin(float x) { return float(__builtin_sin(double(x))); }
+inline float approx_cos(float x) { return float(__builtin_cos(double(x))); }
+inline float approx_tanh(float x) { return float(__builtin_tanh(double(x))); }
+inline float approx_rsqrt(float x) { return float(1.0 / __builtin_sqrt(double(x))); }
 
-inline float abs_of(float x) { return __builtin_fabsf(x); }
-inline double abs_of(double x) { return __builtin_fabs(x); }
+inline float float_abs(float x) { return __builtin_fabsf(x); }
+inline double float_abs(double x) { return __builtin_fabs(x); }
 
 // --- testp -----------------------------------------------------------------------------------------------------------
 

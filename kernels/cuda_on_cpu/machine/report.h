@@ -12,16 +12,16 @@ namespace skewbench::cuda_on_cpu {
 std::string demangled(const char* name);
 
 /// "(3,0,0)"
-std::string in_brackets(std::span<const uint32_t> index);
+std::string format_index(std::span<const uint32_t> index);
 
 /// "thread (5,0,0)"
 std::string thread_name(const Block& block, uint32_t thread);
 
 /// "file:line: PTX text"
-std::string at(const SourceLine* place);
+std::string at(const SourceLine* location);
 
 /// Returns the full report of a finding in one thread.
 std::string report(const Launch& launch, std::span<const uint32_t> block, const MachineThread& thread,
-                   const SourceLine* place, const std::string& what);
+                   const SourceLine* location, const std::string& what);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -46,7 +46,7 @@ bool parse_version(const std::string& text, int& version) {
 
 struct EnvironmentVariable {
   const char* name;
-  const char* takes;
+  const char* expected;
   bool (*parse)(const std::string& text, Settings& settings);
 };
 
@@ -86,9 +86,9 @@ Settings from_environment() {
   for (const EnvironmentVariable& variable : kVariables) {
     const char* value = std::getenv(variable.name);
     if (value == nullptr) continue;
-    const std::string warning = apply_setting(result, variable.name, value);
-    if (warning.empty()) continue;
-    std::fprintf(stderr, "%s\n", warning.c_str());
+    const std::string error = apply_setting(result, variable.name, value);
+    if (error.empty()) continue;
+    std::fprintf(stderr, "%s\n", error.c_str());
     std::_Exit(2);  // may run before main, where nothing could catch an Error
   }
   return result;
@@ -99,7 +99,7 @@ Settings from_environment() {
 std::string apply_setting(Settings& settings, const std::string& name, const std::string& value) {
   for (const EnvironmentVariable& variable : kVariables) {
     if (name != variable.name) continue;
-    return variable.parse(value, settings) ? "" : fmt::format("{}={}: expected {}", name, value, variable.takes);
+    return variable.parse(value, settings) ? "" : fmt::format("{}={}: expected {}", name, value, variable.expected);
   }
   return fmt::format("{} is not a setting of CUDA on the CPU", name);
 }

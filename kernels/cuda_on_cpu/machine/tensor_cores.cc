@@ -26,7 +26,7 @@ float from_tf32(uint32_t bits) { return std::bit_cast<float>(bits & ~0x1FFFu); }
 
 /// Returns element `half` of a register with two 16-bit values, or the register's single 32-bit value.
 template <Element element>
-float value_of(uint32_t word, uint32_t half) {
+float unpack_element(uint32_t word, uint32_t half) {
   if constexpr (element == Element::tf32) return from_tf32(word);
   const auto bits = static_cast<uint16_t>(word >> 16 * half);
   return element == Element::f16 ? from_f16(bits) : from_bf16(bits);
@@ -45,9 +45,9 @@ void multiply(Block&, Warp&, const uint64_t* lanes) {
     for (uint32_t k0 = 0, part = 0; k0 < K; k0 += kStep, ++part)
       for (uint32_t half = 0; half < P; ++half) {
         const uint32_t k = k0 + P * t + half;
-        a[g][k] = value_of<element>(operands.a[2 * part], half);
-        a[g + 8][k] = value_of<element>(operands.a[2 * part + 1], half);
-        b[k][g] = value_of<element>(operands.b[part], half);
+        a[g][k] = unpack_element<element>(operands.a[2 * part], half);
+        a[g + 8][k] = unpack_element<element>(operands.a[2 * part + 1], half);
+        b[k][g] = unpack_element<element>(operands.b[part], half);
       }
   }
   for (uint32_t lane = 0; lane < kLanes; ++lane) {
@@ -66,10 +66,10 @@ void multiply(Block&, Warp&, const uint64_t* lanes) {
 }  // namespace
 
 void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const uint32_t* b, const float* c, float* d,
-         const SourceLine* place) {
+         const SourceLine* location) {
   const Operands mine{a, b, c, d};
   const auto start = [&](auto complete) {
-    gather(thread, kAllLanes, reinterpret_cast<uint64_t>(&mine), place, complete);
+    gather(thread, kAllLanes, reinterpret_cast<uint64_t>(&mine), location, complete);
   };
   if (element == Element::tf32) return k == 4 ? start(multiply<Element::tf32, 4>) : start(multiply<Element::tf32, 8>);
   if (element == Element::f16) return k == 8 ? start(multiply<Element::f16, 8>) : start(multiply<Element::f16, 16>);
@@ -77,16 +77,16 @@ void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const u
 }
 
 void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, uint64_t address, uint32_t* destination,
-              const SourceLine* place) {
+              const SourceLine* location) {
   if (space == Space::generic) {
     address -= reinterpret_cast<uint64_t>(thread.shared);
     if (address >= kSharedWindow && thread.lane < 8 * matrices)
-      thread.block->fail_launch(thread.block->self(thread), cudaErrorIllegalAddress, place,
+      thread.block->fail_launch(thread.block->self(thread), cudaErrorIllegalAddress, location,
                                 "ldmatrix from an address that is not shared memory");
   }
   // The rows of matrix m are at the addresses of lanes 8 m to 8 m + 7.
-  const Gathered rows = gather(thread, kAllLanes, address, place);
-  if (modes != 0 && thread.lane < 8 * matrices) inspect(thread, Space::shared, address, 16, Access::read, place);
+  const Gathered rows = gather(thread, kAllLanes, address, location);
+  if (modes != 0 && thread.lane < 8 * matrices) inspect(thread, Space::shared, address, 16, Access::read, location);
   const auto row = [&](uint32_t m, uint32_t r) { return locate(thread, Space::shared, rows.values[8 * m + r]); };
   for (uint32_t m = 0; m < matrices; ++m) {
     if (!transposed) {
@@ -98,7 +98,7 @@ void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, u
       std::memcpy(&halves[half], row(m, 2 * (thread.lane % 4) + half) + 2 * (thread.lane / 4), 2);
     destination[m] = halves[0] | uint32_t{halves[1]} << 16;
   }
-  warp_barrier(thread, kAllLanes, place);
+  warp_barrier(thread, kAllLanes, location);
 }
 
 }  // namespace skewbench::cuda_on_cpu

@@ -49,7 +49,7 @@ inline bool is_atomic(Access access) { return (static_cast<uint32_t>(access) & 4
 
 /// The slow path of an access, called only if `modes` is nonzero. Checks bounds, alignment, uninitialised shared memory
 /// and races, and counts bytes. `stored` is the value written, if known. Does not return after a finding.
-void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* place,
+void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Access access, const SourceLine* location,
              const void* stored = nullptr);
 
 /// Records a device or system fence for the race detector.
@@ -87,14 +87,14 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes);
 // Each function returns once all members have arrived, and orders their earlier accesses before their later ones.
 
 /// bar.sync / barrier.sync id, count; count 0: all threads of the block that have not returned.
-void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place);
-void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place);
+void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* location);
+void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* location);
 enum class Reduction : uint32_t { and_, or_, popc };
 uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction kind, bool value,
-                        const SourceLine* place);
+                        const SourceLine* location);
 
 /// bar.warp.sync
-void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* place);
+void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* location);
 
 /// The values contributed to a collective. Lanes that do not exist or have returned are not members.
 struct Gathered {
@@ -102,18 +102,18 @@ struct Gathered {
   uint32_t members;
 };
 /// Publishes `value` and waits for all members. They must all pass the same mask, and it must include the caller.
-Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place);
+Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* location);
 
 enum class Shuffle : uint32_t { up, down, bfly, idx };
 /// shfl.sync mode: value of the lane that `lane_operand` and `clamp` select (PTX ISA, shfl);
 /// `in_range` is its predicate.
 uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask,
-                 bool& in_range, const SourceLine* place);
+                 bool& in_range, const SourceLine* location);
 
 /// Bit l: lane l is a member and its predicate holds.
-uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members, const SourceLine* place);
+uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members, const SourceLine* location);
 /// Returns the lanes that reach the same activemask before the block runs out of runnable threads.
-uint32_t active_mask(Thread& thread, const SourceLine* place);
+uint32_t active_mask(Thread& thread, const SourceLine* location);
 
 // --- tensor cores and asynchronous copies ----------------------------------------------------------------------------
 
@@ -122,22 +122,22 @@ uint32_t active_mask(Thread& thread, const SourceLine* place);
 /// Products are exact, summed in double and rounded once. A GPU's order and rounding are unspecified.
 enum class Element : uint32_t { f16, bf16, tf32 };
 void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const uint32_t* b, const float* c, float* d,
-         const SourceLine* place);
+         const SourceLine* location);
 
 /// ldmatrix.sync.aligned.m8n8.x{1,2,4}[.trans].b16: `address` points to shared memory, in `space` (shared or generic).
 void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, uint64_t address, uint32_t* destination,
-              const SourceLine* place);
+              const SourceLine* location);
 
 /// cp.async: copies 4, 8 or 16 `bytes` from global to shared memory, zero-filling after the first source_bytes.
 /// Executes as late as possible, at the wait that completes its group.
 void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address, uint32_t bytes, uint32_t source_bytes,
-                const SourceLine* place);
+                const SourceLine* location);
 void async_commit(Thread& thread);
 void async_wait_group(Thread& thread, uint32_t pending);  ///< completes all but the last `pending` groups
 void async_wait_all(Thread& thread);
 
 /// Reports a finding for a trap, a failed assert or an out-of-range indirect branch.
-[[noreturn]] void stop(Thread& thread, const SourceLine* place, const char* what);
+[[noreturn]] void stop(Thread& thread, const SourceLine* location, const char* what);
 
 // --- registration ----------------------------------------------------------------------------------------------------
 

@@ -44,8 +44,8 @@ class Watchdog {
     Entry entry{&block, pthread_self(), {}};
     pthread_getcpuclockid(entry.thread, &entry.clock);
     entries_.push_back(entry);
-    if (!is_awake_) std::thread(&Watchdog::watch, this).detach();
-    is_awake_ = true;
+    if (!is_started_) std::thread(&Watchdog::watch, this).detach();
+    is_started_ = true;
   }
   void remove(Block& block) {
     const std::lock_guard lock(mutex_);
@@ -57,11 +57,11 @@ class Watchdog {
     for (;;) {
       std::this_thread::sleep_for(std::chrono::duration<double>(std::clamp(settings().watchdog_s / 8, 0.01, 0.25)));
       const std::lock_guard lock(mutex_);
-      for (Entry& entry : entries_) look_at(entry);
+      for (Entry& entry : entries_) check_timeout(entry);
     }
   }
 
-  void look_at(Entry& entry) {
+  void check_timeout(Entry& entry) {
     const uint64_t run = entry.block->runs;
     const double time = now(entry.clock);
     if (run != entry.run) {
@@ -79,11 +79,11 @@ class Watchdog {
         pthread_kill(entry.thread, timeout_signal());
         break;
       default:
-        give_up(*entry.block);
+        exit_on_timeout(*entry.block);
     }
   }
 
-  [[noreturn]] static void give_up(const Block& block) {
+  [[noreturn]] static void exit_on_timeout(const Block& block) {
     const std::string text = report(*block.launch, block.index, *block.current, nullptr,
                                     "the block does not finish and cannot be interrupted");
     std::fputs(text.c_str(), stderr);
@@ -92,7 +92,7 @@ class Watchdog {
 
   std::mutex mutex_;
   std::vector<Entry> entries_;
-  bool is_awake_ = false;
+  bool is_started_ = false;
 };
 
 Watchdog& watchdog() {
@@ -102,8 +102,8 @@ Watchdog& watchdog() {
 
 }  // namespace
 
-Watched::Watched(Block& block) : block_(block) { watchdog().add(block); }
-Watched::~Watched() { watchdog().remove(block_); }
+WatchdogGuard::WatchdogGuard(Block& block) : block_(block) { watchdog().add(block); }
+WatchdogGuard::~WatchdogGuard() { watchdog().remove(block_); }
 
 int timeout_signal() { return SIGURG; }
 

@@ -12,12 +12,12 @@ struct Block;
 /// Watches the blocks that this OS thread runs in `block` for as long as this object exists.
 /// A block over its CPU time limit is flagged (Block::timed_out) and stops at its next emulator call. If it makes none,
 /// a signal interrupts it. If that fails, the process exits. Each path reports the kernel, block and thread.
-class Watched {
+class WatchdogGuard {
  public:
-  explicit Watched(Block& block);
-  ~Watched();
-  Watched(const Watched&) = delete;
-  Watched& operator=(const Watched&) = delete;
+  explicit WatchdogGuard(Block& block);
+  ~WatchdogGuard();
+  WatchdogGuard(const WatchdogGuard&) = delete;
+  WatchdogGuard& operator=(const WatchdogGuard&) = delete;
 
  private:
   Block& block_;

@@ -22,7 +22,7 @@ uint64_t address_of(const void* pointer) { return reinterpret_cast<uint64_t>(poi
 bool is_on_device(const void* pointer) { return is_device_address(address_of(pointer)); }
 
 /// Returns a host-accessible address for `pointer`, which may point to device memory.
-std::byte* reach(const void* pointer) {
+std::byte* host_pointer(const void* pointer) {
   return is_on_device(pointer) ? host_view(address_of(pointer)) : reinterpret_cast<std::byte*>(address_of(pointer));
 }
 
@@ -35,9 +35,10 @@ cudaError_t check_copy(const void* to, const void* from, std::size_t bytes, cuda
   if (to == nullptr || from == nullptr) return cudaErrorInvalidValue;
   const bool to_device = is_on_device(to), from_device = is_on_device(from);
   if (kind < cudaMemcpyHostToHost || kind > cudaMemcpyDefault) return cudaErrorInvalidMemcpyDirection;
-  const bool says_to = kind == cudaMemcpyHostToDevice || kind == cudaMemcpyDeviceToDevice;
-  const bool says_from = kind == cudaMemcpyDeviceToHost || kind == cudaMemcpyDeviceToDevice;
-  if (kind != cudaMemcpyDefault && (to_device != says_to || from_device != says_from)) return cudaErrorInvalidValue;
+  const bool kind_to_device = kind == cudaMemcpyHostToDevice || kind == cudaMemcpyDeviceToDevice;
+  const bool kind_from_device = kind == cudaMemcpyDeviceToHost || kind == cudaMemcpyDeviceToDevice;
+  if (kind != cudaMemcpyDefault && (to_device != kind_to_device || from_device != kind_from_device))
+    return cudaErrorInvalidValue;
   if (to_device && !is_within_allocation(to, bytes)) return cudaErrorInvalidValue;
   if (from_device && !is_within_allocation(from, bytes)) return cudaErrorInvalidValue;
   return cudaSuccess;
@@ -59,10 +60,10 @@ cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind k
   }
   std::function<void()> work;
   if (is_on_device(to) && is_pageable(from, bytes)) {
-    const auto taken = std::make_shared<std::vector<std::byte>>(reach(from), reach(from) + bytes);
-    work = [=] { std::memcpy(reach(to), taken->data(), bytes); };
+    const auto staging = std::make_shared<std::vector<std::byte>>(host_pointer(from), host_pointer(from) + bytes);
+    work = [=] { std::memcpy(host_pointer(to), staging->data(), bytes); };
   } else {
-    work = [=] { std::memmove(reach(to), reach(from), bytes); };
+    work = [=] { std::memmove(host_pointer(to), host_pointer(from), bytes); };
     is_blocking |= is_pageable(to, bytes) || (!is_on_device(to) && !is_on_device(from));
   }
   if (is_on_device(to) && is_on_device(from)) is_blocking = false;
@@ -76,7 +77,7 @@ cudaError_t fill(void* to, int value, std::size_t bytes, cudaStream_t stream) {
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
   if (bytes == 0) return finish(cudaSuccess);
   if (!is_within_allocation(to, bytes)) return finish(cudaErrorInvalidValue);
-  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemset, [=] { std::memset(reach(to), value, bytes); }));
+  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemset, [=] { std::memset(host_pointer(to), value, bytes); }));
   return finish(sticky_error());
 }
 

@@ -23,7 +23,7 @@ std::recursive_mutex& calls() {
 
 thread_local cudaError_t last_error = cudaSuccess;
 
-cudaError_t why_no_call_works() {
+cudaError_t persistent_error() {
   if (settings().driver != 0 && settings().driver < CUDART_VERSION) return cudaErrorInsufficientDriver;
   if (settings().devices == 0) return cudaErrorNoDevice;
   return sticky_error();
@@ -31,7 +31,7 @@ cudaError_t why_no_call_works() {
 
 }  // namespace
 
-Call::Call() : lock_(calls()), status_(why_no_call_works()) {}
+Call::Call() : lock_(calls()), status_(persistent_error()) {}
 
 cudaError_t finish(cudaError_t error) {
   if (error != cudaSuccess) last_error = error;

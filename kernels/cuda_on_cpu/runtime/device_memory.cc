@@ -27,7 +27,7 @@ namespace {
 constexpr uint64_t kAlignment = 256;
 constexpr uint64_t kGap = 1024;  // keeps a small overrun from reaching the next allocation
 
-[[noreturn]] void no_memory(const char* call) {
+[[noreturn]] void fail_setup(const char* call) {
   std::fprintf(stderr, "CUDA on the CPU: device memory cannot be set up: %s: %s\n", call, std::strerror(errno));
   std::_Exit(2);
 }
@@ -37,30 +37,31 @@ class DeviceMemory {
   DeviceMemory() {
     // Freed addresses are not reused soon, so the address range is larger than the memory.
     const uint64_t page = getpagesize();
-    reach_ = std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + page - 1) / page * page + (uint64_t{1} << 30));
+    range_bytes_ =
+        std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + page - 1) / page * page + (uint64_t{1} << 30));
     constexpr int kReserve = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
     void* const window = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
     void* const view = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
-    if (window == MAP_FAILED || view == MAP_FAILED) no_memory("mmap");
-    if (mprotect(view, reach_, PROT_READ | PROT_WRITE) != 0) no_memory("mprotect");
+    if (window == MAP_FAILED || view == MAP_FAILED) fail_setup("mmap");
+    if (mprotect(view, range_bytes_, PROT_READ | PROT_WRITE) != 0) fail_setup("mprotect");
     device_base = reinterpret_cast<uint64_t>(window);
     device_offset = reinterpret_cast<uint64_t>(view) - device_base;
     install_fault_handler();
-    free_[device_base + kGap] = device_base + reach_ - kGap;
+    free_[device_base + kGap] = device_base + range_bytes_ - kGap;
   }
 
   uint64_t allocate(uint64_t bytes, bool is_variable) {
     if (bytes == 0 || bytes > settings().memory_bytes - used_) return 0;
     const uint64_t needed = (bytes + kAlignment - 1) / kAlignment * kAlignment + kGap;
-    auto place = first_fit(needed);
-    while (place == free_.end() && !freed_.empty()) {
+    auto range = first_fit(needed);
+    while (range == free_.end() && !freed_.empty()) {
       reuse(freed_.front());
       freed_.pop_front();
-      place = first_fit(needed);
+      range = first_fit(needed);
     }
-    if (place == free_.end()) return 0;
-    const auto [begin, end] = *place;
-    free_.erase(place);
+    if (range == free_.end()) return 0;
+    const auto [begin, end] = *range;
+    free_.erase(range);
     if (end - begin > needed) free_[begin + needed] = end;
     allocations_[begin] = {begin, bytes, is_variable};
     used_ += bytes;
@@ -71,29 +72,29 @@ class DeviceMemory {
   bool release(uint64_t address) {
     const auto found = allocations_.find(address);
     if (found == allocations_.end() || found->second.is_variable) return false;
-    const Allocation gone = found->second;
+    const Allocation freed = found->second;
     allocations_.erase(found);
-    used_ -= gone.bytes;
-    freed_.push_back(gone);
+    used_ -= freed.bytes;
+    freed_.push_back(freed);
     // Return whole pages to the system.
     const uint64_t page = getpagesize();
-    const uint64_t begin = (gone.begin + page - 1) / page * page, end = gone.end() / page * page;
-    drop_global_cells(gone);
+    const uint64_t begin = (freed.begin + page - 1) / page * page, end = freed.end() / page * page;
+    drop_global_cells(freed);
     if (end > begin) madvise(host_view(begin), end - begin, MADV_DONTNEED);
     return true;
   }
 
   const Allocation* find(uint64_t address) const {
-    const Allocation* before = not_after(address);
+    const Allocation* before = last_at_or_before(address);
     return before != nullptr && address < before->end() ? before : nullptr;
   }
 
   std::string describe(uint64_t address) const {
-    for (auto gone = freed_.rbegin(); gone != freed_.rend(); ++gone)
-      if (address >= gone->begin && address < gone->end())
-        return fmt::format("{} bytes into an allocation of {} bytes that was freed", address - gone->begin,
-                           gone->bytes);
-    const Allocation* before = not_after(address);
+    for (auto freed = freed_.rbegin(); freed != freed_.rend(); ++freed)
+      if (address >= freed->begin && address < freed->end())
+        return fmt::format("{} bytes into an allocation of {} bytes that was freed", address - freed->begin,
+                           freed->bytes);
+    const Allocation* before = last_at_or_before(address);
     if (before != nullptr && address < before->end())
       return fmt::format("{} bytes into an allocation of {} bytes", address - before->begin, before->bytes);
     const auto after = allocations_.upper_bound(address);
@@ -106,19 +107,19 @@ class DeviceMemory {
   }
 
   uint64_t used() const { return used_; }
-  uint64_t reach() const { return reach_; }
+  uint64_t range_bytes() const { return range_bytes_; }
 
  private:
   using Ranges = std::map<uint64_t, uint64_t>;  // begin to end
 
   Ranges::iterator first_fit(uint64_t needed) {
-    auto place = free_.begin();
-    while (place != free_.end() && place->second - place->first < needed) ++place;
-    return place;
+    auto range = free_.begin();
+    while (range != free_.end() && range->second - range->first < needed) ++range;
+    return range;
   }
 
-  void reuse(const Allocation& gone) {
-    uint64_t begin = gone.begin, end = begin + (gone.bytes + kAlignment - 1) / kAlignment * kAlignment + kGap;
+  void reuse(const Allocation& freed) {
+    uint64_t begin = freed.begin, end = begin + (freed.bytes + kAlignment - 1) / kAlignment * kAlignment + kGap;
     auto next = free_.lower_bound(begin);
     if (next != free_.begin() && std::prev(next)->second == begin) {
       begin = std::prev(next)->first;
@@ -131,12 +132,12 @@ class DeviceMemory {
     free_[begin] = end;
   }
 
-  const Allocation* not_after(uint64_t address) const {
+  const Allocation* last_at_or_before(uint64_t address) const {
     const auto next = allocations_.upper_bound(address);
     return next == allocations_.begin() ? nullptr : &std::prev(next)->second;
   }
 
-  uint64_t reach_ = 0, used_ = 0;
+  uint64_t range_bytes_ = 0, used_ = 0;
   std::map<uint64_t, Allocation> allocations_;
   std::deque<Allocation> freed_;  // oldest first; not yet reused
   Ranges free_;
@@ -153,11 +154,11 @@ uint64_t allocate_device(uint64_t bytes, bool is_variable) { return memory().all
 bool release_device(uint64_t address) { return memory().release(address); }
 const Allocation* find_allocation(uint64_t address) { return memory().find(address); }
 std::string describe_address(uint64_t address) { return memory().describe(address); }
-bool is_device_address(uint64_t address) { return memory().reach() > 0 && address - device_base < kDeviceWindow; }
+bool is_device_address(uint64_t address) { return memory().range_bytes() > 0 && address - device_base < kDeviceWindow; }
 std::byte* host_view(uint64_t address) { return reinterpret_cast<std::byte*>(address + device_offset); }
 uint64_t device_bytes_used() { return memory().used(); }
 uint64_t device_bytes_total() { return settings().memory_bytes; }
-uint64_t device_reach() { return memory().reach(); }
+uint64_t device_range_bytes() { return memory().range_bytes(); }
 
 namespace {
 
@@ -167,7 +168,7 @@ std::map<uint64_t, uint64_t>& ranges() {
   return all;
 }
 
-uint64_t begin_of(const void* pointer) { return reinterpret_cast<uint64_t>(pointer); }
+uint64_t to_address(const void* pointer) { return reinterpret_cast<uint64_t>(pointer); }
 
 }  // namespace
 
@@ -175,19 +176,19 @@ void* allocate_pinned(uint64_t bytes) {
   const uint64_t page = getpagesize();
   if (bytes > uint64_t{1} << 46) return nullptr;
   void* const memory = std::aligned_alloc(page, (bytes + page - 1) / page * page);
-  if (memory != nullptr) ranges()[begin_of(memory)] = begin_of(memory) + bytes;
+  if (memory != nullptr) ranges()[to_address(memory)] = to_address(memory) + bytes;
   return memory;
 }
 
 bool release_pinned(void* pointer) {
-  if (ranges().erase(begin_of(pointer)) == 0) return false;
+  if (ranges().erase(to_address(pointer)) == 0) return false;
   std::free(pointer);
   return true;
 }
 
 bool is_pinned(const void* pointer, uint64_t bytes) {
-  const auto next = ranges().upper_bound(begin_of(pointer));
-  return next != ranges().begin() && begin_of(pointer) + bytes <= std::prev(next)->second;
+  const auto next = ranges().upper_bound(to_address(pointer));
+  return next != ranges().begin() && to_address(pointer) + bytes <= std::prev(next)->second;
 }
 
 }  // namespace skewbench::cuda_on_cpu

@@ -31,8 +31,8 @@ std::byte* host_view(uint64_t address);
 
 uint64_t device_bytes_used();
 uint64_t device_bytes_total();
-/// Addresses [device_base, device_base + device_reach()) may be handed out.
-uint64_t device_reach();
+/// Addresses [device_base, device_base + device_range_bytes()) may be handed out.
+uint64_t device_range_bytes();
 
 // Page-locked host memory, which copies need in order to be asynchronous.
 

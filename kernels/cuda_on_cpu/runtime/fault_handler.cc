@@ -14,7 +14,7 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-struct sigaction before_us;
+struct sigaction previous_action;
 
 std::string describe_fault(const Block& block, uint64_t address) {
   if (block.current->fibre->has_guard_at(reinterpret_cast<const void*>(address)))
@@ -37,10 +37,10 @@ void on_fault(int signal, siginfo_t* info, void*) {
     std::fprintf(stderr,
                  "CUDA on the CPU: host code touches device memory at 0x%llx, %s; only kernels and cudaMemcpy may\n",
                  static_cast<unsigned long long>(address), describe_address(address).c_str());
-  sigaction(signal, &before_us, nullptr);  // the instruction faults again and reaches the previous handler
+  sigaction(signal, &previous_action, nullptr);  // the instruction faults again and reaches the previous handler
 }
 
-void on_late(int, siginfo_t*, void*) {
+void on_timeout(int, siginfo_t*, void*) {
   Block* const block = running_block();
   if (block != nullptr && block->is_in_fibre && block->timed_out) block->stop_on_timeout(*block->current, nullptr);
 }
@@ -58,8 +58,8 @@ void handle(int signal, void (*handler)(int, siginfo_t*, void*), struct sigactio
 void install_fault_handler() {
   static std::once_flag once;
   std::call_once(once, [] {
-    handle(SIGSEGV, on_fault, &before_us);
-    handle(timeout_signal(), on_late, nullptr);
+    handle(SIGSEGV, on_fault, &previous_action);
+    handle(timeout_signal(), on_timeout, nullptr);
   });
 }
 

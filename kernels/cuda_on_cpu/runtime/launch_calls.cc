@@ -36,7 +36,7 @@ struct Configuration {
 thread_local std::vector<Configuration> pushed;  // pushed by <<<>>> for the host stub that it calls next
 
 /// Returns the translated kernel for a host stub or cudaKernel_t. Prints a message and returns null if there is none.
-const Kernel* kernel_of(const void* function) {
+const Kernel* translated_kernel(const void* function) {
   const auto found = functions().find(function);
   if (found == functions().end()) return nullptr;
   const Kernel* const kernel = find_kernel(found->second.name);
@@ -46,19 +46,19 @@ const Kernel* kernel_of(const void* function) {
   return kernel;
 }
 
-std::size_t limit(const Kernel& kernel, const Function& function) {
+std::size_t max_dynamic_shared(const Kernel& kernel, const Function& function) {
   const uint32_t begin = shared_begin(kernel);
   return std::max(function.opted_in_shared, begin < kSharedWithoutOptIn ? kSharedWithoutOptIn - begin : 0);
 }
 
 cudaError_t check(const Kernel& kernel, const Function& function, dim3 grid, dim3 block, std::size_t shared) {
   const uint64_t threads = uint64_t{block.x} * block.y * block.z;
-  const uint32_t most = kernel.max_threads != 0 ? kernel.max_threads : kMaxThreads;
+  const uint32_t max_threads = kernel.max_threads != 0 ? kernel.max_threads : kMaxThreads;
   if (threads == 0 || block.z > 64 || uint64_t{grid.x} * grid.y * grid.z == 0) return cudaErrorInvalidConfiguration;
   if (grid.x > 0x7FFFFFFFu || grid.y > 65535 || grid.z > 65535 || threads > kMaxThreads)
     return cudaErrorInvalidConfiguration;
-  if (threads > most) return cudaErrorLaunchOutOfResources;
-  if (shared > limit(kernel, function)) return cudaErrorInvalidValue;
+  if (threads > max_threads) return cudaErrorLaunchOutOfResources;
+  if (shared > max_dynamic_shared(kernel, function)) return cudaErrorInvalidValue;
   return cudaSuccess;
 }
 
@@ -71,7 +71,7 @@ struct QueuedLaunch {
 cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** arguments, std::size_t shared,
                   cudaStream_t stream) {
   ENTER_CALL();
-  const Kernel* const kernel = kernel_of(host_function);
+  const Kernel* const kernel = translated_kernel(host_function);
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
   const cudaError_t status = check(*kernel, functions()[host_function], grid, block, shared);
   if (status != cudaSuccess) return finish(status);
@@ -153,7 +153,7 @@ cudaError_t cudaLaunchKernel(const void* host_function, dim3 grid, dim3 block, v
 
 cudaError_t cudaFuncSetAttribute(const void* host_function, cudaFuncAttribute attribute, int value) {
   ENTER_CALL();
-  const Kernel* const kernel = kernel_of(host_function);
+  const Kernel* const kernel = translated_kernel(host_function);
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
   if (attribute == cudaFuncAttributePreferredSharedMemoryCarveout) return finish(cudaSuccess);
   if (attribute != cudaFuncAttributeMaxDynamicSharedMemorySize) return finish(cudaErrorInvalidValue);

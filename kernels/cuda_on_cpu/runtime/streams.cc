@@ -37,23 +37,23 @@ Streams& all() {
 CUstream_st& find(cudaStream_t stream) {
   if (stream == nullptr || stream == cudaStreamLegacy) return all().default_stream;
   if (stream != cudaStreamPerThread) return *stream;
-  static thread_local cudaStream_t of_this_thread = create_stream(true);
-  return *of_this_thread;
+  static thread_local cudaStream_t per_thread_stream = create_stream(true);
+  return *per_thread_stream;
 }
 
 bool is_pending(const OperationPointer& operation) { return operation != nullptr && !operation->is_done; }
 
-void carry_out(const OperationPointer& operation) {
+void execute(const OperationPointer& operation) {
   if (operation->work && sticky_error() == cudaSuccess) operation->work();
   operation->work = nullptr;
-  operation->after.clear();
+  operation->dependencies.clear();
   operation->is_done = true;
-  operation->when = std::chrono::steady_clock::now();
+  operation->completion_time = std::chrono::steady_clock::now();
   all().queued.erase(operation->number);
 }
 
 /// Returns the direct dependencies of the next operation on `stream`.
-std::vector<OperationPointer> before(const CUstream_st& stream) {
+std::vector<OperationPointer> direct_dependencies(const CUstream_st& stream) {
   std::vector<OperationPointer> result;
   const auto add = [&](const CUstream_st& other) {
     if (is_pending(other.last)) result.push_back(other.last);
@@ -69,7 +69,7 @@ std::vector<OperationPointer> before(const CUstream_st& stream) {
 }
 
 /// Returns these operations and their transitive dependencies.
-std::vector<OperationPointer> needed_for(std::vector<OperationPointer> waiting) {
+std::vector<OperationPointer> with_dependencies(std::vector<OperationPointer> waiting) {
   std::vector<OperationPointer> needed;
   std::unordered_set<const Operation*> seen;
   while (!waiting.empty()) {
@@ -77,7 +77,7 @@ std::vector<OperationPointer> needed_for(std::vector<OperationPointer> waiting) 
     waiting.pop_back();
     if (!is_pending(operation) || !seen.insert(operation.get()).second) continue;
     needed.push_back(operation);
-    waiting.insert(waiting.end(), operation->after.begin(), operation->after.end());
+    waiting.insert(waiting.end(), operation->dependencies.begin(), operation->dependencies.end());
   }
   return needed;
 }
@@ -97,33 +97,33 @@ OperationPointer choose(std::vector<OperationPointer>& ready) {
   return result;
 }
 
-/// Executes up to `most` of these operations and their dependencies, in a valid order.
-void run(std::vector<OperationPointer> operations, std::size_t most = SIZE_MAX) {
-  const std::vector<OperationPointer> needed = needed_for(std::move(operations));
+/// Executes up to `max_operations` of these operations and their dependencies, in a valid order.
+void run(std::vector<OperationPointer> operations, std::size_t max_operations = SIZE_MAX) {
+  const std::vector<OperationPointer> needed = with_dependencies(std::move(operations));
   std::unordered_map<const Operation*, std::vector<OperationPointer>> next;
   std::unordered_map<const Operation*, std::size_t> missing;
   std::vector<OperationPointer> ready;
   for (const OperationPointer& operation : needed) {
     std::size_t& count = missing[operation.get()];
-    for (const OperationPointer& other : operation->after) {
+    for (const OperationPointer& other : operation->dependencies) {
       if (!is_pending(other)) continue;
       ++count;
       next[other.get()].push_back(operation);
     }
     if (count == 0) ready.push_back(operation);
   }
-  for (std::size_t i = 0; i < most && !ready.empty(); ++i) {
+  for (std::size_t i = 0; i < max_operations && !ready.empty(); ++i) {
     const OperationPointer operation = choose(ready);
-    carry_out(operation);
+    execute(operation);
     for (const OperationPointer& later : next[operation.get()])
       if (--missing[later.get()] == 0) ready.push_back(later);
   }
 }
 
 /// Returns the operations that synchronising the stream waits for. The default stream includes all blocking streams.
-std::vector<OperationPointer> everything_of(cudaStream_t handle) {
+std::vector<OperationPointer> pending_operations(cudaStream_t handle) {
   const CUstream_st& stream = find(handle);
-  if (&stream == &all().default_stream) return before(stream);
+  if (&stream == &all().default_stream) return direct_dependencies(stream);
   return is_pending(stream.last) ? std::vector{stream.last} : std::vector<OperationPointer>{};
 }
 
@@ -145,14 +145,14 @@ void destroy_stream(cudaStream_t stream) {
   delete stream;
 }
 
-OperationPointer enqueue(cudaStream_t handle, std::function<void()> work, OperationPointer also_after) {
+OperationPointer enqueue(cudaStream_t handle, std::function<void()> work, OperationPointer extra_dependency) {
   if (all().queued.size() >= kMaxQueued) synchronise_all();
   CUstream_st& stream = find(handle);
   const auto operation = std::make_shared<Operation>();
   operation->number = ++all().operations;
   operation->work = std::move(work);
-  operation->after = before(stream);
-  if (is_pending(also_after)) operation->after.push_back(std::move(also_after));
+  operation->dependencies = direct_dependencies(stream);
+  if (is_pending(extra_dependency)) operation->dependencies.push_back(std::move(extra_dependency));
   stream.last = operation;
   all().queued[operation->number] = operation;
   if (settings().eager_streams) run({operation});
@@ -160,7 +160,7 @@ OperationPointer enqueue(cudaStream_t handle, std::function<void()> work, Operat
 }
 
 void finish_operation(const OperationPointer& operation) { run({operation}); }
-void synchronise(cudaStream_t stream) { run(everything_of(stream)); }
+void synchronise(cudaStream_t stream) { run(pending_operations(stream)); }
 
 void synchronise_all() {
   std::vector<OperationPointer> operations;
@@ -175,7 +175,7 @@ bool is_finished(const OperationPointer& operation) {
 }
 
 bool is_idle(cudaStream_t stream) {
-  std::vector<OperationPointer> operations = everything_of(stream);
+  std::vector<OperationPointer> operations = pending_operations(stream);
   if (operations.empty()) return true;
   run(std::move(operations), 1);
   return false;

@@ -20,9 +20,9 @@ using OperationPointer = std::shared_ptr<Operation>;
 struct Operation {
   uint64_t number = 0;  ///< in the order of the program's calls
   std::function<void()> work;
-  std::vector<OperationPointer> after;  ///< dependencies
+  std::vector<OperationPointer> dependencies;  ///< dependencies
   bool is_done = false;
-  std::chrono::steady_clock::time_point when;  ///< completion time
+  std::chrono::steady_clock::time_point completion_time;  ///< completion time
 };
 
 /// Whether the handle is valid. The null stream and CUDA's default-stream constants are.
@@ -31,8 +31,8 @@ cudaStream_t create_stream(bool waits_for_default_stream);
 bool waits_for_default_stream(cudaStream_t stream);
 void destroy_stream(cudaStream_t stream);  ///< queued work still executes
 
-/// Adds work, which may touch device memory and must not call the runtime. `also_after` may be null.
-OperationPointer enqueue(cudaStream_t stream, std::function<void()> work, OperationPointer also_after = nullptr);
+/// Adds work, which may touch device memory and must not call the runtime. `extra_dependency` may be null.
+OperationPointer enqueue(cudaStream_t stream, std::function<void()> work, OperationPointer extra_dependency = nullptr);
 
 /// Executes `operation` and its dependencies.
 void finish_operation(const OperationPointer& operation);

@@ -114,7 +114,9 @@ cudaError_t cudaEventElapsedTime(float* milliseconds, cudaEvent_t begin, cudaEve
   for (const cudaEvent_t event : {begin, end})
     if (!is_event(event) || event->recorded == nullptr) return finish(cudaErrorInvalidResourceHandle);
   if (!begin->recorded->is_done || !end->recorded->is_done) return cudaErrorNotReady;
-  *milliseconds = std::chrono::duration<float, std::milli>(end->recorded->when - begin->recorded->when).count();
+  *milliseconds =
+      std::chrono::duration<float, std::milli>(end->recorded->completion_time - begin->recorded->completion_time)
+          .count();
   return finish(cudaSuccess);
 }
 

@@ -1,4 +1,4 @@
-// Test kernels with exactly one bug each, and their correct twins. bugs_cuda_test.cc runs them in every thread order.
+// Test kernels with exactly one bug each, and their fixed versions. bugs_cuda_test.cc runs them in every thread order.
 #pragma once
 
 #include <cuda_runtime_api.h>

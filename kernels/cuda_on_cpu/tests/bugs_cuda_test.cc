@@ -1,4 +1,4 @@
-// Each buggy kernel must give the expected message and error in every thread order. Its correct twin must pass.
+// Each buggy kernel must give the expected message and error in every thread order. Its fixed version must pass.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 #include <gtest/gtest.h>
@@ -80,8 +80,8 @@ class BugCases : public ::testing::TestWithParam<BugCase> {
 };
 
 // With several OS threads, blocks may update a counter in another order than the one in which the detector saw them.
-TEST(BetweenBlocks, TheBlockSeenFirstMayBeTheLast) {
-  BetweenBlocks between;
+TEST(InterBlockOrder, TheBlockSeenFirstMayBeTheLast) {
+  InterBlockOrder between;
   HappensBefore orders[2];
   for (const uint32_t block : {0u, 1u}) {
     orders[block].start(32);

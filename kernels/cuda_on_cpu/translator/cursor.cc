@@ -99,7 +99,7 @@ std::string Cursor::opcode_rest() {
 uint64_t Cursor::number() {
   const bool negative = take('-');
   std::string digits = identifier();
-  const std::string canonical_name = digits;
+  const std::string token = digits;
   if (digits.ends_with('U')) digits.pop_back();
   int base = 10;
   if (digits.size() > 1 && digits[0] == '0') {
@@ -110,7 +110,7 @@ uint64_t Cursor::number() {
   uint64_t value = 0;
   const char* const end = digits.data() + digits.size();
   const auto [stop, error] = std::from_chars(digits.data(), end, value, base);
-  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is not a number", canonical_name));
+  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is not a number", token));
   return negative ? uint64_t{0} - value : value;
 }
 

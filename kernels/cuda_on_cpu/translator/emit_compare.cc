@@ -18,7 +18,7 @@ std::string ordered_operator(const std::string& comparison) {
 }
 
 /// With a NaN operand, eq ... ge are false and equ ... geu are true. In C++, only != is true for NaN.
-std::string compare_reals(const std::string& comparison, const std::string& a, const std::string& b) {
+std::string compare_floats(const std::string& comparison, const std::string& a, const std::string& b) {
   if (comparison == "num") return fmt::format("!is_nan({}) && !is_nan({})", a, b);
   if (comparison == "nan") return fmt::format("is_nan({}) || is_nan({})", a, b);
   if (comparison == "ne") return fmt::format("{0} < {1} || {0} > {1}", a, b);
@@ -27,11 +27,11 @@ std::string compare_reals(const std::string& comparison, const std::string& a, c
     return fmt::format("{} {} {}", a, plain, b);
   static const std::map<std::string, std::string> opposite{
       {"equ", "ne"}, {"ltu", "ge"}, {"leu", "gt"}, {"gtu", "le"}, {"geu", "lt"}};
-  return fmt::format("!({})", compare_reals(opposite.at(comparison), a, b));
+  return fmt::format("!({})", compare_floats(opposite.at(comparison), a, b));
 }
 
 /// Returns an expression for the half that starts at bit `shift` of a pair.
-std::string half_of(const std::string& pair, int shift) {
+std::string extract_half(const std::string& pair, int shift) {
   return fmt::format("F16::value(uint16_t({} >> {}))", pair, shift);
 }
 
@@ -39,14 +39,14 @@ std::string half_of(const std::string& pair, int shift) {
 std::string comparison(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
   std::string a = emitter.value(1, type), b = emitter.value(2, type);
-  if (is_real(type)) {
+  if (is_float(type)) {
     if (instruction.has("ftz")) {
       a = fmt::format("flushed({})", a);
       b = fmt::format("flushed({})", b);
     }
-    return compare_reals(instruction.choice("op"), a, b);
+    return compare_floats(instruction.choice("op"), a, b);
   }
-  if (type == Type::f16) return compare_reals(instruction.choice("op"), half_of(a, 0), half_of(b, 0));
+  if (type == Type::f16) return compare_floats(instruction.choice("op"), extract_half(a, 0), extract_half(b, 0));
   return fmt::format("{} {} {}", a, ordered_operator(instruction.choice("op")), b);
 }
 
@@ -70,10 +70,10 @@ void emit_setp(Emitter& emitter, const Instruction& instruction) {
 /// set.op.type.source: all ones or 1.0 where the comparison holds
 void emit_set(Emitter& emitter, const Instruction& instruction) {
   const Type result = instruction.type(0);
-  const char* const yes = result == Type::f16 ? "F16::kOne" : is_real(result) ? "1" : "-1";
-  emitter.assign(
-      instruction.operand(0), result,
-      fmt::format("{} ? {}({}) : {}(0)", comparison(emitter, instruction), cpp_type(result), yes, cpp_type(result)));
+  const char* const true_value = result == Type::f16 ? "F16::kOne" : is_float(result) ? "1" : "-1";
+  emitter.assign(instruction.operand(0), result,
+                 fmt::format("{} ? {}({}) : {}(0)", comparison(emitter, instruction), cpp_type(result), true_value,
+                             cpp_type(result)));
 }
 
 /// setp of pairs: p|q are the comparisons of the low and of the high halves
@@ -82,8 +82,8 @@ void emit_setp_pair(Emitter& emitter, const Instruction& instruction) {
   if (!to.is(Operand::Kind::pair)) emitter.fail("unknown form of operands");
   const std::string a = emitter.value(1, Type::u32), b = emitter.value(2, Type::u32);
   emitter.line(fmt::format("{{ const bool low_ = {}, high_ = {};",
-                           compare_reals(instruction.choice("op"), half_of(a, 0), half_of(b, 0)),
-                           compare_reals(instruction.choice("op"), half_of(a, 16), half_of(b, 16))));
+                           compare_floats(instruction.choice("op"), extract_half(a, 0), extract_half(b, 0)),
+                           compare_floats(instruction.choice("op"), extract_half(a, 16), extract_half(b, 16))));
   emitter.line(emitter.assignment(to.parts[0], Type::pred, "low_") + " " +
                emitter.assignment(to.parts[1], Type::pred, "high_") + " }");
 }
@@ -91,18 +91,19 @@ void emit_setp_pair(Emitter& emitter, const Instruction& instruction) {
 /// set on pairs: each half is 1.0 or all ones if its comparison holds
 void emit_set_pair(Emitter& emitter, const Instruction& instruction) {
   const std::string a = emitter.value(1, Type::u32), b = emitter.value(2, Type::u32),
-                    yes = instruction.type(0) == Type::f16x2 ? "F16::kOne" : "0xffff";
+                    true_value = instruction.type(0) == Type::f16x2 ? "F16::kOne" : "0xffff";
   const auto half = [&](int shift) {
     return fmt::format("uint16_t({} ? {} : 0)",
-                       compare_reals(instruction.choice("op"), half_of(a, shift), half_of(b, shift)), yes);
+                       compare_floats(instruction.choice("op"), extract_half(a, shift), extract_half(b, shift)),
+                       true_value);
   };
-  emitter.assign(instruction.operand(0), Type::u32, fmt::format("pair_of({}, {})", half(16), half(0)));
+  emitter.assign(instruction.operand(0), Type::u32, fmt::format("pack_halves({}, {})", half(16), half(0)));
 }
 
 /// slct: a where c >= 0, else b; a NaN selects b.
 void emit_slct(Emitter& emitter, const Instruction& instruction) {
-  const Type type = instruction.type(0), of = instruction.type(1);
-  std::string c = emitter.value(3, of);
+  const Type type = instruction.type(0), condition_type = instruction.type(1);
+  std::string c = emitter.value(3, condition_type);
   if (instruction.has("ftz")) c = fmt::format("flushed({})", c);
   emitter.assign(instruction.operand(0), type,
                  fmt::format("{} >= 0 ? {} : {}", c, emitter.value(1, type), emitter.value(2, type)));

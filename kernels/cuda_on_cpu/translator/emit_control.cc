@@ -20,7 +20,7 @@ void emit_brx(Emitter& emitter, const Instruction& instruction) {
     for (size_t i = 0; i < statement.operands.size(); ++i)
       cases += fmt::format("case {}: goto {}; ", i, identifier(statement.operands[i].name));
     return emitter.line(fmt::format("switch ({}) {{ {}default: stop(thread, {}, \"branch index out of range\"); }}",
-                                    emitter.value(0, Type::u32), cases, emitter.place()));
+                                    emitter.value(0, Type::u32), cases, emitter.location()));
   }
   emitter.fail(fmt::format("unknown table '{}'", table));
 }
@@ -32,7 +32,7 @@ void emit_return(Emitter& emitter, const Instruction& instruction) {
 }
 
 void emit_trap(Emitter& emitter, const Instruction&) {
-  emitter.line(fmt::format("stop(thread, {}, \"trap\");", emitter.place()));
+  emitter.line(fmt::format("stop(thread, {}, \"trap\");", emitter.location()));
 }
 
 /// call [(result)], function[, (arguments)]
@@ -53,7 +53,7 @@ void emit_call(Emitter& emitter, const Instruction& instruction) {
     return emitter.line(fmt::format("{}({});", function_name(*name), arguments));
   if (*name == "vprintf") return emitter.line(fmt::format("device_printf({});", arguments));
   if (*name == "__assertfail")
-    return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.place()));
+    return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.location()));
   emitter.fail(fmt::format("call to unknown function '{}'", *name));
 }
 

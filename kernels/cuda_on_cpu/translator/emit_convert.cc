@@ -11,7 +11,7 @@ void emit_pack(Emitter& emitter, const Instruction& instruction) {
   const Operand &to = instruction.operand(0), &from = instruction.operand(1);
   const Type type = instruction.type();
   const auto part_type = [&](const Operand& vector) {
-    const unsigned bits = bits_of(type) / static_cast<unsigned>(vector.parts.size());
+    const unsigned bits = bit_width(type) / static_cast<unsigned>(vector.parts.size());
     if (bits == 8) return Type::u8;
     if (bits == 16) return Type::u16;
     if (bits == 32) return Type::u32;
@@ -21,14 +21,14 @@ void emit_pack(Emitter& emitter, const Instruction& instruction) {
     const Type part = part_type(to);
     emitter.line(fmt::format("{{ const {} whole_ = {};", cpp_type(type), emitter.value(1, type)));
     for (size_t i = 0; i < to.parts.size(); ++i)
-      emitter.assign(to.parts[i], part, fmt::format("{}(whole_ >> {})", cpp_type(part), i * bits_of(part)));
+      emitter.assign(to.parts[i], part, fmt::format("{}(whole_ >> {})", cpp_type(part), i * bit_width(part)));
     return emitter.line("}");
   }
   const Type part = part_type(from);
   std::string whole;
   for (size_t i = 0; i < from.parts.size(); ++i)
     whole += fmt::format("{}{}({}) << {}", i ? " | " : "", cpp_type(type), emitter.value(from.parts[i], part),
-                         i * bits_of(part));
+                         i * bit_width(part));
   emitter.assign(to, type, whole);
 }
 
@@ -49,7 +49,7 @@ void emit_cvta(Emitter& emitter, const Instruction& instruction) {
 }
 
 /// cvt.packed d, a, b: a goes to the upper half
-#define PACKED(half) "pair_of(" half "($1), " half "($2))"
+#define PACKED(half) "pack_halves(" half "($1), " half "($2))"
 
 }  // namespace
 

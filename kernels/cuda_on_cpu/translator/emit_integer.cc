@@ -67,10 +67,10 @@ std::vector<Row> integer_rows() {
       {"bfind shiftamt (u32|u64|s32|s64)", "u32 T", "shift_to_highest_bit($1)", nullptr},
       {"brev (b32|b64)", "T T", "reversed($1)", nullptr},
       {"fns b32", "u32 u32 u32 s32", "nth_set_bit($1, $2, $3)", nullptr},
-      {"bfe (u32|u64|s32|s64)", "T T u32 u32", "extracted_field($1, $2, $3)", nullptr},
-      {"bfi (b32|b64)", "T T T u32 u32", "with_field($1, $2, $3, $4)", nullptr},
-      {"prmt b32", "u32 u32 u32 u32", "chosen_bytes(joined($2, $1), $3)", nullptr},
-      {"lop3 b32", "u32 u32 u32 u32 u32", "logic_of_three($1, $2, $3, $4)", nullptr},
+      {"bfe (u32|u64|s32|s64)", "T T u32 u32", "extract_field($1, $2, $3)", nullptr},
+      {"bfi (b32|b64)", "T T T u32 u32", "insert_field($1, $2, $3, $4)", nullptr},
+      {"prmt b32", "u32 u32 u32 u32", "permute_bytes(joined($2, $1), $3)", nullptr},
+      {"lop3 b32", "u32 u32 u32 u32 u32", "ternary_logic($1, $2, $3, $4)", nullptr},
   };
 }
 

@@ -25,13 +25,14 @@ void emit_mma(Emitter& emitter, const Instruction& instruction) {
   const std::string& shape = instruction.choice("shape");
   const unsigned k = static_cast<unsigned>(std::stoul(shape.substr(shape.find('k') + 1)));
   const Type element = instruction.type(1);
-  const size_t of_b = k * 8 / 32 / (element == Type::tf32 ? 1 : 2), of_a = 2 * of_b;
+  const size_t b_registers = k * 8 / 32 / (element == Type::tf32 ? 1 : 2), a_registers = 2 * b_registers;
   emitter.line(fmt::format("{{ const uint32_t a_[] = {{{}}}, b_[] = {{{}}};",
-                           values(emitter, fragment(emitter, instruction, 1, of_a), Type::u32),
-                           values(emitter, fragment(emitter, instruction, 2, of_b), Type::u32)));
+                           values(emitter, fragment(emitter, instruction, 1, a_registers), Type::u32),
+                           values(emitter, fragment(emitter, instruction, 2, b_registers), Type::u32)));
   emitter.line(fmt::format("const float c_[] = {{{}}}; float d_[4];",
                            values(emitter, fragment(emitter, instruction, 3, 4), Type::f32)));
-  emitter.line(fmt::format("mma(thread, Element::{}, {}, a_, b_, c_, d_, {});", name_of(element), k, emitter.place()));
+  emitter.line(
+      fmt::format("mma(thread, Element::{}, {}, a_, b_, c_, d_, {});", type_name(element), k, emitter.location()));
   const std::vector<Operand>& to = fragment(emitter, instruction, 0, 4);
   for (size_t i = 0; i < to.size(); ++i) emitter.assign(to[i], Type::f32, fmt::format("d_[{}]", i));
   emitter.line("}");
@@ -43,7 +44,7 @@ void emit_ldmatrix(Emitter& emitter, const Instruction& instruction) {
   const std::vector<Operand>& to = fragment(emitter, instruction, 0, matrices);
   const char* const space = instruction.choice("space").empty() ? "generic" : "shared";
   emitter.line(fmt::format("{{ uint32_t d_[{}]; ldmatrix(thread, {}, {}, Space::{}, {}, d_, {});", matrices, matrices,
-                           instruction.has("trans"), space, emitter.address(1), emitter.place()));
+                           instruction.has("trans"), space, emitter.address(1), emitter.location()));
   for (size_t i = 0; i < matrices; ++i) emitter.assign(to[i], Type::u32, fmt::format("d_[{}]", i));
   emitter.line("}");
 }
@@ -57,7 +58,7 @@ void emit_async_copy(Emitter& emitter, const Instruction& instruction) {
   if (!sizes || without_policy < 3 || without_policy > 4) emitter.fail("unknown form of operands");
   emitter.line(fmt::format("async_copy(thread, uint32_t({}), {}, {}, {}, {});", emitter.address(0), emitter.address(1),
                            bytes.bits, without_policy == 4 ? emitter.value(3, Type::u32) : std::to_string(bytes.bits),
-                           emitter.place()));
+                           emitter.location()));
 }
 
 void emit_commit(Emitter& emitter, const Instruction&) { emitter.line("async_commit(thread);"); }

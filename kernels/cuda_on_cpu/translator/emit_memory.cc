@@ -11,7 +11,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-std::string space_of(const Instruction& instruction) {
+std::string address_space(const Instruction& instruction) {
   const std::string& space = instruction.choice("space");
   if (space.empty()) return "Space::generic";
   if (space == "const") return "Space::global";  // constants are variables in device memory
@@ -32,7 +32,7 @@ std::vector<Operand> elements(Emitter& emitter, const Instruction& instruction, 
 }
 
 /// C++ type of an access.
-std::string accessed(const Instruction& instruction) {
+std::string access_type(const Instruction& instruction) {
   const size_t length = vector_length(instruction);
   const char* const element = cpp_type(instruction.type());
   return length == 1 ? element : fmt::format("Vector<{}, {}>", element, length);
@@ -51,7 +51,7 @@ std::string joined_elements(Emitter& emitter, const Instruction& instruction) {
   if (from.size() == 1) return emitter.value(from[0], instruction.type());
   std::string list;
   for (const Operand& element : from) list += (list.empty() ? "" : ", ") + emitter.value(element, instruction.type());
-  return fmt::format("{}{{{{{}}}}}", accessed(instruction), list);
+  return fmt::format("{}{{{{{}}}}}", access_type(instruction), list);
 }
 
 /// Checks that a trailing cache policy operand is present exactly when L2::cache_hint is.
@@ -68,37 +68,37 @@ void emit_release(Emitter& emitter, const Instruction& instruction) {
 void emit_ld(Emitter& emitter, const Instruction& instruction) {
   check_policy(emitter, instruction);
   const bool is_atomic =
-      instruction.has("relaxed") || instruction.has("acquire") || emitter.is_swapped(instruction.operand(1));
+      instruction.has("relaxed") || instruction.has("acquire") || emitter.is_cas_address(instruction.operand(1));
   assign_elements(emitter, instruction,
-                  fmt::format("memory.load<{}, {}{}>({}, {})", space_of(instruction), accessed(instruction),
-                              is_atomic ? ", Access::atomic_read" : "", emitter.address(1), emitter.place()));
+                  fmt::format("memory.load<{}, {}{}>({}, {})", address_space(instruction), access_type(instruction),
+                              is_atomic ? ", Access::atomic_read" : "", emitter.address(1), emitter.location()));
 }
 
 void emit_st(Emitter& emitter, const Instruction& instruction) {
   check_policy(emitter, instruction);
   emit_release(emitter, instruction);
   const char* const access = instruction.has("relaxed") || instruction.has("release") ? ", Access::atomic_write" : "";
-  emitter.line(fmt::format("memory.store<{}, {}{}>({}, {}, {});", space_of(instruction), accessed(instruction), access,
-                           emitter.address(0), joined_elements(emitter, instruction), emitter.place()));
+  emitter.line(fmt::format("memory.store<{}, {}{}>({}, {}, {});", address_space(instruction), access_type(instruction),
+                           access, emitter.address(0), joined_elements(emitter, instruction), emitter.location()));
 }
 
 void emit_ld_param(Emitter& emitter, const Instruction& instruction) {
-  assign_elements(
-      emitter, instruction,
-      fmt::format("read_parameter<{}>({})", accessed(instruction), emitter.parameter_pointer(instruction.operand(1))));
+  assign_elements(emitter, instruction,
+                  fmt::format("read_parameter<{}>({})", access_type(instruction),
+                              emitter.parameter_pointer(instruction.operand(1))));
 }
 
 void emit_st_param(Emitter& emitter, const Instruction& instruction) {
-  emitter.line(fmt::format("write_parameter<{}>({}, {});", accessed(instruction),
+  emitter.line(fmt::format("write_parameter<{}>({}, {});", access_type(instruction),
                            emitter.parameter_pointer(instruction.operand(0)), joined_elements(emitter, instruction)));
 }
 
 /// Returns the expression that an atomic stores, in terms of the old value `v` and the operands `b` and (for cas) `c`.
-std::string updated(const std::string& operation, Type type) {
+std::string update_expression(const std::string& operation, Type type) {
   if (type == Type::f16 || type == Type::f16x2) return "half_sum<F16>(v, b)";
   if (operation == "add") return "v + b";
-  if (operation == "min") return is_real(type) ? "minimum(v, b)" : "v < b ? v : b";
-  if (operation == "max") return is_real(type) ? "maximum(v, b)" : "v > b ? v : b";
+  if (operation == "min") return is_float(type) ? "minimum(v, b)" : "v < b ? v : b";
+  if (operation == "max") return is_float(type) ? "maximum(v, b)" : "v > b ? v : b";
   if (operation == "and") return "v & b";
   if (operation == "or") return "v | b";
   if (operation == "xor") return "v ^ b";
@@ -112,15 +112,15 @@ void emit_update(Emitter& emitter, const Instruction& instruction, size_t addres
   emit_release(emitter, instruction);
   const std::string& operation = instruction.choice("op");
   const Type type =
-      operation == "add" && is_integer(instruction.type()) ? unsigned_of(instruction.type()) : instruction.type();
+      operation == "add" && is_integer(instruction.type()) ? unsigned_type(instruction.type()) : instruction.type();
   const char* const cpp = cpp_type(type);
   std::string code = fmt::format("{{ const {} b = {}", cpp, emitter.value(address + 1, type));
   if (operation == "cas") code += fmt::format(", c = {}", emitter.value(address + 2, type));
   emitter.line(code + ";");
-  const std::string expression = updated(operation, type);
+  const std::string expression = update_expression(operation, type);
   const std::string update =
-      fmt::format("memory.atomic<{}, {}>({}, [=]({} v) {{ return {}({}); }}, {})", space_of(instruction), cpp,
-                  emitter.address(address), cpp, cpp, expression, emitter.place());
+      fmt::format("memory.atomic<{}, {}>({}, [=]({} v) {{ return {}({}); }}, {})", address_space(instruction), cpp,
+                  emitter.address(address), cpp, cpp, expression, emitter.location());
   if (address == 0)
     emitter.line(update + "; }");
   else

@@ -13,11 +13,12 @@ std::string barrier_operands(Emitter& emitter, size_t first, size_t end) {
 }
 
 void emit_barrier(Emitter& emitter, const Instruction& instruction) {
-  emitter.line(fmt::format("barrier({}, {});", barrier_operands(emitter, 0, instruction.operands()), emitter.place()));
+  emitter.line(
+      fmt::format("barrier({}, {});", barrier_operands(emitter, 0, instruction.operands()), emitter.location()));
 }
 
 void emit_barrier_arrive(Emitter& emitter, const Instruction&) {
-  emitter.line(fmt::format("barrier_arrive({}, {});", barrier_operands(emitter, 0, 2), emitter.place()));
+  emitter.line(fmt::format("barrier_arrive({}, {});", barrier_operands(emitter, 0, 2), emitter.location()));
 }
 
 void emit_barrier_reduce(Emitter& emitter, const Instruction& instruction) {
@@ -25,12 +26,12 @@ void emit_barrier_reduce(Emitter& emitter, const Instruction& instruction) {
   const size_t predicate = instruction.operands() - 1;
   emitter.assign(instruction.operand(0), op == "popc" ? Type::u32 : Type::pred,
                  fmt::format("barrier_reduce({}, Reduction::{}, {}, {}){}", barrier_operands(emitter, 1, predicate),
-                             op == "popc" ? op : op + "_", emitter.value(predicate, Type::pred), emitter.place(),
+                             op == "popc" ? op : op + "_", emitter.value(predicate, Type::pred), emitter.location(),
                              op == "popc" ? "" : " != 0"));
 }
 
 void emit_warp_barrier(Emitter& emitter, const Instruction&) {
-  emitter.line(fmt::format("warp_barrier(thread, {}, {});", emitter.value(0, Type::u32), emitter.place()));
+  emitter.line(fmt::format("warp_barrier(thread, {}, {});", emitter.value(0, Type::u32), emitter.location()));
 }
 
 /// shfl.sync.mode d[|p], a, lane, clamp, mask
@@ -39,7 +40,7 @@ void emit_shuffle(Emitter& emitter, const Instruction& instruction) {
   emitter.line(
       fmt::format("{{ bool in_range_; const uint32_t v_ = shuffle(thread, Shuffle::{}, {}, {}, {}, {}, in_range_, {});",
                   instruction.choice("mode"), emitter.value(1, Type::u32), emitter.value(2, Type::u32),
-                  emitter.value(3, Type::u32), emitter.value(4, Type::u32), emitter.place()));
+                  emitter.value(3, Type::u32), emitter.value(4, Type::u32), emitter.location()));
   const bool pair = to.is(Operand::Kind::pair);
   emitter.assign(pair ? to.parts[0] : to, Type::u32, "v_");
   if (pair) emitter.assign(to.parts[1], Type::pred, "in_range_");
@@ -49,7 +50,7 @@ void emit_shuffle(Emitter& emitter, const Instruction& instruction) {
 void emit_vote(Emitter& emitter, const Instruction& instruction) {
   const std::string& mode = instruction.choice("mode");
   emitter.line(fmt::format("{{ uint32_t members_; const uint32_t holds_ = ballot(thread, {}, {}, members_, {});",
-                           emitter.value(2, Type::u32), emitter.value(1, Type::pred), emitter.place()));
+                           emitter.value(2, Type::u32), emitter.value(1, Type::pred), emitter.location()));
   if (mode == "ballot")
     emitter.assign(instruction.operand(0), Type::u32, "holds_");
   else
@@ -68,14 +69,14 @@ void emit_match(Emitter& emitter, const Instruction& instruction) {
   if (pair && any) emitter.fail("unknown form of operands");
   emitter.line(
       fmt::format("{{ uint32_t members_; const uint32_t same_ = lanes_with_value(thread, {}, {}, members_, {});",
-                  emitter.value(1, instruction.type()), emitter.value(2, Type::u32), emitter.place()));
+                  emitter.value(1, instruction.type()), emitter.value(2, Type::u32), emitter.location()));
   emitter.assign(pair ? to.parts[0] : to, Type::u32, any ? "same_" : "same_ == members_ ? same_ : 0");
   if (pair) emitter.assign(to.parts[1], Type::pred, "same_ == members_");
   emitter.line("}");
 }
 
 void emit_active_mask(Emitter& emitter, const Instruction& instruction) {
-  emitter.assign(instruction.operand(0), Type::u32, fmt::format("active_mask(thread, {})", emitter.place()));
+  emitter.assign(instruction.operand(0), Type::u32, fmt::format("active_mask(thread, {})", emitter.location()));
 }
 
 /// redux.sync.op d, a, mask
@@ -90,7 +91,7 @@ void emit_redux(Emitter& emitter, const Instruction& instruction) {
                                              : "a ^ b";
   emitter.assign(instruction.operand(0), type,
                  fmt::format("reduced<{0}>(thread, {1}, {2}, []({0} a, {0} b) {{ return {3}; }}, {4})", cpp_type(type),
-                             emitter.value(1, type), emitter.value(2, Type::u32), combined, emitter.place()));
+                             emitter.value(1, type), emitter.value(2, Type::u32), combined, emitter.location()));
 }
 
 }  // namespace

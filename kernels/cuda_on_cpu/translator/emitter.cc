@@ -25,19 +25,19 @@ const std::vector<Row>& known_instructions() {
 }
 namespace {
 
-struct Known {
+struct ParsedRow {
   const Row* row;
   Pattern pattern;
 };
 
 /// Rows by opcode.
-const std::unordered_multimap<std::string, Known>& patterns() {
+const std::unordered_multimap<std::string, ParsedRow>& patterns() {
   static const auto all = [] {
-    std::unordered_multimap<std::string, Known> result;
+    std::unordered_multimap<std::string, ParsedRow> result;
     for (const Row& row : known_instructions()) {
       Pattern pattern(row.pattern);
       const std::string opcode = pattern.opcode();
-      result.emplace(opcode, Known{&row, std::move(pattern)});
+      result.emplace(opcode, ParsedRow{&row, std::move(pattern)});
     }
     return result;
   }();
@@ -60,17 +60,17 @@ void replace_all(std::string& text, const std::string& what, const std::string& 
 Type operand_type(const std::string& word, const Instruction& instruction) {
   if (word == "T") return instruction.type();
   if (word == "A") return instruction.type(0);
-  if (word == "U") return unsigned_of(instruction.type());
-  if (word == "W") return twice_as_wide(instruction.type());
-  if (word == "V") return unsigned_of(twice_as_wide(instruction.type()));
+  if (word == "U") return unsigned_type(instruction.type());
+  if (word == "W") return widened_type(instruction.type());
+  if (word == "V") return unsigned_type(widened_type(instruction.type()));
   return type_named(word);
 }
 
 bool operand_count_fits(const Row& row, size_t count) {
   const auto words = split(row.operands);
-  const auto least =
+  const auto required =
       std::count_if(words.begin(), words.end(), [](const std::string& word) { return !word.ends_with('?'); });
-  return count >= static_cast<size_t>(least) && count <= words.size();
+  return count >= static_cast<size_t>(required) && count <= words.size();
 }
 
 }  // namespace
@@ -93,12 +93,12 @@ uint64_t parameter_offset(const Function& kernel, const std::string& name) {
 
 std::string function_name(const std::string& name) { return "function_" + identifier(name); }
 
-std::string function_head(const Function& function) {
-  std::string head = fmt::format("void {}(Thread& thread", function_name(function.name));
-  for (const Variable& result : function.results) head += fmt::format(", std::byte* {}", identifier(result.name));
+std::string function_signature(const Function& function) {
+  std::string signature = fmt::format("void {}(Thread& thread", function_name(function.name));
+  for (const Variable& result : function.results) signature += fmt::format(", std::byte* {}", identifier(result.name));
   for (const Variable& parameter : function.parameters)
-    head += fmt::format(", std::byte* {}", identifier(parameter.name));
-  return head + ")";
+    signature += fmt::format(", std::byte* {}", identifier(parameter.name));
+  return signature + ")";
 }
 
 Emitter::Emitter(KernelContext& context, const Function& function)
@@ -107,13 +107,13 @@ Emitter::Emitter(KernelContext& context, const Function& function)
     if (statement.name.starts_with("atom.") &&
         std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
         statement.operands.size() > 1 && statement.operands[1].is(Operand::Kind::address))
-      swapped_.push_back(&statement.operands[1]);
+      cas_addresses_.push_back(&statement.operands[1]);
 }
 
-bool Emitter::is_swapped(const Operand& address) const {
-  return std::any_of(swapped_.begin(), swapped_.end(), [&](const Operand* swapped) {
-    const Operand &a = swapped->parts[0], &b = address.parts[0];
-    return swapped->offset == address.offset && a.kind == b.kind && a.index == b.index && a.bits == b.bits &&
+bool Emitter::is_cas_address(const Operand& address) const {
+  return std::any_of(cas_addresses_.begin(), cas_addresses_.end(), [&](const Operand* cas_address) {
+    const Operand &a = cas_address->parts[0], &b = address.parts[0];
+    return cas_address->offset == address.offset && a.kind == b.kind && a.index == b.index && a.bits == b.bits &&
            a.name == b.name;
   });
 }
@@ -125,7 +125,7 @@ void Emitter::fail(const std::string& what) const {
 }
 
 std::string Emitter::emit() {
-  emit_head();
+  emit_signature();
   emit_variables();
   emit_parameters();
   emit_registers();
@@ -134,9 +134,9 @@ std::string Emitter::emit() {
   return code_ + "}\n";
 }
 
-void Emitter::emit_head() {
+void Emitter::emit_signature() {
   code_ += function_.entry ? "void body(Thread& thread, const std::byte* parameters) {\n"
-                           : function_head(function_) + " {\n";
+                           : function_signature(function_) + " {\n";
   line("const Memory memory(thread);");
 }
 
@@ -196,7 +196,7 @@ void Emitter::emit_statement(size_t index) {
     return count_block(index + 1);
   }
   statement_ = &statement;
-  place_ = -1;
+  location_ = -1;
   const auto [begin, end] = patterns().equal_range(statement.words[0]);
   for (auto known = begin; known != end; ++known) {
     std::vector<std::string> picks = known->second.pattern.match(statement.words);
@@ -238,9 +238,9 @@ void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   const Type own = instruction.type();
   replace_all(expression, "{T}", cpp_type(own));
   replace_all(expression, "{A}", cpp_type(instruction.type(0)));
-  if (bits_of(own) > 1) replace_all(expression, "{U}", cpp_type(unsigned_of(own)));
-  if (bits_of(own) > 1 && bits_of(own) < 64) replace_all(expression, "{W}", cpp_type(twice_as_wide(own)));
-  replace_all(expression, "{bits}", std::to_string(bits_of(own)));
+  if (bit_width(own) > 1) replace_all(expression, "{U}", cpp_type(unsigned_type(own)));
+  if (bit_width(own) > 1 && bit_width(own) < 64) replace_all(expression, "{W}", cpp_type(widened_type(own)));
+  replace_all(expression, "{bits}", std::to_string(bit_width(own)));
   for (const auto& name : {"round", "op", "mode", "format"})
     replace_all(expression, fmt::format("{{{}}}", name), instruction.choice(name));
   const Type result = operand_type(words[0], instruction);
@@ -249,12 +249,12 @@ void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   assign(instruction.operand(0), result, expression);
 }
 
-std::string Emitter::place() {
-  if (place_ < 0) {
-    place_ = static_cast<int>(context_.places.size());
-    context_.places.push_back(*statement_);
+std::string Emitter::location() {
+  if (location_ < 0) {
+    location_ = static_cast<int>(context_.locations.size());
+    context_.locations.push_back(*statement_);
   }
-  return fmt::format("places + {}", place_);
+  return fmt::format("locations + {}", location_);
 }
 
 void Emitter::line(const std::string& code) { code_ += fmt::format("  {}\n", code); }

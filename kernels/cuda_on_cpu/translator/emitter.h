@@ -22,7 +22,7 @@ struct KernelContext {
   std::unordered_map<std::string, const Variable*> globals;  ///< .global and .const
   std::unordered_map<std::string, const Function*> functions;
 
-  std::vector<Statement> places;  ///< the statements that become the kernel's table of SourceLine
+  std::vector<Statement> locations;  ///< the statements that become the kernel's table of SourceLine
 };
 
 class Emitter {
@@ -44,11 +44,11 @@ class Emitter {
   /// Host pointer of an address operand in a function's or kernel's parameters.
   std::string parameter_pointer(const Operand& operand);
   /// Returns an expression that points to the SourceLine of the current instruction.
-  std::string place();
+  std::string location();
   void line(const std::string& code);
 
   /// Whether a compare-and-swap of this function has the same address operand.
-  bool is_swapped(const Operand& address) const;
+  bool is_cas_address(const Operand& address) const;
 
   const Function& function() const { return function_; }
   const KernelContext& context() const { return context_; }
@@ -56,7 +56,7 @@ class Emitter {
   [[noreturn]] void fail(const std::string& what) const;  ///< "FILE:LINE: what in KERNEL: text"
 
  private:
-  void emit_head();
+  void emit_signature();
   void emit_variables();
   void emit_parameters();
   void emit_registers();
@@ -71,10 +71,10 @@ class Emitter {
   KernelContext& context_;
   const Function& function_;
   const RegisterTypes registers_;
-  std::vector<const Operand*> swapped_;  // address operands of compare-and-swap
+  std::vector<const Operand*> cas_addresses_;  // address operands of compare-and-swap
   std::string code_;
   const Statement* statement_ = nullptr;
-  int place_ = -1;
+  int location_ = -1;
 };
 
 /// Converts a PTX name to a C++ identifier.
@@ -86,6 +86,6 @@ uint64_t parameter_offset(const Function& kernel, const std::string& name);
 /// Returns the C++ name of a device function.
 std::string function_name(const std::string& name);
 /// Returns a device function's C++ signature, without a trailing ';' or '{'.
-std::string function_head(const Function& function);
+std::string function_signature(const Function& function);
 
 }  // namespace skewbench::cuda_on_cpu::ptx

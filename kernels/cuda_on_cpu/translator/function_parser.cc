@@ -188,9 +188,9 @@ void BodyParser::parse_label(const std::string& name, Statement statement) {
 }
 
 void BodyParser::remember_scopes() {
-  std::vector<uint32_t> around;
-  for (const Scope& scope : scopes_) around.push_back(scope.number);
-  branches_.emplace_back(function_.statements.size() - 1, std::move(around));
+  std::vector<uint32_t> enclosing;
+  for (const Scope& scope : scopes_) enclosing.push_back(scope.number);
+  branches_.emplace_back(function_.statements.size() - 1, std::move(enclosing));
 }
 
 void BodyParser::parse_instruction(Statement statement, std::string word) {

@@ -62,7 +62,7 @@ struct Register {
 };
 
 /// One element of an initialiser: a value or the address of a variable.
-struct Initial {
+struct Initialiser {
   uint64_t bits = 0;
   std::string symbol;  ///< empty for a value
   int64_t offset = 0;
@@ -76,10 +76,10 @@ struct Variable {
   uint64_t elements = 1;   ///< 0 if unknown, as for dynamic shared memory
   uint32_t align = 1;
   bool external = false;
-  std::vector<Initial> initial;
+  std::vector<Initialiser> initial;
   Origin origin;
 
-  uint64_t bytes() const { return elements * bytes_of(type); }
+  uint64_t bytes() const { return elements * byte_width(type); }
 };
 
 struct Function {

@@ -10,7 +10,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-std::string real_literal(uint64_t bits, Type type) {
+std::string float_literal(uint64_t bits, Type type) {
   const double value =
       type == Type::f32 ? double{std::bit_cast<float>(static_cast<uint32_t>(bits))} : std::bit_cast<double>(bits);
   const char* const suffix = type == Type::f32 ? "f" : "";
@@ -42,7 +42,7 @@ std::string integer_literal(uint64_t bits, Type type) {
     default:
       return fmt::format("{}({})", cpp_type(type),
                          is_signed(type) ? static_cast<int64_t>(bits)
-                                         : static_cast<int64_t>(bits & ((uint64_t{1} << bits_of(type)) - 1)));
+                                         : static_cast<int64_t>(bits & ((uint64_t{1} << bit_width(type)) - 1)));
   }
 }
 
@@ -51,16 +51,16 @@ std::string Emitter::value(size_t i, Type type) { return value(statement_->opera
 std::string Emitter::value(const Operand& operand, Type type) {
   switch (operand.kind) {
     case Operand::Kind::register_: {
-      const Type held = registers_.type(operand.index);
+      const Type storage = registers_.type(operand.index);
       const std::string& name = registers_.name(operand.index);
-      if ((held == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
-      if (held == Type::pred) return operand.negated ? "!" + name : name;
-      if (std::string_view(cpp_type(held)) == cpp_type(type)) return name;
-      if (is_real(held) || is_real(type)) {
-        if (bits_of(held) != bits_of(type)) fail(fmt::format("operand '{}' has the wrong width", operand.name));
+      if ((storage == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
+      if (storage == Type::pred) return operand.negated ? "!" + name : name;
+      if (std::string_view(cpp_type(storage)) == cpp_type(type)) return name;
+      if (is_float(storage) || is_float(type)) {
+        if (bit_width(storage) != bit_width(type)) fail(fmt::format("operand '{}' has the wrong width", operand.name));
         return fmt::format("bits<{}>({})", cpp_type(type), name);
       }
-      if (bits_of(held) < bits_of(type)) fail(fmt::format("operand '{}' narrower than its type", operand.name));
+      if (bit_width(storage) < bit_width(type)) fail(fmt::format("operand '{}' narrower than its type", operand.name));
       return fmt::format("{}({})", cpp_type(type), name);
     }
     case Operand::Kind::integer:
@@ -79,15 +79,15 @@ std::string Emitter::value(const Operand& operand, Type type) {
 }
 
 std::string Emitter::constant(uint64_t bits, Type type, Type wanted) {
-  if (type != Type::none && bits_of(type) != bits_of(wanted)) fail("constant has the wrong width");
-  return is_real(wanted) ? real_literal(bits, wanted) : integer_literal(bits, wanted);
+  if (type != Type::none && bit_width(type) != bit_width(wanted)) fail("constant has the wrong width");
+  return is_float(wanted) ? float_literal(bits, wanted) : integer_literal(bits, wanted);
 }
 
 std::string Emitter::special(const std::string& name, Type type) {
   static const std::map<std::string, std::string> known = [] {
     std::map<std::string, std::string> result{{"%laneid", "thread.lane"},
                                               {"%warpid", "thread.warp"},
-                                              {"%nwarpid", "warps_of(thread)"},
+                                              {"%nwarpid", "warp_count(thread)"},
                                               {"%lanemask_eq", "(1u << thread.lane)"},
                                               {"%lanemask_lt", "((1u << thread.lane) - 1)"},
                                               {"%lanemask_le", "((2u << thread.lane) - 1)"},
@@ -137,7 +137,7 @@ std::string Emitter::address(size_t i) {
   const Operand& operand = statement_->operands[i];
   if (!operand.is(Operand::Kind::address)) fail("operand is not an address");
   const Operand& base = operand.parts[0];
-  const bool narrow = base.is(Operand::Kind::register_) && bits_of(registers_.type(base.index)) == 32;
+  const bool narrow = base.is(Operand::Kind::register_) && bit_width(registers_.type(base.index)) == 32;
   const std::string start = narrow ? fmt::format("uint64_t({})", value(base, Type::u32)) : value(base, Type::u64);
   if (operand.offset == 0) return start;
   return fmt::format("{} + {}", start, operand.offset);
@@ -150,23 +150,23 @@ std::string Emitter::parameter_pointer(const Operand& operand) {
     return fmt::format("pointer_to({} + {})", value(base, Type::u64), operand.offset);
   if (!base.is(Operand::Kind::symbol)) fail("unknown form of parameter");
   const auto& p = function_.parameters;
-  const bool of_kernel =
+  const bool is_kernel_parameter =
       function_.entry && std::any_of(p.begin(), p.end(), [&](const Variable& v) { return v.name == base.name; });
-  return of_kernel ? fmt::format("parameters + {}", parameter_offset(function_, base.name) + operand.offset)
-                   : fmt::format("{} + {}", identifier(base.name), operand.offset);
+  return is_kernel_parameter ? fmt::format("parameters + {}", parameter_offset(function_, base.name) + operand.offset)
+                             : fmt::format("{} + {}", identifier(base.name), operand.offset);
 }
 
 std::string Emitter::assignment(const Operand& operand, Type type, const std::string& expression) {
   if (operand.is(Operand::Kind::sink)) return fmt::format("(void)({});", expression);
   if (!operand.is(Operand::Kind::register_)) fail("destination is not a register");
-  const Type held = registers_.type(operand.index);
+  const Type storage = registers_.type(operand.index);
   const std::string& name = registers_.name(operand.index);
-  if ((held == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
-  if (is_real(held) != is_real(type) || bits_of(held) < bits_of(type)) {
-    if (bits_of(held) != bits_of(type)) fail(fmt::format("destination '{}' has the wrong width", operand.name));
-    return fmt::format("{} = bits<{}>({}({}));", name, cpp_type(held), cpp_type(type), expression);
+  if ((storage == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
+  if (is_float(storage) != is_float(type) || bit_width(storage) < bit_width(type)) {
+    if (bit_width(storage) != bit_width(type)) fail(fmt::format("destination '{}' has the wrong width", operand.name));
+    return fmt::format("{} = bits<{}>({}({}));", name, cpp_type(storage), cpp_type(type), expression);
   }
-  if (bits_of(held) == bits_of(type)) return fmt::format("{} = {};", name, expression);
+  if (bit_width(storage) == bit_width(type)) return fmt::format("{} = {};", name, expression);
   return fmt::format("{} = {}({});", name, cpp_type(type), expression);  // extended according to its signedness
 }
 

@@ -28,7 +28,7 @@ void skip_section(Cursor& cursor) {
 }
 
 /// Initial values: a number, a variable's address, generic(variable), or lists of them in braces.
-void parse_initial(Cursor& cursor, std::vector<Initial>& into) {
+void parse_initial(Cursor& cursor, std::vector<Initialiser>& into) {
   if (cursor.take('{')) {
     if (cursor.take('}')) return;
     do parse_initial(cursor, into);
@@ -36,7 +36,7 @@ void parse_initial(Cursor& cursor, std::vector<Initial>& into) {
     return cursor.expect('}');
   }
   const char first = cursor.next();
-  Initial value;
+  Initialiser value;
   if (first == '-' || (first >= '0' && first <= '9')) {
     const size_t begin = cursor.position();
     if (cursor.take("0f") || cursor.take("0F") || cursor.take("0d") || cursor.take("0D"))
@@ -93,7 +93,7 @@ Variable parse_variable(Cursor& cursor, Variable::Space space) {
     }
   }
   if (variable.type == Type::none) cursor.fail("a declaration without a type");
-  if (!aligned) variable.align = bytes_of(variable.type);
+  if (!aligned) variable.align = byte_width(variable.type);
   parse_name_and_extent(cursor, variable);
   return variable;
 }

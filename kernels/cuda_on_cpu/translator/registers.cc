@@ -8,12 +8,12 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-Type held_as(Type declared) {
-  if (declared == Type::pred || is_real(declared)) return declared;
-  return bits_of(declared) == 8 ? Type::u16
-                                : unsigned_of(bits_of(declared) == 16   ? Type::b16
-                                              : bits_of(declared) == 32 ? Type::b32
-                                                                        : Type::b64);
+Type storage_type(Type declared) {
+  if (declared == Type::pred || is_float(declared)) return declared;
+  return bit_width(declared) == 8 ? Type::u16
+                                  : unsigned_type(bit_width(declared) == 16   ? Type::b16
+                                                  : bit_width(declared) == 32 ? Type::b32
+                                                                              : Type::b64);
 }
 
 // %rd12 becomes rd12. Names without a number, and names in inner blocks, get the register index appended.
@@ -35,7 +35,7 @@ struct Uses {
 
 RegisterTypes::RegisterTypes(const Function& function) : used_(function.registers.size()) {
   for (size_t i = 0; i < function.registers.size(); ++i) {
-    types_.push_back(held_as(function.registers[i].type));
+    types_.push_back(storage_type(function.registers[i].type));
     names_.push_back(cpp_name(function.registers[i], i));
   }
   note_uses(function);

@@ -24,8 +24,8 @@ std::string quoted(const std::string& text) {
 /// Returns the initial values as bytes in host order, which matches PTX. Addresses are left zero.
 std::string initial_bytes(const Variable& variable) {
   std::string list;
-  for (const Initial& value : variable.initial)
-    for (unsigned i = 0; i < bytes_of(variable.type); ++i) list += fmt::format("{},", value.bits >> (8 * i) & 0xff);
+  for (const Initialiser& value : variable.initial)
+    for (unsigned i = 0; i < byte_width(variable.type); ++i) list += fmt::format("{},", value.bits >> (8 * i) & 0xff);
   return list;
 }
 
@@ -40,19 +40,19 @@ std::string emit_variable(const Variable& variable) {
     initial = "initial_" + name;
   }
   for (size_t i = 0; i < variable.initial.size(); ++i)
-    if (const Initial& value = variable.initial[i]; !value.symbol.empty())
+    if (const Initialiser& value = variable.initial[i]; !value.symbol.empty())
       code += fmt::format(
           "const bool points_{}_{} = (write_parameter<uint64_t>(initial_{} + {}, address_of_{} + {}), true);\n", name,
-          i, name, i * bytes_of(variable.type), identifier(value.symbol), value.offset);
+          i, name, i * byte_width(variable.type), identifier(value.symbol), value.offset);
   return code + fmt::format("const RegisteredVariable variable_{}({}, {}, {}, &address_of_{});\n\n", name,
                             quoted(variable.name), variable.bytes(), initial, name);
 }
 
 // An initialiser may take the address of a variable only if that variable was registered earlier in the file.
 void check_initial(const Module& module, const Variable& variable, const std::set<std::string>& known) {
-  for (const Initial& value : variable.initial) {
+  for (const Initialiser& value : variable.initial) {
     if (value.symbol.empty()) continue;
-    if (!known.contains(value.symbol) || bytes_of(variable.type) != 8)
+    if (!known.contains(value.symbol) || byte_width(variable.type) != 8)
       throw Error(fmt::format("{}:{}: unknown form of initial value '{}' of {}", module.path, variable.origin.ptx_line,
                               value.symbol, variable.name));
   }
@@ -109,7 +109,7 @@ void lay_out_shared(KernelContext& context, const std::vector<const Function*>& 
 }
 
 /// Returns the source file and line. For code in a CUDA header, returns the call site.
-std::pair<std::string, uint32_t> source_of(const Module& module, const Origin& origin) {
+std::pair<std::string, uint32_t> find_source_line(const Module& module, const Origin& origin) {
   const auto name = [&](uint32_t file) {
     const auto found = module.files.find(file);
     return found == module.files.end() ? std::string() : found->second;
@@ -119,10 +119,10 @@ std::pair<std::string, uint32_t> source_of(const Module& module, const Origin& o
   return own.empty() ? std::pair(module.path, origin.ptx_line) : std::pair(own, origin.line);
 }
 
-std::string emit_places(const KernelContext& context) {
-  std::string code = fmt::format("constexpr SourceLine places[{}] = {{\n", context.places.size() + 1);
-  for (const Statement& statement : context.places) {
-    const auto [file, line] = source_of(context.module, statement.origin);
+std::string emit_locations(const KernelContext& context) {
+  std::string code = fmt::format("constexpr SourceLine locations[{}] = {{\n", context.locations.size() + 1);
+  for (const Statement& statement : context.locations) {
+    const auto [file, line] = find_source_line(context.module, statement.origin);
     code +=
         fmt::format("  {{{}, {}, {}, {}}},\n", quoted(file), line, statement.origin.ptx_line, quoted(statement.text));
   }
@@ -140,7 +140,7 @@ std::string emit_registration(const KernelContext& context) {
 
 std::string emit_kernel(const Module& module, const Function& kernel, size_t number) {
   KernelContext context{
-      .module = module, .kernel = kernel, .shared_offsets = {}, .globals = {}, .functions = {}, .places = {}};
+      .module = module, .kernel = kernel, .shared_offsets = {}, .globals = {}, .functions = {}, .locations = {}};
   for (const Variable& variable : module.variables)
     if (variable.space != Variable::Space::shared) context.globals[variable.name] = &variable;
   for (const Function& function : module.functions)
@@ -151,13 +151,13 @@ std::string emit_kernel(const Module& module, const Function& kernel, size_t num
   std::vector<const Function*> functions{&kernel};
   collect_calls(context, kernel, functions);
   lay_out_shared(context, functions);
-  std::string heads, bodies;
+  std::string declarations, bodies;
   for (auto function = functions.rbegin(); function != functions.rend(); ++function) {
-    if (!(*function)->entry) heads += function_head(**function) + ";\n";
+    if (!(*function)->entry) declarations += function_signature(**function) + ";\n";
     bodies += fmt::format("\n{}", Emitter(context, **function).emit());
   }
   return fmt::format("// {}\nnamespace kernel_{} {{\n{}{}{}{}}}  // namespace kernel_{}\n\n", kernel.name, number,
-                     emit_places(context), heads, bodies, emit_registration(context), number);
+                     emit_locations(context), declarations, bodies, emit_registration(context), number);
 }
 
 }  // namespace

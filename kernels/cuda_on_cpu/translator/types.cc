@@ -5,7 +5,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-enum class Kind { none, predicate, bits, natural, integer, packed, real };
+enum class Kind { none, predicate, bits, unsigned_integer, integer, packed, real };
 
 struct Description {
   Type type;
@@ -23,10 +23,10 @@ constexpr std::array kTypes{
     Description{Type::b16, "b16", 16, Kind::bits, "uint16_t"},
     Description{Type::b32, "b32", 32, Kind::bits, "uint32_t"},
     Description{Type::b64, "b64", 64, Kind::bits, "uint64_t"},
-    Description{Type::u8, "u8", 8, Kind::natural, "uint8_t"},
-    Description{Type::u16, "u16", 16, Kind::natural, "uint16_t"},
-    Description{Type::u32, "u32", 32, Kind::natural, "uint32_t"},
-    Description{Type::u64, "u64", 64, Kind::natural, "uint64_t"},
+    Description{Type::u8, "u8", 8, Kind::unsigned_integer, "uint8_t"},
+    Description{Type::u16, "u16", 16, Kind::unsigned_integer, "uint16_t"},
+    Description{Type::u32, "u32", 32, Kind::unsigned_integer, "uint32_t"},
+    Description{Type::u64, "u64", 64, Kind::unsigned_integer, "uint64_t"},
     Description{Type::s8, "s8", 8, Kind::integer, "int8_t"},
     Description{Type::s16, "s16", 16, Kind::integer, "int16_t"},
     Description{Type::s32, "s32", 32, Kind::integer, "int32_t"},
@@ -63,18 +63,18 @@ Type type_named(std::string_view name) {
   return Type::none;
 }
 
-const char* name_of(Type type) { return describe(type).name; }
-unsigned bits_of(Type type) { return describe(type).bits; }
+const char* type_name(Type type) { return describe(type).name; }
+unsigned bit_width(Type type) { return describe(type).bits; }
 const char* cpp_type(Type type) { return describe(type).cpp; }
 bool is_signed(Type type) { return describe(type).kind == Kind::integer; }
-bool is_real(Type type) { return describe(type).kind == Kind::real; }
+bool is_float(Type type) { return describe(type).kind == Kind::real; }
 
 bool is_integer(Type type) {
   const Kind kind = describe(type).kind;
-  return kind == Kind::bits || kind == Kind::natural || kind == Kind::integer;
+  return kind == Kind::bits || kind == Kind::unsigned_integer || kind == Kind::integer;
 }
 
-Type unsigned_of(Type type) { return find(Kind::natural, bits_of(type)); }
-Type twice_as_wide(Type type) { return find(describe(type).kind, 2 * bits_of(type)); }
+Type unsigned_type(Type type) { return find(Kind::unsigned_integer, bit_width(type)); }
+Type widened_type(Type type) { return find(describe(type).kind, 2 * bit_width(type)); }
 
 }  // namespace skewbench::cuda_on_cpu::ptx

@@ -32,15 +32,15 @@ enum class Type {
 
 /// Returns Type::none if `name` is not a type.
 Type type_named(std::string_view name);
-const char* name_of(Type type);
+const char* type_name(Type type);
 
-unsigned bits_of(Type type);  ///< 1 for pred
-inline unsigned bytes_of(Type type) { return (bits_of(type) + 7) / 8; }
+unsigned bit_width(Type type);  ///< 1 for pred
+inline unsigned byte_width(Type type) { return (bit_width(type) + 7) / 8; }
 bool is_signed(Type type);      ///< s8 ... s64
 bool is_integer(Type type);     ///< b, u or s
-bool is_real(Type type);        ///< f32 or f64, the native C++ types
-Type unsigned_of(Type type);    ///< u of the same width
-Type twice_as_wide(Type type);  ///< s16 to s32 ...
+bool is_float(Type type);       ///< f32 or f64, the native C++ types
+Type unsigned_type(Type type);  ///< u of the same width
+Type widened_type(Type type);   ///< s16 to s32 ...
 
 /// bool, float, double or an integer of stdint.h.
 const char* cpp_type(Type type);
