@@ -1,4 +1,4 @@
-"""Accuracy lost against exact averaging, by skew: the tables and the figure of results/summaries/accuracy_lost.md.
+"""Accuracy lost against all-reduce, by skew: the tables and the figure of results/summaries/accuracy_lost.md.
 
 A method is an algorithm on a topology. At each skew it takes the momentum that scored better in tuning, so test
 accuracy selects nothing. Its loss is the difference from all-reduce with the same seed, split and initial weights.
@@ -34,7 +34,7 @@ SWEEP = ROOT / "jobs/sweeps/accuracy_lost.toml"
 METRICS = {"accuracy": "mean worker", "worst": "worst worker", "average": "averaged model"}
 SHORT = {"exponential_one_peer": "one-peer exp.", "double_binary_trees": "two trees", "classes:1": "1 class"}
 SPARSE = ("ring", "chain")  # the upper row of the figure
-# A line of a rates file. Its comment lists the rates that were tried, and among them the chosen one with its score.
+# A line of a rates file. Its comment lists each learning rate that was tried, with its score.
 TUNED_RATE = re.compile(r'^"(?P<key>.*)" = (?P<rate>\S+) +#.* (?P=rate): (?P<score>[\d.]+) %', re.MULTILINE)
 
 
@@ -51,7 +51,7 @@ class Setting:
     """The runs that differ only in their seed."""
 
     options: dict[str, str]
-    score: float  # the held-out accuracy in % of its tuned rate
+    score: float  # the held-out accuracy in % of its tuned learning rate
     runs: dict[str, Run] = field(default_factory=dict)  # by seed
 
     @property
@@ -63,8 +63,8 @@ class Setting:
         return int(self.options["epochs"].removesuffix("steps"))
 
     def values(self, metric: str) -> dict[str, float]:
-        """Returns the accuracy at the end, by seed. A diverged run has the accuracy of guessing."""
-        return {seed: metrics.value_of(run, metric) for seed, run in self.runs.items()}
+        """Returns the accuracy at the end, by seed. A diverged run has chance accuracy."""
+        return {seed: metrics.metric_value(run, metric) for seed, run in self.runs.items()}
 
     def lost(self, reference: Setting, metric: str) -> list[float]:
         """Returns the points lost with each seed that both Settings have."""
@@ -77,7 +77,7 @@ def read(path: Path = SWEEP) -> list[Setting]:
     file = sweep_file.load(path)
     untuned = list(file.untuned())
     if untuned:
-        raise Error(f"{path} has no tuned rate for {untuned[0]}")
+        raise Error(f"{path} has no tuned learning rate for {untuned[0]}")
     lines = TUNED_RATE.finditer(file.rates_path.read_text(encoding="utf-8"))
     scores = {line["key"]: float(line["score"]) for line in lines}
     own = paper_runs.own_runs([file.name]).outcomes
@@ -96,20 +96,20 @@ def choose(settings: list[Setting], equal: str) -> dict[Method, dict[str, Settin
     `equal` is "steps" for a method's full-length runs, or "bytes" for its shortest, which the sweep cuts to a budget.
     """
 
-    def merit(setting: Setting) -> tuple[int, float]:
+    def sort_key(setting: Setting) -> tuple[int, float]:
         return setting.steps if equal == "steps" else -setting.steps, setting.score
 
     best = defaultdict(dict)
     for setting in settings:
         row, skew = best[setting.method], setting.options["skew"]
-        if skew not in row or merit(setting) > merit(row[skew]):
+        if skew not in row or sort_key(setting) > sort_key(row[skew]):
             row[skew] = setting
     skews = best[REFERENCE].keys()
     return {method: {skew: row[skew] for skew in skews} for method, row in best.items() if row.keys() == skews}
 
 
 def megabytes(row: dict[str, Setting]) -> float:
-    """Returns the most that the mean worker sent in any run of a method."""
+    """Returns the largest mean payload per worker in any run of a method."""
     sent = [run.payload_per_worker()[-1] for setting in row.values() for run in setting.runs.values()]
     return max(sent, default=math.nan) / 1e6
 
@@ -121,10 +121,10 @@ def loss_table(settings: list[Setting], equal: str, metric: str = "accuracy") ->
     rows = []
     for method, row in chosen.items():
         if method == REFERENCE:
-            name = f"{method.algorithm}, %"
+            name = f"{methods.name(method.algorithm)}, %"
             cells = [_cell(list(setting.values(metric).values()), setting) for setting in row.values()]
         else:
-            name = method.algorithm
+            name = methods.name(method.algorithm)
             cells = [_cell(setting.lost(exact[skew], metric), setting) for skew, setting in row.items()]
         steps = next(iter(row.values())).steps
         rows.append([name, _short(method.topology), *cells, str(steps), f"{megabytes(row):.0f}"])
@@ -134,7 +134,7 @@ def loss_table(settings: list[Setting], equal: str, metric: str = "accuracy") ->
 
 
 def settings_table(settings: list[Setting], metric: str = "accuracy") -> layout.Block:
-    """Returns the accuracy, rate and number of seeds of every Setting, with those that lost in tuning."""
+    """Returns the accuracy, learning rate and number of seeds of every Setting, with those that lost in tuning."""
     skews = list(dict.fromkeys(setting.options["skew"] for setting in settings))
     cells = defaultdict(dict)
     for setting in settings:
@@ -191,7 +191,7 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
             left.set(title=f"{graphs}, equal steps ({steps:,})", ylabel="points lost (log scale above 1)")
             figure_style.name_lines(right, _draw_panel(right, by_bytes, sparse, metric))
             right.set_title(f"Equal bytes (at most {budget:.0f} MB a worker)")
-        title = f"Accuracy lost against all-reduce by the {METRICS[metric]}: {_setup_text(by_bytes)}, 95 % bands"
+        title = f"Accuracy lost against all-reduce ({METRICS[metric]}): {_setup_text(by_bytes)}, 95 % bands"
         figure.text(0, 1.09, title, fontsize=10.5)
         figure_style.save(figure, path)
 
@@ -207,12 +207,12 @@ def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bo
         if method == REFERENCE or (method.topology in SPARSE) != sparse:
             continue
         mean, low, high = np.transpose([mean_interval(row[skew].lost(exact[skew], metric)) for skew in exact])
-        look = figure_style.look_of(method.algorithm)
-        axis.plot(places, mean, **look)
-        axis.fill_between(places, low, high, color=look["color"], alpha=0.15, linewidth=0)
+        style = figure_style.algorithm_style(method.algorithm)
+        axis.plot(places, mean, **style)
+        axis.fill_between(places, low, high, color=style["color"], alpha=0.15, linewidth=0)
         if not math.isnan(mean[-1]):
             name = f"{methods.name(method.algorithm)}, {_short(method.topology)}"
-            ends.append(figure_style.LineEnd(mean[-1], name, look))
+            ends.append(figure_style.LineEnd(mean[-1], name, style))
     axis.axhline(0, color=figure_style.QUIET, linewidth=1)
     axis.set_xticks(places, list(map(_short, exact)))
     axis.tick_params(labelbottom=True)

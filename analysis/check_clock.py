@@ -1,4 +1,4 @@
-"""Compares the virtual clock with steps on hosts that play its network, for docs/networks.md."""
+"""Compares simulated time with measured steps on emulated links, for docs/networks.md."""
 
 from __future__ import annotations
 
@@ -44,19 +44,19 @@ class Check(NamedTuple):
     workers: int = 4
     loss: float = 0
     image_side: int = 28  # the MLP then has 407 kB
-    first_rounds: int = 8  # in which TCP finds its pace; they are not timed
+    first_rounds: int = 8  # warm-up rounds for TCP, which are not timed
     timed_rounds: int = 24
 
 
-EXACT_MEAN = "--topology complete --mean-route direct"  # the route that the driver takes
-ALL_REDUCE = f"--algorithm all_reduce_sgd {EXACT_MEAN}"
+DIRECT_ROUTE = "--topology complete --mean-route direct"  # the route that the driver takes
+ALL_REDUCE = f"--algorithm all_reduce_sgd {DIRECT_ROUTE}"
 METHODS = {
     "gossip on a ring": Method("--algorithm d_psgd --topology ring"),
     "RelaySGD on a chain": Method("--algorithm relaysgd --topology chain"),
     "RelaySGD on two trees": Method("--algorithm relaysgd --topology double_binary_trees"),
     "CHOCO, 8-bit QSGD": Method("--algorithm choco --topology ring --codec qsgd:levels=127,estimate=contractive"),
     "gradient tracking": Method("--algorithm gradient_tracking --topology exponential"),
-    "DiLoCo, 10 steps": Method(f"--algorithm diloco:every=10 {EXACT_MEAN}", steps_in_round=10),
+    "DiLoCo, 10 steps": Method(f"--algorithm diloco:every=10 {DIRECT_ROUTE}", steps_in_round=10),
     "all-reduce": Method(ALL_REDUCE),
     "the library's all-reduce": Method(f"{ALL_REDUCE} --all-reduce library"),
 }
@@ -77,7 +77,7 @@ CHECKS = {
         "25ms,1Gbit/s", ("all-reduce", "the library's all-reduce"), ("default",), workers=16, image_side=88
     ),
 }
-COLUMNS = ("method", "TCP", "clock, ms", "measured, ms", "ratio", "switch late, ms: mean", "worst")
+COLUMNS = ("method", "TCP", "simulated, ms", "measured, ms", "ratio", "switch lag, ms: mean", "worst")
 
 
 def train_here(options: str) -> results_file.Run:
@@ -96,7 +96,7 @@ def measure_sample_time(task: str) -> float:
 
 
 def predicted_seconds(options: str, after: int, until: int) -> float:
-    """Returns the virtual time from the end of step `after` to the end of step `until`."""
+    """Returns the simulated time from the end of step `after` to the end of step `until`."""
     run = train_here(f"{options} --epochs {until}steps --eval-every {after}steps")
     clock = dict(zip(run.rows["step"], run.seconds("virtual")))
     return float(clock[until] - clock[after])
@@ -151,7 +151,7 @@ def print_table(check: Check, folder: Path) -> None:
     task = f"--dataset synthetic:{check.image_side}x{check.image_side}x1,10,256,10 {COMMON}"
     sample_time = f"{measure_sample_time(task):.3g}"
     case = f"{task} --workers {check.workers} --network {network} --sample-time {sample_time}"
-    print(f"{check.workers} workers on {check.hosts} hosts play {check.network}, and lose {check.loss:.0%} of packets.")
+    print(f"{check.workers} workers on {check.hosts} hosts, network {check.network}, {check.loss:.0%} packet loss.")
     print(f"A sample takes {sample_time} s. Times are means of {check.timed_rounds} rounds after {check.first_rounds}.")
     print(f"\n| {' | '.join(COLUMNS)} |\n|---|---|{'--:|' * (len(COLUMNS) - 2)}")
     for tcp in check.tcp:
@@ -163,7 +163,7 @@ def print_table(check: Check, folder: Path) -> None:
 @click.command()
 @click.argument("name", type=click.Choice(list(CHECKS)))
 def main(name: str) -> None:
-    """Print predicted and measured times of a round on hosts with long links. Needs root and some minutes."""
+    """Print predicted and measured times of a round on hosts with slow links. Needs root and some minutes."""
     launch.catch_signals()  # exits through launch.run(), which ends the ranks
     try:
         with tempfile.TemporaryDirectory() as folder:

@@ -1,4 +1,4 @@
-"""The tables and figures of communication.md. Their records come from results/timings/record_*.py."""
+"""The tables and figures of communication.md. Their records come from analysis/record_*.py."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import click
 from skewbench.comm import codec_costs
 from skewbench.comm.comm_figure import label_log_axis
 from skewbench.comm.comm_results import size_text
-from skewbench.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt, save
+from skewbench.figures.figure_style import QUIET, STYLE, algorithm_style, distinct_styles, panels, plt, save
 from skewbench.paths import ROOT
 from skewbench.report import layout
 from skewbench.report.layout import bytes_text, time_text
@@ -19,7 +19,7 @@ from skewbench.report.layout import bytes_text, time_text
 RESULTS = ROOT / "results"
 RECORD = RESULTS / "timings/communication.csv"
 SIMULATION = RESULTS / "timings/simulation.csv"
-PLACES = {"one_host": "one host, 2 ranks", "four_hosts": "four simulated hosts, 1 Gbit/s"}
+PLACES = {"one_host": "one host, 2 ranks", "four_hosts": "four emulated hosts, 1 Gbit/s"}
 TRANSPORTS = ("shared", "neighbours", "mpi", "baseline")
 METHODS = {"d_psgd": "gossip on a ring", "relaysgd": "RelaySGD on two trees", "all_reduce_sgd": "all-reduce"}
 SIMULATED = {"gossip": "gossip on a ring", "all_reduce": "all-reduce", "library": "the library's all-reduce"}
@@ -101,7 +101,7 @@ def codecs_table(rows: list[Timing]) -> layout.Block:
         codec = row.operation.partition(":")[2] or "none"
         computes = time_text(row.seconds / row.workers)
         table.append([codec, bytes_text(row.payload_bytes), computes, pays, time_text(on_hosts.seconds)])
-    return layout.Block("", ["codec", "a worker sends", "and computes", "pays below", "a round at 1 Gbit/s"], table, 1)
+    return layout.Block("", ["codec", "sent per worker", "compute time", "break-even", "round at 1 Gbit/s"], table, 1)
 
 
 def steps_table(rows: list[Timing]) -> layout.Block:
@@ -127,16 +127,16 @@ def simulated_table(rows: list[SimulatedStep]) -> layout.Block:
 def _transports_figure(rows: list[Timing]) -> plt.Figure:
     figure, axes, _ = panels(2, "size of a vector", width=2.9, sharey=True)
     for panel, (part, place) in zip(axes, PLACES.items()):
-        for transport, look in zip(TRANSPORTS, distinct_looks(len(TRANSPORTS))):
+        for transport, style in zip(TRANSPORTS, distinct_styles(len(TRANSPORTS))):
             series = select(rows, part=part, transport=transport)
-            panel.plot([row.vector_bytes for row in series], [row.seconds for row in series], label=transport, **look)
+            panel.plot([row.vector_bytes for row in series], [row.seconds for row in series], label=transport, **style)
         panel.set(title=place, xscale="log", yscale="log")
     on_link = [row for row in select(rows, part="four_hosts", transport="mpi") if row.vector_bytes >= 1000]
     sizes, seconds = [row.vector_bytes for row in on_link], [row.payload_bytes / LINK for row in on_link]
     axes[1].plot(sizes, seconds, color=QUIET, linestyle="--", label="the link's limit")
     label_log_axis(axes[0].xaxis, "B", base=100)
     label_log_axis(axes[0].yaxis, "s")
-    axes[0].set_ylabel("a round of gossip")
+    axes[0].set_ylabel("time per gossip round")
     axes[1].legend(loc="upper left", bbox_to_anchor=(1, 1))
     return figure
 
@@ -145,9 +145,9 @@ def _codecs_figure(rows: list[Timing]) -> plt.Figure:
     figure, (panel,), _ = panels(1, "bandwidth of a worker's link", width=4)
     bit_rates = [10 ** (tenths / 10) for tenths in range(80, 111)]
     measured = select(rows, part="codecs")
-    for row, look in zip(measured, [look_of("all_reduce_sgd"), *distinct_looks(len(measured) - 1)]):
+    for row, style in zip(measured, [algorithm_style("all_reduce_sgd"), *distinct_styles(len(measured) - 1)]):
         seconds = [row.seconds / row.workers + 8 * row.payload_bytes / rate for rate in bit_rates]
-        panel.plot(bit_rates, seconds, markevery=10, label=row.operation.partition(":")[2] or "no codec", **look)
+        panel.plot(bit_rates, seconds, markevery=10, label=row.operation.partition(":")[2] or "no codec", **style)
     panel.set(xscale="log", yscale="log", ylabel="a round of gossip, predicted")
     label_log_axis(panel.xaxis, "bit/s")
     label_log_axis(panel.yaxis, "s")
@@ -160,8 +160,8 @@ def _steps_figure(rows: list[Timing]) -> plt.Figure:
     for method, name in METHODS.items():
         series = select(rows, part="steps", operation=method)
         workers = [row.workers for row in series]
-        times.plot(workers, [row.seconds for row in series], **look_of(method))
-        wire.plot(workers, [row.wire_bytes for row in series], label=name, **look_of(method))
+        times.plot(workers, [row.seconds for row in series], **algorithm_style(method))
+        wire.plot(workers, [row.wire_bytes for row in series], label=name, **algorithm_style(method))
     times.set(title="time of a step", xscale="log", yscale="log")
     wire.set(title="bytes between the two ranks", yscale="log")
     times.set_xticks(workers, labels=workers)
@@ -175,12 +175,16 @@ def _steps_figure(rows: list[Timing]) -> plt.Figure:
 def draw_simulation(folder: Path = RESULTS / "summaries") -> None:
     """Writes the figure of the simulated steps."""
     rows = select(read(SIMULATION, SimulatedStep), ranks_per_host=4)
-    looks = [look_of("d_psgd"), look_of("all_reduce_sgd"), look_of("all_reduce_sgd", variant=1)]
+    styles = [
+        algorithm_style("d_psgd"),
+        algorithm_style("all_reduce_sgd"),
+        algorithm_style("all_reduce_sgd", variant=1),
+    ]
     with plt.rc_context(STYLE):
         figure, (panel,), _ = panels(1, "ranks, four on each host", width=4)
-        for (method, name), look in zip(SIMULATED.items(), looks):
+        for (method, name), style in zip(SIMULATED.items(), styles):
             series = select(rows, method=method)
-            panel.plot([4 * row.hosts for row in series], [row.seconds for row in series], label=name, **look)
+            panel.plot([4 * row.hosts for row in series], [row.seconds for row in series], label=name, **style)
         panel.set(title="simulated: 407 kB at 100 Gbit/s", xscale="log", ylabel="time of a step", ylim=(0, None))
         ranks = sorted({4 * row.hosts for row in rows})
         panel.set_xticks(ranks, labels=ranks)

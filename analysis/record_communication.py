@@ -39,7 +39,7 @@ def run_program(launcher: launch.Launcher, name: str, options: str, ranks: int, 
         raise Error(f"{name} {options} ended with exit code {code}")
 
 
-def _circumstances(facts: dict) -> dict:
+def _environment_columns(facts: dict) -> dict:
     """Returns the columns that describe the program and the machine, from a result's attributes."""
     revision = facts["git_revision"][:7]
     if facts["git_dirty"] == "yes":
@@ -66,7 +66,7 @@ def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) 
             seconds=float(f"{row['t_p50_s']:.4g}"),
             payload_bytes=row["payload_bytes"] // row["workers"],
             wire_bytes=row["wire_bytes"],
-            **_circumstances(result.facts),
+            **_environment_columns(result.facts),
         )
         timings.append(timing)
     return timings
@@ -91,7 +91,7 @@ def time_steps(launcher: launch.Launcher, algorithm: str, workers: int) -> Timin
         seconds=float(f"{seconds:.4g}"),
         payload_bytes=round(result.rows["payload_bytes"][-1].mean() / steps[-1]),
         wire_bytes=round(result.rows["wire_bytes"][-1].sum() / steps[-1]),
-        **_circumstances(result.environment),
+        **_environment_columns(result.environment),
     )
 
 

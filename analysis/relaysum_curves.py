@@ -110,10 +110,10 @@ def draw(panels: dict[str, list[Curve]], path: Path) -> None:
         figure, axes, _ = figure_style.panels(len(panels), "epoch", width=3.2, height=2.8, sharey=True, sharex=False)
         for axis, (title, found) in zip(axes, panels.items()):
             for curve in found:
-                look = figure_style.look_of(METHODS[curve.method])
-                band = {"color": look["color"], "linewidth": 6, "alpha": 0.25, "solid_capstyle": "round"}
+                style = figure_style.algorithm_style(METHODS[curve.method])
+                band = {"color": style["color"], "linewidth": 6, "alpha": 0.25, "solid_capstyle": "round"}
                 axis.plot(curve.epochs, curve.published, **band, label=f"{curve.method}, published")
-                axis.plot(curve.epochs, curve.ours, **look, label=f"{curve.method}, ours")
+                axis.plot(curve.epochs, curve.ours, **style, label=f"{curve.method}, ours")
             axis.set_title(title)
             axis.locator_params(axis="x", integer=True, steps=[1, 2, 4, 10], nbins=5)
             axis.legend(loc="lower right")

@@ -43,7 +43,7 @@ GRAPH_BOXES = {
 CHART_BOX = (5.35, 0.8, 3.15, 3.55)
 
 
-def cells_of(grid: Grid, method: Method, skew: str = SKEW) -> dict[int, Cell]:
+def finished_cells(grid: Grid, method: Method, skew: str = SKEW) -> dict[int, Cell]:
     """Returns {workers: finished cell}, the fewest workers first. Raises Error if there is none."""
     cells = {}
     for row in grid.rows:
@@ -59,10 +59,10 @@ def picture(grid: Grid) -> plt.Figure:
     """Returns the three graphs with their most workers, beside the accuracy against the number of workers."""
     figure = plt.figure(figsize=SIZE)
     for title, (method, box) in GRAPH_BOXES.items():
-        cells = cells_of(grid, method)
+        cells = finished_cells(grid, method)
         run = cells[max(cells)].runs[0]
         panel = _panel(figure, box)
-        worker_graphs.draw(panel, worker_graphs.graph_of(run), run.class_histogram)
+        worker_graphs.draw(panel, worker_graphs.load_graph(run), run.class_histogram)
         panel.set_title(title, loc="center", color=COLOURS[method.algorithm], pad=5)
     _draw_chart(_panel(figure, CHART_BOX), grid)
 
@@ -73,7 +73,7 @@ def picture(grid: Grid) -> plt.Figure:
     training = f"MLP, {steps} steps, tuned learning rates, {seeds} seeds"
     _heading(figure, CHART_BOX[0] - 0.42, "Mean test accuracy of the workers", training)
 
-    handles = [plt.Line2D([], [], label=name, **look) for name, look in worker_graphs.class_looks(CLASSES).items()]
+    handles = [plt.Line2D([], [], label=name, **style) for name, style in worker_graphs.class_styles(CLASSES).items()]
     spacing = {"handlelength": 0.8, "handletextpad": 0.35, "columnspacing": 0.9, "borderpad": 0, "borderaxespad": 0}
     figure.legend(
         handles=handles, loc="lower left", bbox_to_anchor=(0.003, 0.015), ncols=len(handles), fontsize=9, **spacing
@@ -92,11 +92,11 @@ def _heading(figure: plt.Figure, left: float, title: str, remark: str) -> None:
 
 def _draw_chart(panel: plt.Axes, grid: Grid) -> None:
     lines = {
-        "gossip without skew": (cells_of(grid, RANDOM_RING, "iid"), COLOURS["d_psgd"], ":"),
-        "RelaySGD, random order": (cells_of(grid, RANDOM_TREE), COLOURS["relaysgd"], "D-"),
-        "RelaySGD, sorted order": (cells_of(grid, SORTED_TREE), COLOURS["relaysgd"], "--"),
-        "gossip, random order": (cells_of(grid, RANDOM_RING), COLOURS["d_psgd"], "o-"),
-        "gossip, sorted order": (cells_of(grid, SORTED_RING), COLOURS["d_psgd"], "--"),
+        "gossip without skew": (finished_cells(grid, RANDOM_RING, "iid"), COLOURS["d_psgd"], ":"),
+        "RelaySGD, random order": (finished_cells(grid, RANDOM_TREE), COLOURS["relaysgd"], "D-"),
+        "RelaySGD, sorted order": (finished_cells(grid, SORTED_TREE), COLOURS["relaysgd"], "--"),
+        "gossip, random order": (finished_cells(grid, RANDOM_RING), COLOURS["d_psgd"], "o-"),
+        "gossip, sorted order": (finished_cells(grid, SORTED_RING), COLOURS["d_psgd"], "--"),
     }
     for name, (cells, colour, style) in lines.items():
         workers = list(cells)

@@ -25,7 +25,7 @@ def values(sweep: str, metric: str, **options: str) -> np.ndarray:
     runs: list[Run] = [run for run in stored.runs(sweep) if options.items() <= run.config.items()]
     if not runs:
         raise Error(f"results/stored/{sweep}.csv has no run with {options}")
-    return np.array([metrics.value_of(run, metric) for run in runs])
+    return np.array([metrics.metric_value(run, metric) for run in runs])
 
 
 def accuracy(sweep: str, **options: str) -> float:
@@ -43,7 +43,7 @@ def cost(sweep: str, metric: str, **options: str) -> float:
 SKEWS = (20, 60, 100)
 BEST_FIXED = "MLP: DGC with the best fixed density"
 FULL_SCALE = "skewscout_full"
-NETWORKS = {
+SKEWSCOUT_MODELS = {
     FULL_SCALE: "GN-LeNet, CIFAR-10, full scale",
     "skewscout": "MLP",
     "skewscout_lenet": "GN-LeNet-5",
@@ -68,12 +68,12 @@ def saving(sweep: str, algorithm: str, skew: int) -> Saving:
     own = {"algorithm": algorithm, "skew": f"label:{skew}"}
     if sweep == FULL_SCALE and skew == 100:
         own["skew"] = "label-mod"  # the authors' split
-    rival = own | {"algorithm": ALL_REDUCE}
-    factor = cost(sweep, "payload", **rival) / cost(sweep, "payload", **own)
-    return Saving(factor, accuracy(sweep, **rival) - accuracy(sweep, **own))
+    baseline = own | {"algorithm": ALL_REDUCE}
+    factor = cost(sweep, "payload", **baseline) / cost(sweep, "payload", **own)
+    return Saving(factor, accuracy(sweep, **baseline) - accuracy(sweep, **own))
 
 
-def best_fixed_share(skew: int) -> Saving:
+def best_fixed_density(skew: int) -> Saving:
     """Returns the cheapest DGC of the MLP that ends within a point of all-reduce."""
     tried = {run.config["algorithm"] for run in stored.runs("skewscout") if run.config["skew"] == f"label:{skew}"}
     fixed = [saving("skewscout", algorithm, skew) for algorithm in tried if algorithm.startswith("dgc")]
@@ -82,38 +82,41 @@ def best_fixed_share(skew: int) -> Saving:
 
 def savings() -> dict[str, list[Saving]]:
     """Returns each method's saving at the three skews."""
-    rows = {f"{name}: ours": [saving(sweep, "skewscout", skew) for skew in SKEWS] for sweep, name in NETWORKS.items()}
-    rows[BEST_FIXED] = [best_fixed_share(skew) for skew in SKEWS]
+    rows = {
+        f"{name}: ours": [saving(sweep, "skewscout", skew) for skew in SKEWS]
+        for sweep, name in SKEWSCOUT_MODELS.items()
+    }
+    rows[BEST_FIXED] = [best_fixed_density(skew) for skew in SKEWS]
     for name, algorithm in CONTROLLERS.items():
         rows[f"MLP: {name}"] = [saving("skewscout", algorithm, skew) for skew in SKEWS]
     return rows
 
 
 def skewscout_table() -> layout.Block:
-    """Returns the savings and their price."""
+    """Returns the savings and the change in accuracy."""
     rows = []
     for name, by_skew in savings().items():
         rows.append([name, *(f"{each.factor:.1f} ({-each.lost:+.1f})" for each in by_skew)])
     title = "Times fewer bytes than all-reduce, and in brackets the change of accuracy in points"
-    return layout.Block(title, ["network and controller", *(f"{skew} % skew" for skew in SKEWS)], rows)
+    return layout.Block(title, ["model and controller", *(f"{skew} % skew" for skew in SKEWS)], rows)
 
 
 def draw_skewscout(path: Path) -> None:
     """Draws both against the skew, without our controller over other algorithms."""
     shown = {name: by_skew for name, by_skew in savings().items() if "ours, over" not in name}
     algorithms = ["dgc" if name == BEST_FIXED else "skewscout" for name in shown]
-    looks = dict(zip(shown, figure_style.looks_of(algorithms)))
+    styles = dict(zip(shown, figure_style.algorithm_styles(algorithms)))
     figure, (factors, losses), _ = figure_style.panels(2, "label skew (%)", width=3, gap=0.7)
     for name, by_skew in shown.items():
-        looks[name]["markersize"] = 5
-        factors.plot(SKEWS, [each.factor for each in by_skew], **looks[name])
-        losses.plot(SKEWS, [each.lost for each in by_skew], **looks[name])
+        styles[name]["markersize"] = 5
+        factors.plot(SKEWS, [each.factor for each in by_skew], **styles[name])
+        losses.plot(SKEWS, [each.lost for each in by_skew], **styles[name])
     factors.set(title="Times fewer bytes than all-reduce", yscale="log", xticks=SKEWS)
     factors.axhline(1, color=figure_style.QUIET)
     figure_style.log_ticks(factors.yaxis)
     losses.set(title="Points of accuracy lost")
     losses.axhline(0, color=figure_style.QUIET)
-    figure_style.legend_below(figure, looks)
+    figure_style.legend_below(figure, styles)
     figure_style.save(figure, path)
 
 
@@ -130,7 +133,7 @@ UPLOADS = {  # by codec
 
 
 class Model(NamedTuple):
-    """A network on CIFAR-10, and the sweep that has its runs."""
+    """A model on CIFAR-10, and the sweep that has its runs."""
 
     parameters: int
     sweep: str
@@ -182,12 +185,12 @@ def draw_upload(path: Path) -> None:
     millions = {name: model.parameters / 1e6 for name, model in MODELS.items()}
     ends = []
     algorithms = ["data_quantization" if codec == "none" else "central_sgd" for codec in UPLOADS]
-    for (codec, name), look in zip(UPLOADS.items(), figure_style.looks_of(algorithms)):
-        look |= {"linewidth": 3} if codec == "none" else {"markersize": 5}
+    for (codec, name), style in zip(UPLOADS.items(), figure_style.algorithm_styles(algorithms)):
+        style |= {"linewidth": 3} if codec == "none" else {"markersize": 5}
         models = [model for model in MODELS if has_run(model, codec)]
         megabytes = [upload(model, codec, 30) / 1e6 for model in models]
-        axis.plot([millions[model] for model in models], megabytes, **look)
-        ends.append(figure_style.LineEnd(megabytes[-1], name, look))
+        axis.plot([millions[model] for model in models], megabytes, **style)
+        ends.append(figure_style.LineEnd(megabytes[-1], name, style))
     axis.set(title="A worker's upload until 30 % on CIFAR-10", ylabel="MB", xscale="log", yscale="log")
     axis.set_xticks(list(millions.values()), [f"{size:.2g}\n{model}" for model, size in millions.items()])
     figure_style.log_ticks(axis.yaxis)
@@ -227,14 +230,14 @@ def streams_table() -> layout.Block:
     rows = []
     for name, options in ON_STREAMS.items():
         rows.append([name, *(f"{on_stream(stream, 'virtual_seconds@83', options):.0f}" for stream in STREAMS)])
-    return layout.Block("Virtual seconds until 83 %", ["method", *STREAMS], rows)
+    return layout.Block("Simulated seconds until 83 %", ["method", *STREAMS], rows)
 
 
 def buffers_table() -> layout.Block:
     """Returns the buffers at the end of the runs."""
     methods = ON_STREAMS | {"ScaDLES without truncation": {"algorithm": "scadles"}}
     rows = [[name, f"{on_stream('S1', 'buffered_samples', options):,.0f}"] for name, options in methods.items()]
-    return layout.Block("The mean worker's buffer after 160 steps on S1", ["method", "samples"], rows)
+    return layout.Block("Mean buffer size after 160 steps on S1", ["method", "samples"], rows)
 
 
 def draw_streams(path: Path) -> None:
@@ -247,7 +250,7 @@ def draw_streams(path: Path) -> None:
         bars = axis.bar(places + shift, seconds, 0.25, color=colour, hatch=hatch, edgecolor="white", label=name)
         axis.bar_label(bars, fmt="%.0f")
     axis.set_xticks(places, [f"{stream}, {'slow' if '1' in stream else 'fast'}" for stream in STREAMS])
-    axis.set(title="Virtual seconds until 83 % accuracy", xlabel="stream")
+    axis.set(title="Simulated seconds until 83 % accuracy", xlabel="stream")
     axis.xaxis.grid(False)
     axis.legend()
     figure_style.save(figure, path)
@@ -276,8 +279,8 @@ def injection_table() -> layout.Block:
     for name, algorithm in INJECTIONS.items():
         by_norm = [accuracy("injection", algorithm=algorithm, norm=norm) for norm in ("batch", "none")]
         rows.append([name, *(f"{each:.1f}" for each in by_norm)])
-    header = ["injection", "LeNet-5 with batch norm", "MLP without a norm"]
-    return layout.Block("Accuracy in %, with one class a worker", header, rows)
+    header = ["injection", "LeNet-5 with batch norm", "MLP without normalisation"]
+    return layout.Block("Accuracy in %, with one class per worker", header, rows)
 
 
 TABLES = {

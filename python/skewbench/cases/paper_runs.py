@@ -43,7 +43,7 @@ def runs_of(table: PublishedTable) -> FoundRuns:
 
 def judged_claim(path: Path) -> claims.Claim:
     """Returns a claim file, judged from the stored runs and the user's runs of its sweep. Raises Error."""
-    file = claims.sweep_of(path)
+    file = claims.load_claim_sweep(path)
     own = own_runs([file.name]).outcomes
     if own and driver.is_built():  # it names the whole case, with the hashes of the user's files
         now = case_state.Folder(sweep_cases.RUNS / file.name)

@@ -93,7 +93,7 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
     for source in found:
         if source.suffix == ".csv":
             stored_runs = stored.read(source)
-            outcomes += stored.outcomes_of(stored_runs).values()
+            outcomes += stored.outcomes_by_case(stored_runs).values()
         else:
             part = load_folder(source, check_build)
             outcomes += part.cases

@@ -59,7 +59,7 @@ def break_even(saved_bytes: float, extra_seconds: float) -> float:
     return saved_bytes / extra_seconds
 
 
-def costs_of(result: CommResult) -> list[Cost]:
+def compute_costs(result: CommResult) -> list[Cost]:
     """Returns each float32 row that has codec rows with the same settings, followed by those."""
     timed = [row for row in result.rows if comm_results.has_times(row) and "busiest_link_bytes" in row]
     costs = []
@@ -107,7 +107,7 @@ def finding(costs: list[Cost]) -> str:
     if all(cost.row["ranks"] == 1 for cost in encoded):
         return "One rank sends nothing, so it cannot show whether compression pays."
     reliable = [cost for cost in encoded if not cost.is_noisy]
-    words = [compare_comm.word_for(*compare_comm.ratio_of(cost.plain, cost.row)) for cost in reliable]
+    words = [compare_comm.classify_ratio(*compare_comm.ratio_interval(cost.plain, cost.row)) for cost in reliable]
     faster = [cost for cost, word in zip(reliable, words) if word == "FASTER"]
     unclear = len(encoded) - len(reliable) + words.count("UNCLEAR")
     if unclear == len(encoded):

@@ -10,7 +10,7 @@ import numpy as np
 
 from skewbench.comm import codec_costs, host_links
 from skewbench.comm.comm_results import CommResult, bandwidth_text, grouped, has_times, size_text, why_noisy
-from skewbench.figures.figure_style import QUIET, distinct_looks, panels, plt, ticker
+from skewbench.figures.figure_style import QUIET, distinct_styles, panels, plt, ticker
 from skewbench.figures.figures import Drawing
 from skewbench.report.layout import bytes_text, time_text
 
@@ -32,7 +32,7 @@ def label_log_axis(axis: Axis, unit: str, base: int = 10) -> None:
 
 def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
     """Yields the figures that have data, with their names: codecs, links, sizes1, sizes2, ..."""
-    costs = codec_costs.costs_of(result)
+    costs = codec_costs.compute_costs(result)
     links = host_links.read(result)
     if costs:
         yield "codecs", _codecs(costs, links)
@@ -44,13 +44,13 @@ def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
         if len(series) > 1:
             rows += sorted(series, key=lambda row: row["bytes"])
     transports = list(dict.fromkeys(row["transport"] for row in rows))
-    looks = dict(zip(transports, distinct_looks(len(transports))))
+    styles = dict(zip(transports, distinct_styles(len(transports))))
     parts = []
     for members in grouped(rows, *APART):
         columns = grouped(members, "operation", "topology")
         parts += [columns[first : first + MAX_COLUMNS] for first in range(0, len(columns), MAX_COLUMNS)]
     for number, part in enumerate(parts, 1):
-        yield f"sizes{number}", _sizes(part, looks)
+        yield f"sizes{number}", _sizes(part, styles)
 
 
 def _codecs(costs: list[codec_costs.Cost], links: list[host_links.Link]) -> Drawing:
@@ -113,7 +113,7 @@ def _link_matrix(links: list[host_links.Link]) -> Drawing:
     return Drawing(figure, "Links between the hosts", caption)
 
 
-def _sizes(columns: list[list[dict]], looks: dict[str, dict]) -> Drawing:
+def _sizes(columns: list[list[dict]], styles: dict[str, dict]) -> Drawing:
     """Each column has the rows of one operation on one topology."""
     count = len(columns)
     rows = [row for column in columns for row in column]
@@ -123,7 +123,7 @@ def _sizes(columns: list[list[dict]], looks: dict[str, dict]) -> Drawing:
     highest = 10 ** math.ceil(math.log10(1.2 * max(row["t_p50_s"] for row in rows)))
     for above, below, members in zip(axes, axes[count:], columns):
         for series in grouped(members, "transport"):
-            _plot_series(above, below, series, looks[series[0]["transport"]])
+            _plot_series(above, below, series, styles[series[0]["transport"]])
         _plot_limit(above, members)
         above.set(
             title="{operation}, {topology}".format(**members[0]), xscale="log", yscale="log", ylim=(lowest, highest)
@@ -159,7 +159,7 @@ def _spaced_sizes(rows: list[dict]) -> list[int]:
     return spaced
 
 
-def _plot_series(above: plt.Axes, below: plt.Axes, series: list[dict], look: dict) -> None:
+def _plot_series(above: plt.Axes, below: plt.Axes, series: list[dict], style: dict) -> None:
     """Plots the medians of one transport, with their 95 % intervals as a band."""
 
     def column(name: str, factor: float = 1) -> list[float]:
@@ -169,14 +169,14 @@ def _plot_series(above: plt.Axes, below: plt.Axes, series: list[dict], look: dic
     if series[-1].get("touched_bytes") == 0:
         label += " (passes pointers)"
     sizes = column("bytes")
-    above.fill_between(sizes, column("t_low_s"), column("t_high_s"), color=look["color"], alpha=0.2, linewidth=0)
-    above.plot(sizes, column("t_p50_s"), label=label, **look)
+    above.fill_between(sizes, column("t_low_s"), column("t_high_s"), color=style["color"], alpha=0.2, linewidth=0)
+    above.plot(sizes, column("t_p50_s"), label=label, **style)
     for row in filter(why_noisy, series):
         above.plot(row["bytes"], row["t_p50_s"], "o", color=QUIET, fillstyle="none", markersize=8)
     if series[0]["operation"] == "overlap":
-        below.plot(sizes, column("hidden_share", 100), clip_on=False, **look)
+        below.plot(sizes, column("hidden_share", 100), clip_on=False, **style)
     else:
-        below.plot(sizes, column("bandwidth"), clip_on=False, **look)
+        below.plot(sizes, column("bandwidth"), clip_on=False, **style)
 
 
 def _plot_limit(axes: plt.Axes, rows: list[dict]) -> None:

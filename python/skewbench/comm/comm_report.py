@@ -15,7 +15,7 @@ from skewbench.report.layout import Block, bytes_text, time_text
 def findings(result: CommResult) -> list[str]:
     """Says whether compression pays, whether a link is slow, and whether the rows can be trusted."""
     return [
-        codec_costs.finding(codec_costs.costs_of(result)),
+        codec_costs.finding(codec_costs.compute_costs(result)),
         host_links.finding(result, host_links.read(result)),
         _trust_finding(result.rows),
     ]
@@ -40,7 +40,7 @@ def _trust_finding(rows: list[dict]) -> str:
 def tables(result: CommResult) -> dict[str, Block]:
     """Returns the tables that apply, by name: codecs, links and rows."""
     blocks = {}
-    costs = codec_costs.costs_of(result)
+    costs = codec_costs.compute_costs(result)
     if costs:
         blocks["codecs"] = codec_costs.table(costs)
     links = host_links.read(result)

@@ -29,12 +29,12 @@ SAME_WITHIN = 1.05
 WORDS = ("FASTER", "SLOWER", "SAME", "UNCLEAR")
 
 
-def ratio_of(a: dict, b: dict) -> tuple[float, float]:
+def ratio_interval(a: dict, b: dict) -> tuple[float, float]:
     """Returns the lower and upper bound of b's time divided by a's."""
     return b["t_low_s"] / a["t_high_s"], b["t_high_s"] / a["t_low_s"]
 
 
-def word_for(low: float, high: float) -> str:
+def classify_ratio(low: float, high: float) -> str:
     """Judges an interval of B / A."""
     if 1 / SAME_WITHIN <= low and high <= SAME_WITHIN:
         return "SAME"
@@ -73,11 +73,11 @@ def comparison(a: CommResult, b: CommResult) -> str:
 
 def _cells(a: dict, b: dict) -> list[str]:
     """Returns both times, their ratio and its word."""
-    faults = {row["verdict"] for row in (a, b) if not has_times(row)}
-    if faults:
-        return ["", "", "", " | ".join(sorted(faults))]
-    low, high = ratio_of(a, b)
-    word = "UNCLEAR" if why_noisy(a) or why_noisy(b) else word_for(low, high)
+    failures = {row["verdict"] for row in (a, b) if not has_times(row)}
+    if failures:
+        return ["", "", "", " | ".join(sorted(failures))]
+    low, high = ratio_interval(a, b)
+    word = "UNCLEAR" if why_noisy(a) or why_noisy(b) else classify_ratio(low, high)
     interval = "-" if math.isnan(low) else f"{low:.2f}-{high:.2f}"
     return [median_text(a), median_text(b), interval, word]
 

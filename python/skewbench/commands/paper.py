@@ -21,7 +21,7 @@ from skewbench.papers import (
     tables,
     verdict,
 )
-from skewbench.papers.scoreboard import Scoreboard
+from skewbench.papers.status import ReproductionStatus
 from skewbench.report import layout
 from skewbench.run import launch, papers, slurm
 from skewbench.run.progress import advise, say
@@ -35,14 +35,21 @@ details_option = click.option("--details", is_flag=True, help="Print everything,
 READING = "Comparing the runs with the papers"
 
 
-@click.group(cls=shared.Group)
+class PaperGroup(shared.Group):
+    """Accepts the former name of `paper status` as a hidden alias."""
+
+    def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
+        return super().get_command(ctx, "status" if name == "scoreboard" else name)
+
+
+@click.group(cls=PaperGroup)
 def command() -> None:
     """Reproduce published tables and test the papers' claims."""
 
 
 @command.command()
 @click.argument("name")
-@click.option("--smoke", is_flag=True, help="Run the table's small twin, which a laptop can.")
+@click.option("--smoke", is_flag=True, help="Run a scaled-down smoke test of the table.")
 @click.option("--variant", default="", metavar="NAME", help="Run only this [variant.NAME] of the table's file.")
 @click.option("--tune", is_flag=True, help="Also search our own learning rates where the paper publishes one.")
 @shared.jobs
@@ -109,7 +116,7 @@ def report_step_counts(table: published.PublishedTable) -> bool:
     with Waiting("Drawing the figure"):
         steps_figure.draw(table, results, figure)
     say(f"Figure: {paths.relative(figure)}")
-    return any(result.judgement.verdict == verdict.OFF for result in results)
+    return any(result.judgement.verdict == verdict.DIFFERS for result in results)
 
 
 @command.command("list")
@@ -153,7 +160,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
             if table.is_exact:
                 steps_figure.draw(table, results, figure)
             else:
-                agreement.draw(agreement.points_of(table, results), figure)
+                agreement.draw(agreement.accuracy_points(table, results), figure)
 
 
 @command.command()
@@ -161,21 +168,30 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
 @details_option
 @shared.figure
 @format_option
-def scoreboard(brief: bool, details: bool, figure: Path | None, format: str) -> None:
-    """Count the published numbers that our stored runs confirm.
+def status(brief: bool, details: bool, figure: Path | None, format: str) -> None:
+    """Show the reproduction status of all published tables.
 
-    The figure sets each published accuracy against ours.
+    The figure plots each published accuracy against ours.
     """
     is_summary = format == "text" and not details
     with Waiting(READING):
-        board = Scoreboard(comparison.stored_runs())
-        blocks = [board.brief()] if brief or is_summary else [board.overview(), board.by_table(), board.missing()]
+        reproduction = ReproductionStatus(comparison.stored_runs())
+        if brief or is_summary:
+            blocks = [reproduction.brief()]
+        else:
+            blocks = [
+                reproduction.overview(),
+                reproduction.disagreements(),
+                reproduction.by_table(),
+                reproduction.missing(),
+            ]
+            blocks = [block for block in blocks if block.rows]
     layout.show(*blocks, format=format)
     if is_summary and not brief:
-        advise("For the reasons, and the counts of each table", ["paper", "scoreboard", "--details"])
+        advise("For the reasons, and the counts of each table", ["paper", "status", "--details"])
     if figure:
         with Waiting("Drawing the figure"):
-            agreement.draw(board.accuracies(), figure)
+            agreement.draw(reproduction.accuracies(), figure)
 
 
 @command.command("claims")
@@ -209,7 +225,7 @@ def judge_claims(
         papers.run_claims(runner, claims.files(names), overrides)
     if runner.signal:
         sys.exit(runner.finish())
-    with Waiting("Judging the claims") as waiting:
+    with Waiting("Evaluating the claims") as waiting:
         judged = [paper_runs.judged_claim(path) for path in waiting.over(claims.files(names))]
     if names or details or format != "text":
         layout.show(*claims_report.report(judged, format, details), format=format)

@@ -40,13 +40,14 @@ MAX_LINES = 80  # of tables in the terminal
     "--metric",
     metavar="NAME",
     default="mean",
-    help="Accuracy in the figures and the answer: mean, worst, average (the averaged model), worst_class (its "
+    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model), worst_class (its "
     "worst class), top5 or own (after --eval-own). A name from a task's metrics= prints only its table. [mean]",
 )
 @click.option(
     "--clock",
-    type=click.Choice(list(CLOCKS)),
-    help="Clock of all times. [virtual if a case sets it or is stored, else measured]",
+    type=click.Choice([*CLOCKS, "simulated"]),
+    metavar="[measured|simulated]",
+    help="Which times to show. [simulated if a case sets a network model or is stored, else measured]",
 )
 @click.option(
     "--target",
@@ -87,6 +88,8 @@ def command(
         _report_benchmark(benchmarks, table_name, format, out)
         return
 
+    if clock == "simulated":
+        clock = "virtual"  # its name in result files
     metric = names.spelling(metric, [*METRICS, "accuracy"])
     with Waiting("Reading the runs"):
         sweep = load(sources)

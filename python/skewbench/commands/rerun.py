@@ -66,7 +66,7 @@ def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Ru
 
 def comparison(original: StoredRun, again: Run) -> layout.Block:
     """Returns the last evaluation and the origin of both runs."""
-    before, now = original.row, stored.row_of(again)
+    before, now = original.row, stored.to_row(again)
     rows = []
     for column, name in RESULTS.items():
         values = [before[column].split()[-1], now[column].split()[-1]]

@@ -29,7 +29,7 @@ class Quantity:
     def over_seeds(self, runs: list[Run]) -> np.ndarray:
         """Returns [seeds, evaluations], as far as the shortest run goes. Values that cannot be drawn are NaN.
 
-        Runs that evaluate by virtual time may differ in that number. The last point then has the end of each.
+        Runs that evaluate by simulated time may differ in that number. The last point then has the end of each.
         """
         length = min(run.evaluations for run in runs)
         values = np.array([self.values(run)[:length] for run in runs], dtype=float)
@@ -46,7 +46,7 @@ class Curve:
     """One method at one skew and one number of workers."""
 
     name: str
-    look: dict
+    style: dict
     skew: str
     workers: int
     cell: Cell
@@ -56,23 +56,23 @@ def all_curves(grid: Grid) -> list[Curve]:
     """Returns a curve for each cell that has an evaluation, ordered by workers, then skew, then row."""
     names = [methods.label(grid, row) for row in grid.rows]
     algorithms = {name: row.options["algorithm"] for name, row in zip(names, grid.rows)}
-    looks = dict(zip(algorithms, figure_style.looks_of(list(algorithms.values()))))
+    styles = dict(zip(algorithms, figure_style.algorithm_styles(list(algorithms.values()))))
     curves = []
     for name, row in zip(names, grid.rows):
         for skew, cell in row.cells.items():
             if cell.runs:
-                curves.append(Curve(name, looks[name], skew, int(cell.runs[0].config["workers"]), cell))
+                curves.append(Curve(name, styles[name], skew, int(cell.runs[0].config["workers"]), cell))
     return sorted(curves, key=lambda curve: (curve.workers, grid.skews.index(curve.skew)))
 
 
-def draw(curves: list[Curve], across: Quantity, up: Quantity, levels: Sequence[Curve] = ()) -> plt.Figure | None:
+def draw(curves: list[Curve], x_axis: Quantity, y_axis: Quantity, levels: Sequence[Curve] = ()) -> plt.Figure | None:
     """Draws a panel for each skew and number of workers. Returns None if no curve has a point.
 
     Curves that are also in `levels` become horizontal lines at their last value.
     """
-    if not any(_points(curve, across, up)[0].size for curve in curves):
+    if not any(_points(curve, x_axis, y_axis)[0].size for curve in curves):
         return None
-    curves = [curve for curve in curves if curve in levels or _points(curve, across, up)[0].size]
+    curves = [curve for curve in curves if curve in levels or _points(curve, x_axis, y_axis)[0].size]
     has_several_sizes = len({curve.workers for curve in curves}) > 1
     by_title = defaultdict(list)
     for curve in curves:
@@ -82,25 +82,25 @@ def draw(curves: list[Curve], across: Quantity, up: Quantity, levels: Sequence[C
         by_title[title].append(curve)
 
     width = PANEL_WIDTHS.get(len(by_title), 2)
-    figure, panels, columns = figure_style.panels(len(by_title), across.label, width=width, height=2.2, sharey=True)
+    figure, panels, columns = figure_style.panels(len(by_title), x_axis.label, width=width, height=2.2, sharey=True)
     for panel, (title, members) in zip(panels, by_title.items()):
         panel.set_title(title)
         for curve in members:
             if curve in levels:
-                panel.axhline(up.over_seeds(curve.cell.runs)[:, -1].mean(), **curve.look)
+                panel.axhline(y_axis.over_seeds(curve.cell.runs)[:, -1].mean(), **curve.style)
             else:
-                _draw_curve(panel, curve, *_points(curve, across, up))
+                _draw_curve(panel, curve, *_points(curve, x_axis, y_axis))
     for panel in panels[::columns]:
-        panel.set_ylabel(up.label)
+        panel.set_ylabel(y_axis.label)
 
     shared = panels[0]
-    if across.log:
+    if x_axis.log:
         shared.set_xscale("log")
         figure_style.log_ticks(shared.xaxis)
     else:
         shared.set_xlim(left=0)
         shared.xaxis.set_major_locator(ticker.MaxNLocator(5, steps=[1, 2, 5, 10]))
-    if up.log:
+    if y_axis.log:
         shared.set_yscale("log")
         figure_style.log_ticks(shared.yaxis)
     elif all(panel.dataLim.y0 >= 0 for panel in panels):
@@ -111,23 +111,23 @@ def draw(curves: list[Curve], across: Quantity, up: Quantity, levels: Sequence[C
 
 def add_legend(figure: plt.Figure, curves: list[Curve]) -> None:
     """Names the curves below the figure."""
-    figure_style.legend_below(figure, {curve.name: curve.look for curve in curves})
+    figure_style.legend_below(figure, {curve.name: curve.style for curve in curves})
 
 
-def _points(curve: Curve, across: Quantity, up: Quantity) -> tuple[np.ndarray, np.ndarray]:
+def _points(curve: Curve, x_axis: Quantity, y_axis: Quantity) -> tuple[np.ndarray, np.ndarray]:
     """Returns x [points] as the mean over seeds, and y [seeds, points]."""
-    x = across.over_seeds(curve.cell.runs).mean(axis=0)
-    y = up.over_seeds(curve.cell.runs)
+    x = x_axis.over_seeds(curve.cell.runs).mean(axis=0)
+    y = y_axis.over_seeds(curve.cell.runs)
     is_drawn = np.isfinite(x) & np.isfinite(y).all(axis=0)
     return x[is_drawn], y[:, is_drawn]
 
 
 def _draw_curve(panel: plt.Axes, curve: Curve, x: np.ndarray, y: np.ndarray) -> None:
-    colour = curve.look["color"]
+    colour = curve.style["color"]
     mean = y.mean(axis=0)
     if len(y) > 1:
         panel.fill_between(x, y.min(axis=0), y.max(axis=0), color=colour, alpha=0.2, linewidth=0)
-    panel.plot(x, mean, markevery=1 + len(x) // MAX_MARKERS, **curve.look)
+    panel.plot(x, mean, markevery=1 + len(x) // MAX_MARKERS, **curve.style)
     if curve.cell.diverged:
         panel.plot(x[-1], mean[-1], marker="x", markersize=9, markeredgewidth=2, color=colour)
 

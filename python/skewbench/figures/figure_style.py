@@ -106,10 +106,10 @@ def _algorithm_name(algorithm: str) -> str:
 
 def algorithm_colour(algorithm: str) -> str:
     """Returns the colour, as #rrggbb, that a value of --algorithm has in every figure."""
-    return look_of(algorithm)["color"]
+    return algorithm_style(algorithm)["color"]
 
 
-def look_of(algorithm: str, variant: int = 0) -> dict:
+def algorithm_style(algorithm: str, variant: int = 0) -> dict:
     """Returns the plot() arguments of an algorithm's series number `variant`. Unknown names get a hue by hash."""
     name = _algorithm_name(algorithm)
     if name in COLOURS:
@@ -127,21 +127,21 @@ def look_of(algorithm: str, variant: int = 0) -> dict:
     }
 
 
-def looks_of(algorithms: list[str]) -> list[dict]:
+def algorithm_styles(algorithms: list[str]) -> list[dict]:
     """Returns plot() arguments for each series. Those of one algorithm share a colour and differ in dashes."""
     seen: collections.Counter[str] = collections.Counter()
-    looks = []
+    styles = []
     for algorithm in algorithms:
         name = _algorithm_name(algorithm)
-        looks.append(look_of(name, seen[name]))
+        styles.append(algorithm_style(name, seen[name]))
         seen[name] += 1
-    return looks
+    return styles
 
 
-def distinct_looks(count: int) -> list[dict]:
+def distinct_styles(count: int) -> list[dict]:
     """Returns plot() arguments for series that are not algorithms. None is grey."""
     names = list(COLOURS)[1:]
-    return [look_of(names[number % len(names)], number // len(names)) for number in range(count)]
+    return [algorithm_style(names[number % len(names)], number // len(names)) for number in range(count)]
 
 
 def panels(
@@ -193,20 +193,20 @@ class LineEnd(NamedTuple):
 
     height: float
     name: str
-    look: dict
+    style: dict
 
 
 def name_lines(panel: plt.Axes, ends: list[LineEnd]) -> None:
     """Puts a legend to the right of a panel. The line that ends highest comes first."""
     ends = sorted(ends, key=lambda end: -end.height)
-    handles = [plt.Line2D([], [], label=end.name, **end.look) for end in ends]
+    handles = [plt.Line2D([], [], label=end.name, **end.style) for end in ends]
     panel.legend(handles=handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
 
 
-def legend_below(figure: plt.Figure, looks: dict[str, dict]) -> None:
-    """Puts a legend of {name: look} below the whole figure, in as many columns as fit."""
-    handles = [plt.Line2D([], [], label=name, **look) for name, look in looks.items()]
-    column_inches = 0.6 + 0.065 * max(map(len, looks))
+def legend_below(figure: plt.Figure, styles: dict[str, dict]) -> None:
+    """Puts a legend of {name: style} below the whole figure, in as many columns as fit."""
+    handles = [plt.Line2D([], [], label=name, **style) for name, style in styles.items()]
+    column_inches = 0.6 + 0.065 * max(map(len, styles))
     columns = max(1, int((figure.get_figwidth() + 0.7) / column_inches))
     bottom = figure.get_tightbbox().y0 / figure.get_figheight()
     figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)

@@ -22,9 +22,9 @@ from skewbench.sweeps.input_names import stated_skew, stated_topology
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
 PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)
-# Identical models are up to this far from their computed mean. Networks train in float, these tasks in double.
-ROUNDING_OF_FLOAT = 1e-4
-ROUNDING_OF_DOUBLE = 1e-12
+# Identical models are up to this far from their computed mean. Neural models train in float, these tasks in double.
+FLOAT_ROUNDING = 1e-4
+DOUBLE_ROUNDING = 1e-12
 DOUBLE_MODELS = ("quadratics", "pca")
 PARTICIPATION = {SHARE, STALENESS, "samples_seen", "rounds"}  # recorded values for which participation() stands
 DRAWN = ".drawn"  # in a folder of figures: a line "CHECKSUM NAME" for each file of the last report
@@ -115,7 +115,7 @@ def _has_sent_nothing(curve: Curve) -> bool:
 def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
     """Draws the accuracy, or the loss if the task has no classes."""
     if grid.has_accuracy:
-        title, up, caption = "Accuracy", _accuracy(grid), f"Accuracy of the {METRICS[grid.metric]}."
+        title, up, caption = "Accuracy", _accuracy(grid), f"Test accuracy ({METRICS[grid.metric]})."
     else:
         is_negative = any((run.rows["loss_of_average"] < 0).any() for run in grid.runs)  # as a log-likelihood may be
         up = Quantity("loss", lambda run: run.rows["loss_of_average"], log=not is_negative)
@@ -139,7 +139,7 @@ def graphs(grid: Grid) -> Drawing | None:
             left_out.append(f"Only the first {MAX_GRAPHS} graphs are drawn.")
             break
         try:
-            shown.append((run, worker_graphs.graph_of(run)))
+            shown.append((run, worker_graphs.load_graph(run)))
         except Error as error:
             left_out.append(f"The graph {_graph_name(run)} is not drawn: {error}.")
     if not shown:
@@ -189,7 +189,7 @@ def _graphs_caption(shown: list[tuple[Run, worker_graphs.Graph]]) -> list[str]:
     if not all(map(worker_graphs.has_slices, histograms)):
         sentences.append("Where slices would be too many, a worker's colours are blended.")
     if any(graph.other_links for _, graph in shown):
-        sentences.append("Pale links serve in later steps, or belong to the second tree.")
+        sentences.append("Pale links are used in later steps, or belong to the second tree.")
     if any(graph.is_partial for _, graph in shown):
         sentences.append("Of a very dense graph, only one worker's links are drawn.")
     return sentences
@@ -211,7 +211,7 @@ def by_time(grid: Grid) -> Drawing | None:
 
 
 def _distance_beyond_rounding(run: Run) -> np.ndarray:
-    rounding = ROUNDING_OF_DOUBLE if run.config["model"] in DOUBLE_MODELS else ROUNDING_OF_FLOAT
+    rounding = DOUBLE_ROUNDING if run.config["model"] in DOUBLE_MODELS else FLOAT_ROUNDING
     distance = run.rows["consensus_distance"]
     return np.where((distance > rounding) & (run.rows["step"] > 0), distance, 0)
 
@@ -234,12 +234,12 @@ def _finished_curves(grid: Grid) -> list[Curve]:
     return [curve for curve in curves.all_curves(grid) if curve.cell.finished]
 
 
-def _draw_over_seeds(panel: plt.Axes, x: list[float], seeds: list[list[float]], look: dict) -> None:
+def _draw_over_seeds(panel: plt.Axes, x: list[float], seeds: list[list[float]], style: dict) -> None:
     """Draws the mean at each x, and whiskers from the lowest to the highest seed."""
-    panel.plot(x, [np.mean(values) for values in seeds], **look)
+    panel.plot(x, [np.mean(values) for values in seeds], **style)
     for position, values in zip(x, seeds):
         if len(values) > 1:
-            panel.plot([position] * 2, [min(values), max(values)], color=look["color"], marker="_", linewidth=1)
+            panel.plot([position] * 2, [min(values), max(values)], color=style["color"], marker="_", linewidth=1)
 
 
 def by_skew(grid: Grid) -> Drawing | None:
@@ -253,23 +253,23 @@ def by_skew(grid: Grid) -> Drawing | None:
 
     column_width = max(5.4 / len(grid.skews), 0.12 * len(by_name), 0.08 * max(map(len, grid.skews)))
     figure, (panel,), _ = figure_style.panels(1, width=len(grid.skews) * column_width)
-    looks = {curve.name: {**curve.look, "linestyle": "none", "markersize": 5} for curve in lines}
+    styles = {curve.name: {**curve.style, "linestyle": "none", "markersize": 5} for curve in lines}
     for place, (name, members) in enumerate(by_name.items()):
         offset = 0.75 * ((place + 0.5) / len(by_name) - 0.5)  # side by side, so that no bar hides another
         x = [grid.skews.index(curve.skew) + offset for curve in members]
-        look = looks[name]
+        style = styles[name]
         for position, curve in zip(x, members):
             workers = [run.accuracy_of_workers(grid.metric)[-1] for run in curve.cell.finished]
             worst, best = np.mean([(values.min(), values.max()) for values in workers], axis=0)
-            panel.vlines(position, worst, best, color=look["color"], alpha=0.25, linewidth=8)
-        _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], look)
+            panel.vlines(position, worst, best, color=style["color"], alpha=0.25, linewidth=8)
+        _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], style)
 
     panel.set_xticks(range(len(grid.skews)), [_skew_tick(grid, skew) for skew in grid.skews])
     panel.set(xlim=(-0.5, len(grid.skews) - 0.5), ylim=(0, None), ylabel=_accuracy(grid).label)
     panel.grid(axis="x", visible=False)
     for column in range(1, len(grid.skews)):
         panel.axvline(column - 0.5, color=QUIET, linewidth=0.6)
-    figure_style.legend_below(figure, looks)
+    figure_style.legend_below(figure, styles)
 
     caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. "
     if any(len(curve.cell.finished) > 1 for curve in lines):
@@ -310,7 +310,7 @@ def by_workers(grid: Grid) -> Drawing | None:
         for (skew, _), members in series.items():
             panel = panels[row * columns + skews.index(skew)]
             seeds = [[quantity.values(run)[-1] for run in curve.cell.finished] for curve in members]
-            _draw_over_seeds(panel, [curve.workers for curve in members], seeds, members[0].look)
+            _draw_over_seeds(panel, [curve.workers for curve in members], seeds, members[0].style)
             panel.set(title=skew, xscale="log")
         panels[row * columns].set(ylabel=quantity.label, ylim=(0, None))
     figure_style.fixed_ticks(panels[0].xaxis, sorted({curve.workers for curve in lines}))
@@ -340,10 +340,10 @@ def by_ranks(grid: Grid) -> Drawing | None:
     figure, panels, _ = figure_style.panels(2 * len(kinds), "ranks", columns=2, gap=0.7)
     for left, right, (kind, members) in zip(panels[::2], panels[1::2], kinds.items()):
         ends = []
-        looks = figure_style.looks_of([series.points[0].options["algorithm"] for series in members])
-        for series, look in zip(members, looks):
-            _draw_scaling(left, right, series, look)
-            ends.append(figure_style.LineEnd(series.efficiency(series.points[-1]), series.name, look))
+        styles = figure_style.algorithm_styles([series.points[0].options["algorithm"] for series in members])
+        for series, style in zip(members, styles):
+            _draw_scaling(left, right, series, style)
+            ends.append(figure_style.LineEnd(series.efficiency(series.points[-1]), series.name, style))
         left.set(title=f"{kind} scaling", ylabel="speed-up", xscale="log", yscale="log")
         right.set(ylabel="efficiency (%)", ylim=(0, 1.05 * right.get_ylim()[1]))
         figure_style.fixed_ticks(left.xaxis, counts)
@@ -357,15 +357,15 @@ def by_ranks(grid: Grid) -> Drawing | None:
     return Drawing(figure, "Speed-up by ranks", " ".join(sentences))
 
 
-def _draw_scaling(left: plt.Axes, right: plt.Axes, series: speed_up.Scaling, look: dict) -> None:
+def _draw_scaling(left: plt.Axes, right: plt.Axes, series: speed_up.Scaling, style: dict) -> None:
     ranks = np.array([point.ranks for point in series.points])
     left.plot(ranks, ranks / ranks[0], color=QUIET, linewidth=0.7)
     right.axhline(100, color=QUIET, linewidth=0.7)
     for panel, value in ((left, series.speed_up), (right, series.efficiency)):
-        panel.plot(ranks, [value(point) for point in series.points], **look)
+        panel.plot(ranks, [value(point) for point in series.points], **style)
         for point in series.points:
             if point.oversubscribed:
-                panel.plot(point.ranks, value(point), **{**look, "markersize": 6, "markerfacecolor": "white"})
+                panel.plot(point.ranks, value(point), **{**style, "markersize": 6, "markerfacecolor": "white"})
 
 
 def classes(grid: Grid) -> Drawing | None:
@@ -415,8 +415,8 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
     figure, panels, _ = figure_style.panels(len(shown), across.label, height=1.7, gap=0.65)
     for panel, (description, values) in zip(panels, shown.items()):
         if np.ptp(values, axis=1).any():
-            panel.plot(x, values, color=curve.look["color"], linewidth=0.6, alpha=0.5)
-        panel.plot(x, values.mean(axis=1), **curve.look)
+            panel.plot(x, values, color=curve.style["color"], linewidth=0.6, alpha=0.5)
+        panel.plot(x, values.mean(axis=1), **curve.style)
         panel.set_title(textwrap.fill(description, 36), fontsize=9, fontweight="normal")
         panel.xaxis.set_major_locator(ticker.MaxNLocator(4))
         if not (values < 0).any():
@@ -442,7 +442,7 @@ def participation(curve: Curve) -> Drawing | None:
 
     figure, panels, _ = figure_style.panels(len(shown), height=1.7, gap=0.5, sharex=False)
     for panel, (title, across, values, level) in zip(panels, shown):
-        _draw_by_number(panel, values, curve.look["color"])
+        _draw_by_number(panel, values, curve.style["color"])
         panel.axhline(level, color=figure_style.INK, linewidth=0.9, linestyle="--")
         panel.set_title(title, fontsize=9, fontweight="normal")
         panel.set(xlabel=across, ylim=(0, 100 if across == "class" else None))
@@ -453,7 +453,7 @@ def participation(curve: Curve) -> Drawing | None:
 
 
 def _draw_by_number(panel: plt.Axes, values: np.ndarray, colour: str) -> None:
-    """Draws a value for each worker or class. A cross tells NaN from 0."""
+    """Draws a value for each worker or class. A cross distinguishes NaN from 0."""
     numbers = np.arange(len(values))
     is_known = ~np.isnan(values)
     if len(values) <= MAX_BARS:

@@ -21,7 +21,7 @@ def draw(races: list[Race], points: dict[str, tuple[float, float]], path: Path) 
     bandwidths = sorted({bandwidth for _, bandwidth in points.values()})
     winners = [race.winner(network) for race in races for network in points]
     names = list(dict.fromkeys(winner.name for winner in winners if winner))
-    colours = {name: look["color"] for name, look in zip(names, figure_style.distinct_looks(len(names)))}
+    colours = {name: look["color"] for name, look in zip(names, figure_style.distinct_styles(len(names)))}
 
     with plt.rc_context(figure_style.STYLE | {"axes.grid": False}):
         figure, axes, _ = figure_style.panels(

@@ -21,7 +21,7 @@ CLASS_COLOURS = (
 MAX_WORKERS = 1024
 MAX_LINKS = 2100  # of a denser graph, only the links of worker 0 are drawn
 MAX_SLICES = 400  # with more, each worker gets a blend of its colours
-MAX_BY_SPRINGS = 100  # workers; that layout takes seconds for more
+MAX_SPRING_LAYOUT = 100  # workers; that layout takes seconds for more
 RADII = (0.015, 0.082)  # the smallest and the largest of a worker, in inches
 POINTS_PER_INCH = 72
 
@@ -38,8 +38,8 @@ class Graph:
     is_partial: bool = False  # it has only the links of worker 0
 
 
-def graph_of(run: Run) -> Graph:
-    """Returns the graph of a run. Raises Error if it is too large to draw, or if its edges cannot be had."""
+def load_graph(run: Run) -> Graph:
+    """Returns the graph of a run. Raises Error if it is too large to draw, or if its edges are unavailable."""
     topology, workers = run.config["topology"], int(run.config["workers"])
     if workers > MAX_WORKERS:
         raise Error(f"it has more than {MAX_WORKERS:,} workers")
@@ -53,11 +53,11 @@ def graph_of(run: Run) -> Graph:
             group.add((min(sender, receiver), max(sender, receiver)))
     other_links -= links
     if len(links) + len(other_links) > MAX_LINKS:
-        return Graph(workers, _of_worker_0(links), _of_worker_0(other_links), is_partial=True)
+        return Graph(workers, _first_worker_links(links), _first_worker_links(other_links), is_partial=True)
     return Graph(workers, links, other_links)
 
 
-def _of_worker_0(links: set[Link]) -> set[Link]:
+def _first_worker_links(links: set[Link]) -> set[Link]:
     return {link for link in links if 0 in link}
 
 
@@ -89,8 +89,8 @@ def class_colours(classes: int) -> np.ndarray:
     return colors.to_rgba_array(CLASS_COLOURS)[spread, :3]
 
 
-def class_looks(names: list[str]) -> dict[str, dict]:
-    """Returns {name of a class: look}, for a legend."""
+def class_styles(names: list[str]) -> dict[str, dict]:
+    """Returns {name of a class: style}, for a legend."""
     disc = {"marker": "o", "markersize": 8, "markeredgewidth": 0, "linestyle": ""}
     return {name: disc | {"color": colour} for name, colour in zip(names, class_colours(len(names)))}
 
@@ -106,64 +106,66 @@ def draw(panel: plt.Axes, graph: Graph, histogram: np.ndarray | None) -> None:
     inches = np.multiply(panel.get_position().size, panel.figure.get_size_inches())
     panel.set(xlim=(-inches[0] / 2, inches[0] / 2), ylim=(-inches[1] / 2, inches[1] / 2))
     panel.axis("off")
-    places = _places(graph, inches / 2 - RADII[1])
+    positions = _layout(graph, inches / 2 - RADII[1])
     width = np.clip(7 / math.sqrt(1 + len(graph.links) + len(graph.other_links)), 0.2, 1.2)
     for links, alpha in ((graph.other_links, 0.3), (graph.links, 1)):
         # One line with gaps makes a much smaller file than a line for each link.
-        points = [point for link in sorted(links) for point in (*places[list(link)], (np.nan, np.nan))]
+        points = [point for link in sorted(links) for point in (*positions[list(link)], (np.nan, np.nan))]
         if points:
             panel.plot(*np.transpose(points), color=QUIET, linewidth=width, alpha=alpha, zorder=1)
-    _draw_workers(panel, places, histogram)
+    _draw_workers(panel, positions, histogram)
 
 
-def _draw_workers(panel: plt.Axes, places: np.ndarray, histogram: np.ndarray | None) -> None:
-    radius = np.clip(0.39 * _distances(places).min(), *RADII)
-    colours = np.tile(colors.to_rgb(QUIET), (len(places), 1))
+def _draw_workers(panel: plt.Axes, positions: np.ndarray, histogram: np.ndarray | None) -> None:
+    radius = np.clip(0.39 * _distances(positions).min(), *RADII)
+    colours = np.tile(colors.to_rgb(QUIET), (len(positions), 1))
     if histogram is not None:
         palette = class_colours(histogram.shape[1])
         for worker in np.flatnonzero(histogram.any(axis=1)):
             shares = histogram[worker] / histogram[worker].sum()
             if has_slices(histogram):
                 colours[worker] = palette[np.argmax(shares)]
-                _draw_slices(panel, places[worker], radius, shares, palette)
+                _draw_slices(panel, positions[worker], radius, shares, palette)
             else:
                 colours[worker] = np.clip(shares @ palette, 0, 1)
-    x, y = places.T
+    x, y = positions.T
     panel.scatter(x, y, s=(2 * radius * POINTS_PER_INCH) ** 2, c=colours, linewidths=0, clip_on=False, zorder=2)
 
 
-def _draw_slices(panel: plt.Axes, place: np.ndarray, radius: float, shares: np.ndarray, palette: np.ndarray) -> None:
+def _draw_slices(panel: plt.Axes, position: np.ndarray, radius: float, shares: np.ndarray, palette: np.ndarray) -> None:
     """Draws all but the largest class, whose colour the disc below has."""
     ends = 90 - 360 * np.cumsum(shares)
     for held in np.flatnonzero(shares):
         if held != np.argmax(shares):
             angles = ends[held], ends[held] + 360 * shares[held]
-            panel.add_artist(patches.Wedge(tuple(place), radius, *angles, color=palette[held], linewidth=0, zorder=3))
+            panel.add_artist(
+                patches.Wedge(tuple(position), radius, *angles, color=palette[held], linewidth=0, zorder=3)
+            )
 
 
-def _distances(places: np.ndarray) -> np.ndarray:
+def _distances(positions: np.ndarray) -> np.ndarray:
     """Returns [workers, workers], with infinity on the diagonal."""
-    distances = np.linalg.norm(places[:, None] - places[None], axis=2)
+    distances = np.linalg.norm(positions[:, None] - positions[None], axis=2)
     np.fill_diagonal(distances, np.inf)
     return distances
 
 
-def _places(graph: Graph, reach: np.ndarray) -> np.ndarray:
-    """Returns [workers, 2] in inches from the centre, within `reach` to the side and upwards."""
-    network = networkx.empty_graph(graph.workers)
-    network.add_edges_from(sorted(graph.links))
-    degrees = [degree for _, degree in network.degree]
+def _layout(graph: Graph, extent: np.ndarray) -> np.ndarray:
+    """Returns [workers, 2] in inches from the centre, within `extent` to the side and upwards."""
+    topology = networkx.empty_graph(graph.workers)
+    topology.add_edges_from(sorted(graph.links))
+    degrees = [degree for _, degree in topology.degree]
     is_regular = max(degrees) <= 2 or min(degrees) == max(degrees)
-    if is_regular or graph.is_partial or not networkx.is_connected(network):
-        return _circle(graph.workers) * reach.min()
-    if networkx.is_tree(network):
+    if is_regular or graph.is_partial or not networkx.is_connected(topology):
+        return _circle(graph.workers) * extent.min()
+    if networkx.is_tree(topology):
         if max(degrees) == graph.workers - 1:  # a star
-            return np.insert(_circle(graph.workers - 1), np.argmax(degrees), 0, axis=0) * reach.min()
-        return _stretched(_levels(network), reach)
-    if graph.workers > MAX_BY_SPRINGS:
-        return _circle(graph.workers) * reach.min()
-    by_springs = networkx.kamada_kawai_layout(network)
-    return _pushed_apart(np.array([by_springs[worker] for worker in network]), reach)
+            return np.insert(_circle(graph.workers - 1), np.argmax(degrees), 0, axis=0) * extent.min()
+        return _stretched(_levels(topology), extent)
+    if graph.workers > MAX_SPRING_LAYOUT:
+        return _circle(graph.workers) * extent.min()
+    by_springs = networkx.kamada_kawai_layout(topology)
+    return _pushed_apart(np.array([by_springs[worker] for worker in topology]), extent)
 
 
 def _circle(workers: int) -> np.ndarray:
@@ -175,30 +177,30 @@ def _circle(workers: int) -> np.ndarray:
 def _levels(tree: networkx.Graph) -> np.ndarray:
     """Hangs a tree from worker 0. The leaves are evenly spaced, and a parent is centred above its children."""
     depths = networkx.shortest_path_length(tree, 0)
-    places = np.zeros((len(tree), 2))
+    positions = np.zeros((len(tree), 2))
     leaves = 0
     for worker in networkx.dfs_postorder_nodes(tree, 0):
         children = [other for other in tree[worker] if depths[other] > depths[worker]]
         if children:
-            across = places[children, 0].mean()
+            across = positions[children, 0].mean()
         else:
             across = leaves
             leaves += 1
-        places[worker] = across, -depths[worker]
-    return places
+        positions[worker] = across, -depths[worker]
+    return positions
 
 
-def _stretched(places: np.ndarray, reach: np.ndarray) -> np.ndarray:
-    low, high = places.min(axis=0), places.max(axis=0)
-    return (2 * places - low - high) / np.maximum(high - low, 1e-9) * reach
+def _stretched(positions: np.ndarray, extent: np.ndarray) -> np.ndarray:
+    low, high = positions.min(axis=0), positions.max(axis=0)
+    return (2 * positions - low - high) / np.maximum(high - low, 1e-9) * extent
 
 
-def _pushed_apart(places: np.ndarray, reach: np.ndarray) -> np.ndarray:
+def _pushed_apart(positions: np.ndarray, extent: np.ndarray) -> np.ndarray:
     """Springs crowd the well-connected workers. This moves them until each has room."""
-    room = 1.7 * math.sqrt(reach.prod() / len(places))
+    room = 1.7 * math.sqrt(extent.prod() / len(positions))
     for _ in range(50):
-        places = _stretched(places, reach)
-        distances = np.maximum(_distances(places), 1e-9)
+        positions = _stretched(positions, extent)
+        distances = np.maximum(_distances(positions), 1e-9)
         overlaps = np.maximum(room - distances, 0) / distances
-        places = places + 0.3 * (overlaps[:, :, None] * (places[:, None] - places[None])).sum(axis=1)
-    return _stretched(places, reach)
+        positions = positions + 0.3 * (overlaps[:, :, None] * (positions[:, None] - positions[None])).sum(axis=1)
+    return _stretched(positions, extent)

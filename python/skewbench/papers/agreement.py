@@ -1,4 +1,4 @@
-"""Sets each published accuracy that we ran at full scale against ours, as one figure."""
+"""Plots each published accuracy that we ran at full scale against ours."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from skewbench.papers.published import PublishedTable
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-AT_FULL_SCALE = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED, verdict.NO_VERDICT)
+AT_FULL_SCALE = (verdict.AGREES, verdict.DIFFERS, verdict.UNDECIDED, verdict.NO_VERDICT)
 FAR = 5  # points of accuracy, from which the figure names a cell
 NUMBER: dict = {"ha": "center", "va": "center_baseline", "fontsize": 8}  # the style of the number beside such a cell
 
@@ -38,7 +38,7 @@ class Point:
         return abs(self.ours - self.published)
 
 
-def points_of(table: PublishedTable, results: list[CellResult]) -> list[Point]:
+def accuracy_points(table: PublishedTable, results: list[CellResult]) -> list[Point]:
     """Returns a point for each accuracy run at full scale. Of two learning rates it takes the first, the paper's."""
     points = {}
     for result in results:
@@ -86,10 +86,10 @@ def draw(points: list[Point], path: Path) -> None:
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, (axis,), _ = figure_style.panels(1, "published accuracy (%)", width=3.6, height=3.6)
         axis.plot(ends, ends, color=figure_style.QUIET, linewidth=1)
-        for (paper, own), look in zip(papers.items(), figure_style.distinct_looks(len(papers))):
+        for (paper, own), style in zip(papers.items(), figure_style.distinct_styles(len(papers))):
             published, ours = [point.published for point in own], [point.ours for point in own]
             label = f"{paper}\n{summary(own)}"
-            axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=label)
+            axis.scatter(published, ours, s=26, color=style["color"], marker=style["marker"], alpha=0.75, label=label)
         _name_far_points(axis, points)
         axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title="Published accuracies and ours")
         axis.legend(loc="upper left", bbox_to_anchor=(1.04, 1), handlelength=1, borderaxespad=0, borderpad=0)

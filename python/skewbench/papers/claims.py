@@ -26,7 +26,7 @@ CLAIMS = ROOT / "jobs/claims"
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
 BEST_FIRST = (SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED)
 FINDING_KEYS = ("statement", "metric", "target", "of", "minus", "over", "each", "above", "below")
-FEWEST_SEEDS, MAX_SEEDS = 3, 20
+MIN_SEEDS, MAX_SEEDS = 3, 20
 
 
 @dataclass(eq=False)
@@ -47,14 +47,14 @@ class Effect:
     means: Sequence[float] = ()  # of each term, in the order of the file
     interval: Interval = field(default_factory=Interval)
     reason: str = ""  # why there is no interval
-    variant: dict = field(default_factory=dict)  # the options of the rival, if it has several variants
+    variant: dict = field(default_factory=dict)  # the options of the baseline, if it has several variants
 
 
 def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedCase]:
     """Pairs each case of a sweep with its stored run, or the user's `own`. It needs no driver and no dataset."""
     stated, settled = file.stated_cases(), file.settled_cases()
     algorithms = {options.get("algorithm") for options in stated}
-    known = stored.outcomes_of(run for run in stored.runs() if run.config["algorithm"] in algorithms)
+    known = stored.outcomes_by_case(run for run in stored.runs() if run.config["algorithm"] in algorithms)
     similar = defaultdict(list)
     for outcome in stored.merge(own, known):
         similar[outcome.options["algorithm"], outcome.options["seed"]].append(outcome)
@@ -95,11 +95,11 @@ class Finding:
         self.margin = float(keys["above"] if self.is_above else keys["below"])
 
         own = as_list(keys["of"])
-        rivals = as_list(keys.get("over", keys.get("minus", [])))
-        self.signs = np.array([1] * len(own) + [-1] * len(rivals))
-        self.variants = []  # (the options of a variant of the rivals, the terms)
+        baselines = as_list(keys.get("over", keys.get("minus", [])))
+        self.signs = np.array([1] * len(own) + [-1] * len(baselines))
+        self.variants = []  # (the options of a variant of the baselines, the terms)
         for variant in sweep_file.combinations(keys.get("each", {})):
-            selections = own + [rival | variant for rival in rivals]
+            selections = own + [baseline | variant for baseline in baselines]
             self.variants.append((variant, [_term(cases, selection, where) for selection in selections]))
 
         terms = [term for _, its_terms in self.variants for term in its_terms]
@@ -107,8 +107,8 @@ class Finding:
             raise Error(f"{where}: its cases do not have the same seeds, and cannot be paired")
         self.cases_by_seed = {seed: [case for term in terms for case in term[seed]] for seed in terms[0]}
         self.seeds = len(self.cases_by_seed)
-        if not FEWEST_SEEDS <= self.seeds <= MAX_SEEDS:
-            raise Error(f"{where} has {self.seeds} seeds; a finding needs {FEWEST_SEEDS} to {MAX_SEEDS}")
+        if not MIN_SEEDS <= self.seeds <= MAX_SEEDS:
+            raise Error(f"{where} has {self.seeds} seeds; a finding needs {MIN_SEEDS} to {MAX_SEEDS}")
         self.cases = [case for its_cases in self.cases_by_seed.values() for case in its_cases]
         self.effect = self._judge()
 
@@ -128,12 +128,12 @@ class Finding:
         for variant, terms in self.variants:
             effect = self._effect(_values(terms, seeds, name), _values(terms, seeds, self.metric))
             effects.append(replace(effect, variant=variant))
-        worst = max(effects, key=self._disfavour)
+        worst = max(effects, key=self._worst_case_key)
         if len(seeds) < self.seeds:
             return replace(worst, verdict=INCONCLUSIVE)
         return worst
 
-    def _disfavour(self, effect: Effect) -> tuple[int, float]:
+    def _worst_case_key(self, effect: Effect) -> tuple[int, float]:
         middle = effect.interval.middle
         return BEST_FIRST.index(effect.verdict), -middle if self.is_above else middle
 
@@ -199,7 +199,7 @@ def _values(terms: list[dict], seeds: list[str], metric: str) -> np.ndarray:
     values = np.empty((len(terms), len(seeds)))
     for row, term in enumerate(terms):
         for column, seed in enumerate(seeds):
-            values[row, column] = np.min([metrics.value_of(case.run, metric) for case in term[seed]])
+            values[row, column] = np.min([metrics.metric_value(case.run, metric) for case in term[seed]])
     return values
 
 
@@ -220,7 +220,7 @@ def files(names: Sequence[str] = (), folder: Path = CLAIMS) -> list[Path]:
     return [known[name] for name in dict.fromkeys(chosen or known)]
 
 
-def sweep_of(path: Path) -> sweep_file.SweepFile:
+def load_claim_sweep(path: Path) -> sweep_file.SweepFile:
     """Returns the sweep of a claim file: the one that its [cases] names, or else the file itself. Raises Error."""
     table = read_toml(path).get("cases", {"sweep": path.name})
     if not isinstance(table, dict) or "sweep" not in table:
@@ -233,7 +233,7 @@ def load(path: Path, own: list[Outcome]) -> Claim:
     content = read_toml(path)
     if not all(content.get(key) for key in ("reason", "source", "finding")):
         raise Error(f"{path} needs 'reason', 'source' and at least one [[finding]]")
-    file = sweep_of(path)
+    file = load_claim_sweep(path)
     shared = {option: value for option, value in content.get("cases", {}).items() if option != "sweep"}
     distinct = {frozenset(case.options.items()): case for case in stated_cases(file, own)}
     cases = _matching(list(distinct.values()), shared)

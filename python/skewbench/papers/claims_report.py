@@ -110,13 +110,13 @@ def _notes(claim: Claim) -> list[str]:
     notes = sampling_notes((int(options["eval-workers"]), int(options["workers"])) for options in sampled)
     diverged = sum(run.diverged for run in runs)
     if diverged:
-        notes.append(f"{diverged} of {len(cases)} runs diverged, and count as guessing")
+        notes.append(f"{diverged} of {len(cases)} runs diverged, and count at chance level")
     own = sum(not isinstance(run, StoredRun) for run in runs)
     if own:
         note = f"{own} of {len(cases)} runs are your own"
         outdated = sum(case.outdated for case in cases)
         if outdated:
-            note += f", and {outdated} of those are OUTDATED: made by other sources"
+            note += f", and {outdated} of those are outdated: made by different code"
         notes.append(note)
     if len(runs) < len(cases):
         command = f"skewbench paper claims {claim.name} --run"
@@ -154,8 +154,8 @@ def _calculation(finding: Finding) -> str:
     result = f"{middle} ({low} to {high})"
     if list(finding.signs) != [1, -1]:
         return result
-    own, rival = (_number_text(mean, finding.metric) for mean in finding.effect.means)
-    return f"{own} {'/' if finding.is_ratio else '-'} {rival} = {result}"
+    own, baseline = (_number_text(mean, finding.metric) for mean in finding.effect.means)
+    return f"{own} {'/' if finding.is_ratio else '-'} {baseline} = {result}"
 
 
 def _number_text(value: float, metric: str) -> str:

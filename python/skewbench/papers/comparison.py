@@ -19,8 +19,8 @@ from skewbench.results import step_counts, stored
 from skewbench.results.outcome import Outcome
 from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE, same_value
 
-SAME, TUNED = "same", "own"
-RATES = {SAME: "the paper's learning rates", TUNED: "learning rates of our own"}
+SAME, TUNED = "paper", "ours"
+RATES = {SAME: "the paper's learning rates", TUNED: "our own learning rates"}
 SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 PER_SEED_OPTIONS = re.compile(r"/(?:lr|epochs)=[^/ ]+")  # in an exact table
 # A run may set these although its table does not. Any other option changes what is trained or measured.
@@ -53,7 +53,7 @@ class CellResult:
 
 def stored_runs() -> dict[str, Outcome]:
     """Returns the stored runs of all tables and their variants, since two tables may share a case."""
-    return stored.outcomes_of(run for name in sweep_names() for run in stored.runs(name))
+    return stored.outcomes_by_case(run for name in sweep_names() for run in stored.runs(name))
 
 
 def stored_for(table: PublishedTable, outcomes: dict[str, Outcome]) -> dict[str, Outcome]:
@@ -106,7 +106,7 @@ def missing_runs(table: PublishedTable, cells: list[PublishedCell], results: lis
 def _value(cell: PublishedCell, outcome: Outcome) -> float:
     if cell.exact:
         return step_counts.count(outcome.required_run, cell.exact.max_steps, cell.exact.to_plateau)
-    return metrics.value_of(outcome.required_run, cell.metric, cell.last, cell.epoch)
+    return metrics.metric_value(outcome.required_run, cell.metric, cell.last, cell.epoch)
 
 
 def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Outcome]) -> dict[str, dict]:
@@ -117,7 +117,7 @@ def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Ou
         if not _belongs_to(cell, outcome, replaced):
             continue
         seed = int(outcome.options["seed"])
-        is_published_rate = same_value(outcome.options["lr"], cell.rate_of(seed)) and "lr" not in replaced
+        is_published_rate = same_value(outcome.options["lr"], cell.learning_rate(seed)) and "lr" not in replaced
         setup = SEED_IN_CASE.sub("", outcome.name)
         if cell.exact:
             setup = PER_SEED_OPTIONS.sub("", setup)
@@ -126,7 +126,7 @@ def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Ou
 
 
 def _replaced_options(table: PublishedTable, outcome: Outcome) -> dict:
-    """Returns what the smoke test overrides, if the run is one of its. Such a run fills the cells it stands in for."""
+    """Returns the options that the smoke test overrides, or none if the run is not part of the smoke test."""
     if outcome.required_run.path.parent.name == table.smoke_name:
         return table.smoke.get("defaults", {})
     return {}
@@ -154,11 +154,11 @@ def _closest_setup(
 ) -> dict[int, Outcome]:
     """Prefers the fewest departures from the paper, then the most seeds, and then the latest runs."""
 
-    def merit(runs: dict[int, Outcome]) -> tuple:
+    def sort_key(runs: dict[int, Outcome]) -> tuple:
         latest = max(outcome.required_run.started for outcome in runs.values())
         return -len(_departures(table, cell, runs)), len(runs), latest
 
-    return max(setups, key=merit)
+    return max(setups, key=sort_key)
 
 
 def _departures(table: PublishedTable, cell: PublishedCell, runs: dict[int, Outcome]) -> list[Departure]:
@@ -190,7 +190,7 @@ def _on_whole_test_set(cell: PublishedCell, outcome: Outcome) -> bool:
 def _has_failed(cell: PublishedCell, outcome: Outcome) -> bool:
     """Returns whether a run diverged, or ended within a point of chance level."""
     if cell.is_accuracy:  # a diverged run scores at chance level
-        at_the_end = metrics.value_of(outcome.required_run, cell.metric, cell.last)
+        at_the_end = metrics.metric_value(outcome.required_run, cell.metric, cell.last)
         return at_the_end <= metrics.chance_level(outcome.required_run, cell.metric) + 1
     return outcome.required_run.diverged
 

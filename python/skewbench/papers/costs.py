@@ -42,27 +42,27 @@ class Costs:
         content = content or read_toml(PATH)
         self.datasets = content["datasets"]
         self.flops = content["flops"]
-        self.speeds: dict[str, tuple[float, str]] = {}  # network: (training samples a second on a core, processor)
+        self.speeds: dict[str, tuple[float, str]] = {}  # model: (training samples a second on a core, processor)
         for processor, measured in content["per_core"].items():
-            self.speeds |= {network: (speed, processor) for network, speed in measured.items()}
+            self.speeds |= {model: (speed, processor) for model, speed in measured.items()}
 
     def estimate(self, cases: list[dict]) -> Estimate:
         """Returns the cost of these cases together."""
         seconds, processors = 0.0, set()
         for case in cases:
-            network = self._network(case)
-            if network not in self.speeds and network not in self.flops:
+            model = self._model_key(case)
+            if model not in self.speeds and model not in self.flops:
                 return Estimate(math.nan)
-            speed, processor = self._speed(network)
+            speed, processor = self._speed(model)
             seconds += self._work(case) / speed
             processors.add(processor)
         return Estimate(seconds, frozenset(processors))
 
-    def _speed(self, network: str) -> tuple[float, str]:
-        """A network that was not measured is scaled from the measured one closest in size."""
-        if network in self.speeds:
-            return self.speeds[network]
-        factors = {other: self.flops[other] / self.flops[network] for other in self.speeds if other in self.flops}
+    def _speed(self, model: str) -> tuple[float, str]:
+        """A model that was not measured is scaled from the measured one closest in size."""
+        if model in self.speeds:
+            return self.speeds[model]
+        factors = {other: self.flops[other] / self.flops[model] for other in self.speeds if other in self.flops}
         closest = min(factors, key=lambda other: abs(math.log(factors[other])))
         speed, processor = self.speeds[closest]
         return speed * factors[closest], processor
@@ -72,7 +72,7 @@ class Costs:
         dataset = task_name(case["task"]) if "task" in case else case["dataset"]
         return self.datasets.get(dataset, [math.nan] * 3)
 
-    def _network(self, case: dict) -> str:
+    def _model_key(self, case: dict) -> str:
         model = task_name(case["task"]) if "task" in case else case.get("model")
         _, _, image_size = self._sizes(case)
         return f"{model} {image_size}"
@@ -96,6 +96,6 @@ def _samples_in(case: dict, option: str, epoch: float) -> float:
     span = str(case.get(option, 1))
     if span.endswith("steps"):
         return float(span.removesuffix("steps")) * int(case["workers"]) * int(case["batch"])
-    if span.endswith("s"):  # how often a run evaluates by virtual time is not known, so only its end counts
+    if span.endswith("s"):  # how often a run evaluates by simulated time is not known, so only its end counts
         return math.inf
     return float(span) * epoch

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 # The metrics that are accuracies.
 TOP_K = {"accuracy": 1, "worst": 1, "average": 1, "worst_class": 1, "after_gossip": 1, "top5": 5}
 LABELS = {
-    "accuracy": "accuracy in %",  # of the mean worker
+    "accuracy": "accuracy in %",  # the mean over workers
     "worst": "worst worker's accuracy in %",
     "average": "averaged model's accuracy in %",
     "worst_class": "averaged model's accuracy in % on its worst class",
@@ -23,7 +23,7 @@ LABELS = {
     "after_gossip": "accuracy in % after the closing rounds of averaging",
     "payload": "bytes per worker",
     "payload_up": "upload bytes per worker",
-    "virtual_seconds": "virtual seconds",
+    "virtual_seconds": "simulated seconds",
     "steps": "steps",
 }
 
@@ -57,15 +57,15 @@ def curve(run: Run, metric: str) -> np.ndarray:
 
 
 def chance_level(run: Run, metric: str) -> float:
-    """Returns the accuracy of guessing in %, or NaN if the metric is no accuracy or the classes are unknown."""
+    """Returns chance accuracy in %, or NaN if the metric is no accuracy or the classes are unknown."""
     if metric not in TOP_K or run.class_histogram is None:
         return math.nan
     classes = run.class_histogram.shape[1]
     return 100 * TOP_K[metric] / classes
 
 
-def value_of(run: Run, name: str, last: int = 1, epoch: float | None = None) -> float:
-    """Returns one number of a run. A diverged run has the accuracy of guessing, and reaches no target.
+def metric_value(run: Run, name: str, last: int = 1, epoch: float | None = None) -> float:
+    """Returns one number of a run. A diverged run has chance accuracy, and reaches no target.
 
     METRIC is the mean of the `last` evaluations, or the value at `epoch` (NaN if it has no evaluation).
     METRIC@TARGET is the value on reaching the target, or infinity. The target is an accuracy in %, such as 80 or

@@ -34,7 +34,7 @@ class PublishedCell:
     row: str
     column: str
     published: dict[str, str]  # its row in the CSV; empty for a cell that we added
-    metric: str  # as metrics.value_of() takes it, like `last` and `epoch`
+    metric: str  # as metrics.metric_value() takes it, like `last` and `epoch`
     last: int
     epoch: float | None
     margin: float  # in points of accuracy, or else in % of the published value
@@ -60,7 +60,7 @@ class PublishedCell:
             return f"{self.margin:g} %"
         return "1 point" if self.margin == 1 else f"{self.margin:g} points"
 
-    def rate_of(self, seed: int) -> str | None:
+    def learning_rate(self, seed: int) -> str | None:
         """Returns the published learning rate for a seed, or None."""
         if self.exact and seed in self.exact.rates:
             return str(self.exact.rates[seed])
@@ -229,8 +229,8 @@ def _published_rate(number: dict, stated_rate: str | None) -> str | None:
 def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:
     """Returns the sweeps that fill a table: the one named as the table, and then its variants. Raises Error.
 
-    With `smoke` it returns only the small twin, NAME-small. With `variant` it returns only that one.
-    A variant that is `only_by_name` comes in no other way.
+    With `smoke` it returns only the smoke test, NAME-small. With `variant` it returns only that one.
+    A variant that is `only_by_name` must be requested by name.
     """
     table = load_table(name)
     name = table.name
@@ -261,7 +261,7 @@ def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
     overrides = section.get("defaults", {})
     grids = []
     for cell in table.cells:
-        for grid in _grids_of(cell, table.against, overrides, tunes="tune" in section):
+        for grid in _cell_grids(cell, table.against, overrides, tunes="tune" in section):
             if grid not in grids:
                 grids.append(grid)
     if not grids:
@@ -270,8 +270,8 @@ def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
     return sweep | {"defaults": {"eval-full": evaluations} | table.setup | overrides, "grid": grids}
 
 
-def _grids_of(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
-    """A cell runs at its published rate, and at a tuned one if the sweep tunes."""
+def _cell_grids(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
+    """A cell runs at its published learning rate, and at a tuned one if the sweep tunes."""
     if not cell.allowed:
         return []
     if cell.exact:

@@ -22,17 +22,17 @@ def draw(table: PublishedTable, results: list[CellResult], path: Path) -> None:
     rows = defaultdict(list)
     for result in sorted(results, key=lambda result: float(result.cell.column)):
         rows[result.cell.row].append(result)
-    looks = figure_style.looks_of([row[0].cell.setup["algorithm"] for row in rows.values()])
+    styles = figure_style.algorithm_styles([row[0].cell.setup["algorithm"] for row in rows.values()])
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, (axis,), _ = figure_style.panels(1, table.axis, width=4.6, height=3.4)
         ends = []
-        for (label, row), look in zip(rows.items(), looks):
+        for (label, row), style in zip(rows.items(), styles):
             places = [columns.index(result.cell.column) for result in row]
             published = [_published_mean(result) for result in row]
             ours = [statistics.fmean(result.judgement.values.values()) for result in row]
-            axis.plot(places, published, **(look | PUBLISHED))
-            axis.plot(places, ours, **(look | OURS))
-            ends.append(figure_style.LineEnd(published[-1], label, look | {"marker": ""}))
+            axis.plot(places, published, **(style | PUBLISHED))
+            axis.plot(places, ours, **(style | OURS))
+            ends.append(figure_style.LineEnd(published[-1], label, style | {"marker": ""}))
         axis.set(yscale="log", ylabel="steps to converge, on random quadratics", title=summary.equal_counts(results))
         axis.set_xticks(range(len(columns)), columns)
         figure_style.log_ticks(axis.yaxis)

@@ -81,7 +81,7 @@ def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str
     notes = []
     outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
     if outdated:
-        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
+        notes.append(f"outdated: {len(outdated)} of your runs were produced by different sources")
     cells = [cell for cell in table.cells if cell.published]
     missing = comparison.missing_runs(table, cells, results)
     if missing:

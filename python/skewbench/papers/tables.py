@@ -39,14 +39,17 @@ def list_block() -> Block:
         done = len(runs) - len(comparison.missing_runs(table, table.cells, results))
         cost = known.estimate(runs)
         processors |= cost.processors
-        row = [table.name, data_of(table.cells[0]), f"{done or 'none'} of {len(runs)}", cost.hours]
-        (with_results if done else without).append(row)
+        row = [table.name, dataset_name(table.cells[0]), f"{done or 'none'} of {len(runs)}", cost.hours]
+        if done:
+            with_results.append(row)
+        else:
+            without.append(row)
     measured_on = ", ".join(sorted(processors))
     note = f"core-hours: an estimate for all runs, from speeds measured on {measured_on}. Quadratics take seconds a run"
     return Block("", ["table", "data", "runs we have", "core-hours"], with_results + without, 2, [note])
 
 
-def data_of(cell: PublishedCell) -> str:
+def dataset_name(cell: PublishedCell) -> str:
     """Returns the dataset as the paper names it."""
     return cell.published["dataset"].partition(" d=")[0]
 
@@ -85,12 +88,12 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
             run_id = outcome.required_run.id
             rows.append([result.rate, seed, outcome.options["lr"], *theirs, f"{value:.5g}", run_id, origin])
         texts = [f"{column} {text}" for column, text in judgement_texts(result.judgement).items() if text]
-        notes.append(f"at the {result.rate} rate: {'; '.join(texts)}")
+        notes.append(f"at {RATES[result.rate]}: {'; '.join(texts)}")
     if results:
         notes.append("`skewbench rerun ID` trains a stored run again, and compares the two")
     notes += _notes_on_runs(table, [cell], results)
     values = ["published", "ours"] if cell.exact else ["ours"]
-    return Block(f"{table.name}: {cell.name}", ["rate", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
+    return Block(f"{table.name}: {cell.name}", ["lr source", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
 
 
 def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
@@ -122,7 +125,7 @@ def _summary(values: list[float], is_ratio: bool) -> str:
         return f"missed {np.isinf(values).sum()}/{len(values)}"
     if np.isnan(values).any():
         return "nan"
-    sample = Sample.of(values)
+    sample = Sample.from_values(values)
     mean = math.exp(np.log(values).mean()) if is_ratio else sample.mean
     text = f"{mean:.1f}"
     if not is_ratio and len(values) > 1:
@@ -143,13 +146,13 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     rows = []
     for cell in table.cells:
         rows.append([cell.row, cell.column, _published_text(cell), *(texts[cell][column] for column in columns)])
-    renamed = {"ours": f"ours, {rate} rate"} if judgements else {}
+    renamed = {}
     if not any(cell.is_accuracy for cell in table.cells):
         renamed["difference"] = "difference in %"
     header = ["", table.axis, "published", *(renamed.get(column, column) for column in columns)]
     title = table.title
     if judgements:
-        title += "; at the paper's learning rates" if rate == SAME else "; at our own learning rates"
+        title += f"; at {RATES[rate]}"
     return Block(title, header, rows, 2)
 
 
@@ -166,7 +169,7 @@ def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: l
         notes += sampling_notes(outcome.required_run.worker_counts for outcome in outcomes)
     outdated = {outcome.name for outcome in outcomes if outcome.outdated}
     if outdated:
-        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
+        notes.append(f"outdated: {len(outdated)} of your runs were produced by different sources")
     for reason in dict.fromkeys(reason for cell in cells for reason in cell.no_verdict):
         affected = [cell for cell in cells if reason in cell.no_verdict]
         notes.append(f"{verdict.NO_VERDICT}{_for_cells(affected, cells)}: {reason}")
@@ -242,11 +245,11 @@ def _metric_text(cell: PublishedCell) -> str:
 def _notes_on_verdicts(table: PublishedTable, results: list[CellResult]) -> list[str]:
     """Explains the verdict and the columns after it."""
     if table.is_exact:
-        return ["AGREES: every seed has the published step count; OFF: at least one has not"]
+        return ["agrees: every seed has the published step count; differs: at least one has not"]
     margins = unique((cell.margin_text for cell in table.cells), " / ")
     notes = [
-        f"AGREES: the whole 95 % interval of ours minus published is within {margins}; OFF: none of it is; "
-        "UNDECIDED: neither; lower, higher: the interval excludes zero"
+        f"agrees: the whole 95 % interval of ours minus published is within {margins}; differs: none of it is; "
+        "undecided: neither; lower, higher: the interval excludes zero"
     ]
     compared = [result for result in results if result.judgement.difference]
     if any(verdict.published_sample(result.cell).count == math.inf for result in compared):

@@ -1,4 +1,4 @@
-"""Judges our runs of one published number. docs/papers.md explains the rule."""
+"""Compares our runs with one published number. docs/papers.md explains the rule."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ import numpy as np
 
 from skewbench.papers.published import PublishedCell
 
-AGREES, OFF, UNDECIDED = "AGREES", "OFF", "UNDECIDED"
-NOT_COMPARABLE, NOT_RUN, NO_VERDICT, UNPUBLISHED = "NOT COMPARABLE", "NOT RUN", "NO VERDICT", "unpublished"
-MORE_SEEDS, TOO_WIDE, AT_MARGIN, MISSED = "more", "none: wide", "none: margin", "none: missed"
+AGREES, DIFFERS, UNDECIDED = "agrees", "differs", "undecided"
+NOT_COMPARABLE, NOT_RUN, NO_VERDICT, UNPUBLISHED = "not comparable", "not run", "no verdict", "unpublished"
+MORE_SEEDS, TOO_WIDE, AT_MARGIN, MISSED = "more", "n/a (paper's spread)", "n/a (near margin)", "n/a (target missed)"
 REASONS = {  # why a cell is UNDECIDED
     MORE_SEEDS: "more seeds of ours should decide",
     TOO_WIDE: "the paper's own 95 % interval is wider than the margin",
@@ -40,7 +40,7 @@ class Sample:
     count: float = math.inf
 
     @classmethod
-    def of(cls, values: Sequence[float]) -> Sample:
+    def from_values(cls, values: Sequence[float]) -> Sample:
         """Returns the Sample of one or more values."""
         deviation = float(np.std(values, ddof=1)) if len(values) > 1 else math.nan
         return cls(float(np.mean(values)), deviation, len(values))
@@ -56,7 +56,7 @@ def mean_interval(values: Sequence[float]) -> Interval:
     """Returns Student's interval for the mean. It is NaN for fewer than two values."""
     if len(values) < 2:
         return Interval()
-    return difference(Sample.of(values), Sample(0))
+    return difference(Sample.from_values(values), Sample(0))
 
 
 def difference(ours: Sample, theirs: Sample) -> Interval:
@@ -78,13 +78,13 @@ def difference(ours: Sample, theirs: Sample) -> Interval:
 
 
 def decide(ours: Sample, theirs: Sample, margins: tuple[float, float]) -> str:
-    """Returns AGREES if all of the difference's interval lies between the margins, and OFF if none of it does."""
+    """Returns AGREES if all of the difference's interval lies between the margins, and DIFFERS if none of it does."""
     lowest, highest = margins
     interval = difference(ours, theirs)
     if lowest <= interval.low and interval.high <= highest:
         return AGREES
     if interval.high < lowest or interval.low > highest:
-        return OFF
+        return DIFFERS
     return UNDECIDED
 
 
@@ -160,7 +160,7 @@ def _compare_by_seed(published: dict[int, int], judgement: Judgement) -> None:
     """Fills in the verdict on deterministic runs: all must equal the published ones."""
     judgement.equal = sum(steps == published[seed] for seed, steps in judgement.values.items())
     if judgement.equal < len(judgement.values):
-        judgement.verdict = OFF
+        judgement.verdict = DIFFERS
     elif judgement.equal == len(published):
         judgement.verdict = AGREES
     else:
@@ -173,7 +173,7 @@ def _against_divergence(failed: int, runs: int) -> str:
         return UNDECIDED
     if failed == runs:
         return AGREES
-    return OFF
+    return DIFFERS
 
 
 def _compare(cell: PublishedCell, numbers: list[float], judgement: Judgement) -> None:
@@ -184,12 +184,12 @@ def _compare(cell: PublishedCell, numbers: list[float], judgement: Judgement) ->
     if judgement.is_ratio:
         share = margin / theirs.mean
         margins = (math.log1p(-share), math.log1p(share))
-        ours = Sample.of(list(np.log(numbers)))
+        ours = Sample.from_values(list(np.log(numbers)))
         theirs = Sample(math.log(theirs.mean))  # no paper gives the spread of a ratio
         judgement.difference = Interval(*(100 * math.expm1(end) for end in difference(ours, theirs)))
     else:
         margins = (-margin, margin)
-        ours = Sample.of(numbers)
+        ours = Sample.from_values(numbers)
         judgement.difference = Interval(*(end / unit for end in difference(ours, theirs)))
     judgement.verdict = decide(ours, theirs, margins)
     if judgement.verdict != UNDECIDED:

@@ -1,4 +1,4 @@
-"""The answer of a report: a few plain sentences on what its runs show, and on how far to trust them."""
+"""The summary at the top of a report: what its runs show, and the caveats."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from skewbench.sweeps.sweep_file import KEEP_THE_RATE
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
 MAX_NAMES = 3  # in a sentence
 # Rows that differ only in these options show the same method.
-NOT_OF_A_METHOD = {
+NON_METHOD_OPTIONS = {
     *KEEP_THE_RATE,
     *CLOCK_OPTIONS,
     *("workers", "dataset", "shard-order", "epochs", "drop", "absence", "lr", "file"),
@@ -59,13 +59,13 @@ def findings(grid: Grid) -> list[str]:
     if len(grid.values("dataset")) > 1 or (not grid.has_accuracy and len(grid.values("model")) > 1):
         return ["These runs solve different tasks, so their last values do not rank them."]
     hardest = max(results, key=lambda result: (grid.skews.index(result.skew), result.workers))
-    rivals = [result for result in results if (result.skew, result.workers) == (hardest.skew, hardest.workers)]
-    found = [_ranking(grid, rivals)]
+    compared = [result for result in results if (result.skew, result.workers) == (hardest.skew, hardest.workers)]
+    found = [_ranking(grid, compared)]
     diverged = _diverged_methods(grid)
     if diverged:  # they may be the worst of all
         found.insert(0, f"{listed(diverged)} diverged. This summary leaves out every setting with a diverged seed.")
     if grid.has_accuracy:
-        found.append(_cost_of_skew(grid, [result for result in results if result.workers == hardest.workers], rivals))
+        found.append(_cost_of_skew(grid, [result for result in results if result.workers == hardest.workers], compared))
         found.append(_cost_of_workers([result for result in results if result.skew == hardest.skew]))
     return [text for text in found if text]
 
@@ -88,13 +88,13 @@ def cautions(grid: Grid) -> list[str]:
 
     diverged = _diverged_methods(grid)
     if diverged:
-        sentences.append(f"{_share(grid, Cell(grid.cases).diverged)} diverged: {listed(diverged)}.")
+        sentences.append(f"{_run_count_text(grid, Cell(grid.cases).diverged)} diverged: {listed(diverged)}.")
     states = Counter(case.state.lower() for case in grid.cases if not case.finished and case.state != "DIVERGED")
     if states:
         counts = ", ".join(f"{count} {state}" for state, count in states.most_common())
-        sentences.append(f"{_share(grid, sum(states.values()))} did not finish: {counts}.")
+        sentences.append(f"{_run_count_text(grid, sum(states.values()))} did not finish: {counts}.")
     if any(run.environment.get("warning") for run in grid.runs):
-        sentences.append("Mind the warning below the first table.")
+        sentences.append("See the warning below the first table.")
     if any(case.outdated for case in grid.cases):
         sentences.append(f"Numbers with {OUTDATED_MARK} come from another version of the code.")
     return sentences
@@ -122,7 +122,7 @@ def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
 
 def _shared_learning_rates(grid: Grid) -> list[str]:
     """Returns the learning rates if all methods that meet at a skew and worker count share one."""
-    options = [name for name in grid.varied if name not in NOT_OF_A_METHOD]
+    options = [name for name in grid.varied if name not in NON_METHOD_OPTIONS]
     rates, compared = defaultdict(set), defaultdict(set)
     for case in grid.cases:
         setting = case.options.get("skew"), case.options.get("workers")
@@ -157,7 +157,7 @@ def _diverged_methods(grid: Grid) -> list[str]:
     return list(dict.fromkeys(methods.label(grid, row) for row in rows))
 
 
-def _share(grid: Grid, count: int) -> str:
+def _run_count_text(grid: Grid, count: int) -> str:
     return "The run" if len(grid.cases) == 1 else f"{count} of {len(grid.cases)} runs"
 
 
@@ -174,20 +174,20 @@ def _results(grid: Grid) -> list[Result]:
     return results
 
 
-def _ranking(grid: Grid, rivals: list[Result]) -> str:
-    rivals = sorted(rivals, key=lambda result: result.mean, reverse=grid.has_accuracy)
-    best, last = rivals[0], rivals[-1]
+def _ranking(grid: Grid, compared: list[Result]) -> str:
+    compared = sorted(compared, key=lambda result: result.mean, reverse=grid.has_accuracy)
+    best, last = compared[0], compared[-1]
     opening = _opening(grid, best)
     whose = f" ({METRICS[grid.metric]})" if grid.has_accuracy and grid.metric != "mean" else ""
     if _value(grid, best) == _value(grid, last):
-        who = _subject([result.method for result in rivals], "end")
+        who = _subject([result.method for result in compared], "end")
         quantity = "an accuracy" if grid.has_accuracy else "a loss"
         return f"{opening}{who} with {quantity} of {_value(grid, best)}{whose}."
 
     quantity = "highest accuracy" if grid.has_accuracy else "lowest loss"
     sentences = [f"{opening}{best.method} has the {quantity}{whose}: {_value(grid, best)}."]
-    close = [other.method for other in rivals[1:] if _may_be_chance(best, other)]
-    if len(rivals) == 2:
+    close = [other.method for other in compared[1:] if _may_be_chance(best, other)]
+    if len(compared) == 2:
         sentences.append(f"{last.method} has {_value(grid, last)}.")
         if close:
             sentences.append("The difference may be chance.")
@@ -197,14 +197,14 @@ def _ranking(grid: Grid, rivals: list[Result]) -> str:
         sentences.append(f"{last.method} comes last, with {_value(grid, last)}.")
         if last.method in close and len(last.values) > 1:
             sentences.append(f"Its seeds range from {min(last.values):.3g} to {max(last.values):.3g}.")
-    samples = [result.samples for result in rivals]
+    samples = [result.samples for result in compared]
     if max(samples) > 1.1 * min(samples):
         sentences.append("The methods did not train on equally many samples.")
     return " ".join(sentences)
 
 
 def _opening(grid: Grid, result: Result) -> str:
-    """Returns the words that tell a result's skew and workers, such as "On IID data, "."""
+    """Returns the words that state a result's skew and workers, such as "On IID data, "."""
     if not grid.has_accuracy and grid.skews == ["iid"]:  # such a task may differ between workers by its own means
         return f"With {result.workers} workers, "
     text = "On IID data" if result.skew == "iid" else f"At the skew {result.skew}"
@@ -244,7 +244,7 @@ def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> s
 
 
 def _cost_of_workers(results: list[Result]) -> str:
-    """Tells of the method whose accuracy changes most from its fewest to its most workers."""
+    """Describes the method whose accuracy changes most from its fewest to its most workers."""
     series = defaultdict(list)
     for result in sorted(results, key=lambda result: result.workers):
         series[result.method].append(result)
@@ -258,14 +258,14 @@ def _cost_of_workers(results: list[Result]) -> str:
 
 def _may_be_chance(one: Result, other: Result) -> bool:
     """Student's t test, two-sided at 5 %. It cannot judge two single seeds, of which cautions() warns."""
-    freedom = len(one.values) + len(other.values) - 2
-    if freedom == 0:
+    degrees = len(one.values) + len(other.values) - 2
+    if degrees == 0:
         return False
     from scipy import special  # it is slow to load, and tables do not need it
 
     squares = sum(np.var(result.values) * len(result.values) for result in (one, other))
-    error = math.sqrt(squares / freedom * (1 / len(one.values) + 1 / len(other.values)))
-    return abs(one.mean - other.mean) <= special.stdtrit(freedom, 0.975) * error
+    error = math.sqrt(squares / degrees * (1 / len(one.values) + 1 / len(other.values)))
+    return abs(one.mean - other.mean) <= special.stdtrit(degrees, 0.975) * error
 
 
 def listed(names: list[str]) -> str:

@@ -10,7 +10,7 @@ from skewbench.results.outcome import Outcome
 from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
 
 
-def rows_of(case: Outcome) -> list[dict]:
+def evaluation_rows(case: Outcome) -> list[dict]:
     """Returns a row for each evaluation of a case. Values of workers or ranks are averaged."""
     run = case.required_run
     columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
@@ -29,7 +29,7 @@ def rows_of(case: Outcome) -> list[dict]:
 
 def write_csv(cases: list[Outcome], path: Path | str) -> None:
     """Writes the evaluations of all cases that have a run."""
-    rows = [row for case in cases if case.run is not None for row in rows_of(case)]
+    rows = [row for case in cases if case.run is not None for row in evaluation_rows(case)]
     names = dict.fromkeys(name for row in rows for name in row)
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
         writer = csv.DictWriter(file, list(names))

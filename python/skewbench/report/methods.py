@@ -51,10 +51,10 @@ def name(algorithm: str, details: Sequence[str] = ()) -> str:
 
 
 def label(grid: Grid, row: Row, without: Sequence[str] = ()) -> str:
-    """Returns the name of a row's method, with the options that set the row apart, but for its number of workers."""
+    """Returns the name of a row's method, with the options that set the row apart, except the worker count."""
     details = []
     for option in grid.varied:
-        if option not in ("algorithm", "workers", *without) and _is_telling(grid, row, option):
+        if option not in ("algorithm", "workers", *without) and _is_distinguishing(grid, row, option):
             details.append(_option_text(option, row.options[option]))
     if _has_other_versions(grid, row):
         details.append("version " + row.options["algorithm"].partition(":")[0].rpartition("@")[2])
@@ -86,13 +86,13 @@ def _has_other_versions(grid: Grid, row: Row) -> bool:
     return any(other.startswith(f"{file}.py@") for other in others)
 
 
-def _is_telling(grid: Grid, row: Row, option: str) -> bool:
+def _is_distinguishing(grid: Grid, row: Row, option: str) -> bool:
     value = row.options[option]
     if not value or (option, value) in (("codec", "none"), ("topology", "complete"), ("topology", "none")):
         return False
     if option == "topology":
         return True
-    if option in ("lr", "lr-schedule"):  # a rate or a schedule that merely suits its method is no part of the name
+    if option in ("lr", "lr-schedule"):  # values that were merely tuned per method are not part of the name
         blank = {"lr": None, option: None}
         alike = [other for other in grid.rows if other.options | blank == row.options | blank]
         return any(other.options[option] != value for other in alike)

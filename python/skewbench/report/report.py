@@ -11,7 +11,7 @@ from skewbench.figures import figure_style, figures
 from skewbench.report import answer, evaluations, layout, table
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.report.result_table import METRICS, Grid
-from skewbench.results.outcome import Outcome, SweepResults
+from skewbench.results.outcome import Outcome, SweepResults, state_text
 
 PIXELS_PER_POINT = 1.6  # the same for all figures, so that their font sizes match
 PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
@@ -34,6 +34,7 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
         settings=[*table.heading(sweep, grid), table.clock_description(grid)],
         blocks=blocks,
         facts=_facts,
+        state_text=state_text,
     )
 
 
@@ -81,7 +82,7 @@ def _facts(case: Outcome) -> dict[str, str]:
         facts["payload per worker"] = bytes_text(run.payload_per_worker()[-1])
         facts["wire bytes per worker"] = bytes_text(run.rows["wire_bytes"][-1].mean())
         facts["training time"] = time_text(run.seconds()[-1])
-        facts["virtual time"] = time_text(run.seconds("virtual")[-1])
+        facts["simulated time"] = time_text(run.seconds("virtual")[-1])
         for phase in PHASES:
             facts[f"{phase}, slowest rank"] = time_text(run.rows[f"seconds_{phase}"][-1].max())
     facts |= run.topology | run.model | run.environment

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from skewbench.report.layout import bytes_text, time_text
-from skewbench.results.outcome import STATES, Outcome
+from skewbench.results.outcome import STATES, Outcome, state_text
 from skewbench.results.results_file import Run
 from skewbench.sweeps.file_names import LAUNCH
 from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
@@ -24,8 +24,8 @@ METRICS = {
     "top5": "mean worker's top 5",
     "own": "mean worker on its own test samples",
 }
-CLOCKS = {"measured": "training time", "virtual": "virtual time"}
-CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the virtual clock
+CLOCKS = {"measured": "training time", "virtual": "simulated time"}
+CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the simulation
 MAIN_OPTIONS = ("algorithm", "norm", "topology")
 
 
@@ -53,7 +53,7 @@ class Cell:
         return [case.required_run for case in self.cases if case.finished]
 
     @property
-    def is_under_way(self) -> bool:
+    def is_in_progress(self) -> bool:
         """Whether some seed has an evaluation, and none has finished, diverged or failed."""
         has_ended = any(case.finished or case.state in ("DIVERGED", "FAILED") for case in self.cases)
         return bool(self.runs) and not has_ended
@@ -64,7 +64,7 @@ class Cell:
 
     def accuracy_text(self, metric: str) -> str:
         """Returns "88.6" for one seed, "88.6±0.2" for several, "(74.1)" before any has finished, or a state."""
-        if self.is_under_way:
+        if self.is_in_progress:
             latest = [run.accuracy_percent(metric)[-1] for run in self.runs]
             return f"({np.mean(latest):.1f})"
         values = self.accuracies(metric)
@@ -74,14 +74,14 @@ class Cell:
         text = f"{mean:.1f}"
         if len(values) > 1 and not math.isnan(mean):
             text += f"±{np.std(values, ddof=1):.1f}"
-        return text + self._share_text(len(values))
+        return text + self._seed_count_text(len(values))
 
     def loss_text(self) -> str:
         """Returns the last loss of the averaged model, as the mean over seeds."""
         losses = self.losses()
         if not losses:
             return self._state_text()
-        return f"{np.mean(losses):.4g}" + self._share_text(len(losses))
+        return f"{np.mean(losses):.4g}" + self._seed_count_text(len(losses))
 
     def metric_text(self, name: str, of_average: bool) -> str:
         """Returns the last value of a task's own metric, for the averaged model or the mean worker."""
@@ -99,7 +99,7 @@ class Cell:
         text = f"{np.mean(values):.4g}"
         if len(values) > 1 and np.isfinite(values).all():
             text += f"±{np.std(values, ddof=1):.2g}"
-        return text + self._share_text(len(values))
+        return text + self._seed_count_text(len(values))
 
     def own_text(self, name: str) -> str:
         """Returns the last score of the mean worker on its own test samples. An accuracy is in percent."""
@@ -133,15 +133,15 @@ class Cell:
         return [run.payload_per_worker()[-1] for run in self.finished]
 
     def cost_text(self, target: float, cost: str) -> str:
-        """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker first had `target` percent."""
+        """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker accuracy reached `target`."""
         if not self.finished:
             return self._state_text()
         if cost == "virtual" and any(run.has_old_clock for run in self.finished):
             return "-"
         reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
         if not reached:
-            return "not reached" + self._share_text(len(self.finished))
-        if len(reached) < len(self.finished):  # a mean over the lucky seeds would flatter the method
+            return "not reached" + self._seed_count_text(len(self.finished))
+        if len(reached) < len(self.finished):  # a mean over only the successful seeds would be biased
             return f"reached by {len(reached)} of {len(self.finished)}"
 
         mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
@@ -153,15 +153,15 @@ class Cell:
             text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
         if cost == "measured" and any(run.oversubscribed for run in reached):
             text += "*"
-        return text + self._share_text(len(reached))
+        return text + self._seed_count_text(len(reached))
 
-    def _share_text(self, seeds: int) -> str:
+    def _seed_count_text(self, seeds: int) -> str:
         return f" ({seeds}/{len(self.cases)})" if seeds < len(self.cases) else ""
 
     def _state_text(self) -> str:
         if self.diverged and len(self.cases) > 1:
             return f"diverged {self.diverged}/{len(self.cases)}"
-        return worst_state(self.cases).lower()
+        return state_text(worst_state(self.cases))
 
 
 def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
@@ -293,7 +293,7 @@ def _row_options(cases: list[Outcome]) -> list[str]:
     def combinations(*names: str) -> int:
         return len({tuple(_row_value(case, name) for name in names) for case in cases})
 
-    # A learning rate that is tuned for each cell would tear the rows apart.
+    # A learning rate that is tuned for each cell would put each cell in its own row.
     others = [name for name in options if name != "lr"]
     one_rate_per_case = combinations(*others, "skew", "seed") == combinations(*options, "skew", "seed")
     if one_rate_per_case and combinations(*others) < combinations(*options):
@@ -307,9 +307,9 @@ def worst_state(cases: Iterable[Outcome]) -> str:
 
 
 def tally(cases: Iterable[Outcome]) -> str:
-    """Counts the cases by state, as in "2 FAILED, 12 PASSED"."""
+    """Counts the cases by state, as in "2 failed, 12 finished"."""
     counts = Counter(case.state for case in cases)
-    return ", ".join(f"{counts[state]} {state}" for state in sorted(counts, key=_state_order))
+    return ", ".join(f"{counts[state]} {state_text(state)}" for state in sorted(counts, key=_state_order))
 
 
 def _state_order(state: str) -> int:

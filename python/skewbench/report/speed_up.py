@@ -13,7 +13,7 @@ from skewbench.report.result_table import Grid
 
 KINDS = {"strong": "fixed number of workers", "weak": "fixed workers per rank"}
 DEFINITION = (
-    "Speed-up is throughput without evaluation, relative to the fewest ranks. Efficiency is its share of the ideal."
+    "Speed-up is throughput without evaluation, relative to the fewest ranks. Efficiency is the fraction of ideal."
 )
 OVERSUBSCRIBED = "*: more ranks than cores, so this time is unreliable"
 
@@ -88,8 +88,8 @@ def _series(points: list[Throughput], kind: str) -> list[Scaling]:
 
     series = []
     for (size, *details), members in groups.items():
-        telling = [detail for detail in details if not all(detail in other for other in groups)]
-        series.append(Scaling(kind, ", ".join([size, *telling]), members))
+        distinguishing = [detail for detail in details if not all(detail in other for other in groups)]
+        series.append(Scaling(kind, ", ".join([size, *distinguishing]), members))
     return series
 
 

@@ -25,7 +25,7 @@ from skewbench.report.result_table import (
     worst_state,
 )
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import SweepResults
+from skewbench.results.outcome import SweepResults, state_text
 from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
 DEFAULT_TARGET = 80.0  # percent
@@ -75,19 +75,19 @@ def _setting_text(option: str, value: str) -> str:
 
 
 def clock_description(grid: Grid) -> str:
-    """Says what the times are: the network and speeds of the virtual clock, or the machine that was measured."""
+    """Says what the times are: the network and speeds of the simulation, or the machine that was measured."""
     if grid.clock == "measured":
         machines = {f"{run.environment.get('ranks')} on {run.environment.get('cpu')}" for run in grid.runs}
         return (
             "Training time is wall time without evaluation. "
             f"Device: {' or '.join(grid.values('device'))}. Ranks: {'; '.join(sorted(machines)) or 'none yet'}."
         )
-    sentences = [_virtual_clock_text(grid)] if grid.has_times else []
+    sentences = [_network_model_text(grid)] if grid.has_times else []
     sentences += [f"{note[0].upper()}{note[1:]}." for note in _old_clock_notes(grid)]
     return " ".join(sentences)
 
 
-def _virtual_clock_text(grid: Grid) -> str:
+def _network_model_text(grid: Grid) -> str:
     configs = [run.config for run in grid.timed_runs] or [case.options for case in grid.cases]
     without_network = [config for config in configs if config.get("network") == "none"]
 
@@ -104,7 +104,7 @@ def _virtual_clock_text(grid: Grid) -> str:
     text += f" Messages travel {' or '.join(links)}. Computing takes {compute} per sample."
     routes = sorted({_route_text(run) for run in grid.timed_runs} - {""})
     if routes:
-        text += f" An average over all workers is sent {' or '.join(routes)}."
+        text += f" An all-reduce is sent {' or '.join(routes)}."
         if routes != [ROUTES["direct"]] and any(map(_may_encode_means, configs)):
             text += f" In bf16 or int8, it is always sent {ROUTES['direct']}."
     streams = [rate for rate in _distinct(configs, "stream") if rate != "none"]
@@ -114,7 +114,7 @@ def _virtual_clock_text(grid: Grid) -> str:
 
 
 def _may_encode_means(config: Mapping[str, str]) -> bool:
-    """Whether a run may take means in bf16 or int8. A Python algorithm decides that in each call."""
+    """Whether a run may all-reduce in bf16 or int8. A Python algorithm decides that in each call."""
     return config.get("codec") in ("bf16", "int8") or ".py@" in config["algorithm"]
 
 
@@ -244,10 +244,10 @@ def _best_first(grid: Grid) -> list[Row]:
     for row in grid.rows:
         series[methods.label(grid, row, without=axes)].append(row)
 
-    def merit(rows: list[Row]) -> float:
+    def sort_key(rows: list[Row]) -> float:
         return np.mean([np.nan_to_num(_mean_accuracy(grid, row, grid.skews[-1])) for row in rows])
 
-    return [row for rows in sorted(series.values(), key=merit, reverse=True) for row in rows]
+    return [row for rows in sorted(series.values(), key=sort_key, reverse=True) for row in rows]
 
 
 def _is_numeric_axis(grid: Grid, option: str) -> bool:
@@ -267,7 +267,7 @@ def _own_block(grid: Grid) -> Block:
             columns["accuracy in %"] = _accuracy_column(grid, "own")._replace(text=text)
         else:
             columns[name.removeprefix(METRIC_PREFIX)] = Column(text)
-    block = _block(grid, f"The mean worker on its own test samples: {', '.join(columns)}", columns)
+    block = _block(grid, f"Mean over workers, each on its own test samples: {', '.join(columns)}", columns)
     block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
     runs = [run for run in grid.runs if run.own_score_names and run.evaluations]
     most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
@@ -301,7 +301,7 @@ def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
     if grid.has_times:
         columns[CLOCKS[grid.clock]] = _cost_column(targets, grid.clock)
     cost = "Cost" if grid.has_times else "Bytes per worker"
-    block = _block(grid, f"{cost} until the mean worker reaches {_targets_text(targets)}", columns)
+    block = _block(grid, f"{cost} until the mean worker accuracy reaches {_targets_text(targets)}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
     block.notes += _sampling_notes(grid) + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
@@ -381,7 +381,7 @@ def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
     for case in grid.cases:
         if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
             reason = f" ({case.reason})" if case.reason else ""
-            notes.append(f"{case.state}: {case.name}{reason}")
+            notes.append(f"{state_text(case.state)}: {case.name}{reason}")
     return notes + stored.notes(grid.cases) + sweep.notes
 
 
@@ -426,7 +426,7 @@ def _method_notes(grid: Grid) -> list[str]:
 
 def _mark_notes(grid: Grid) -> list[str]:
     notes = []
-    if any(cell.is_under_way for cell in grid.cells):
+    if any(cell.is_in_progress for cell in grid.cells):
         notes.append("(in brackets): not finished, the latest evaluation so far")
     if any(0 < len(cell.finished) < len(cell.cases) for cell in grid.cells):
         notes.append("(k/n): only k of n seeds have finished")
@@ -435,7 +435,7 @@ def _mark_notes(grid: Grid) -> list[str]:
     if any(case.outdated for case in grid.cases):
         command = "skewbench sweep run FILE --again all"
         edits = user_code.edits_text(grid.cases)
-        notes.append(f"{OUTDATED_MARK} OUTDATED: made by other sources{edits}; `{command}` repeats them")
+        notes.append(f"{OUTDATED_MARK} outdated: made by different code{edits}; `{command}` repeats them")
     return notes
 
 

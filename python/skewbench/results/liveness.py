@@ -1,4 +1,4 @@
-"""Tells whether the writer of an unfinished run is alive, across hosts and containers."""
+"""Checks whether the writer of an unfinished run is alive, across hosts and containers."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def _send_heartbeats(path: Path, stop: threading.Event) -> None:
 
 
 def _create_when_free(folder: Path) -> None:
-    """Times the owner's silence on this host's clock: on Lustre, the folder gets the time of the owner's."""
+    """Times the owner's heartbeat on this host's clock: on Lustre, the folder gets the time of the owner's."""
     heartbeat = None
     last_change = time.monotonic()
     is_announced = False

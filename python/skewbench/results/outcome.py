@@ -16,11 +16,11 @@ if TYPE_CHECKING:
     from skewbench.results.results_file import Run
     from skewbench.sweeps.sweep_file import SweepFile
 
-# The driver's defaults, which a case string does not tell from stated values. A test compares them with the driver's.
+# The driver's defaults, which a case string does not distinguish from stated values. A test checks them.
 UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
 OWN_MODELS = ("quadratics", "pca")  # datasets that are their own models
 WITHOUT_NORM = ("logistic", "mlp", *OWN_MODELS)
-# Ordered worst first. The verdict column shows the worst state in its row.
+# Ordered worst first. A table cell shows the worst state of its seeds.
 STATES = (
     "DIVERGED",
     "FAILED",
@@ -33,6 +33,11 @@ STATES = (
     "OUTDATED",
     "PASSED",
 )
+
+
+def state_text(state: str) -> str:
+    """Returns how the state of a training run is shown. PASSED in a file only means that the run finished."""
+    return "finished" if state in ("PASSED", "COMPLETE") else state.lower()
 
 
 @dataclass
@@ -78,7 +83,7 @@ class Outcome:
     def required_run(self) -> Run:
         """The run of a case that is known to have one, such as a complete case. Raises Error otherwise."""
         if self.run is None:
-            raise Error(f"{self.name} has no result: it is {self.state}")
+            raise Error(f"{self.name} has no result: it is {state_text(self.state)}")
         return self.run
 
     @property
@@ -119,5 +124,5 @@ class SweepResults:
     notes: list[str] = field(default_factory=list)
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
-    faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
+    faults: list[str] = field(default_factory=list)  # the notes about unreadable files and failed cases
     file: SweepFile | None = None  # if the report is that of a sweep file

@@ -58,13 +58,13 @@ OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in t
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
 # Describes the runs of has_old_clock() in messages.
-OLD_CLOCK = "made with an older virtual clock, which overstated latencies; train them again for their times"
+OLD_CLOCK = "made with an older network model, which overstated latencies; train them again for their times"
 
 
 def has_old_clock(config: Mapping[str, str]) -> bool:
     """Returns whether a result is from before latencies overlapped, which came with the option --network.
 
-    Its virtual times are wrong. Its other values are right.
+    Its simulated times are wrong. Its other values are right.
     """
     return "network" not in config
 
@@ -85,12 +85,12 @@ class Run:
     config: dict[str, str]  # every option of the driver, and the launch settings of its variant
     environment: dict[str, str]
     rows: dict[str, np.ndarray]  # the datasets of COLUMNS, each [E] or [E, second axis]
-    recorded: dict[str, np.ndarray]  # each [E, workers]: the virtual clock and the algorithm's statistics
+    recorded: dict[str, np.ndarray]  # each [E, workers]: the simulated time and the algorithm's statistics
     descriptions: dict[str, str]  # of the values in `recorded`
     evaluated_workers: np.ndarray
     class_histogram: np.ndarray | None = None  # [workers, classes]
     accuracy_by_class: np.ndarray | None = None  # [E, classes] of the averaged model; not in older and stored runs
-    file_edges: np.ndarray | None = None  # [edges, 4] of a graph from a file, whose name does not tell them
+    file_edges: np.ndarray | None = None  # [edges, 4] of a graph from a file, whose name does not define them
     topology: dict[str, str] = field(default_factory=dict)
     model: dict[str, str] = field(default_factory=dict)
     reason: str = ""  # for the verdict
@@ -123,14 +123,14 @@ class Run:
 
     @property
     def mean_route(self) -> str:
-        """The way of its exact means on the virtual clock, such as "hub:3". Empty without any, and for a stored run."""
+        """The simulated all-reduce algorithm, such as "hub:3". Empty without an all-reduce, and for a stored run."""
         return self.topology.get("mean_route", "")
 
     @property
     def timetable(self) -> str:
-        """What --timetable has recorded, as in comm/topology/comm_trace.h. Raises Error for a run without it."""
+        """The trace of --comm-trace, as in comm/topology/comm_trace.h. Raises Error for a run without it."""
         if "timetable" not in self.environment:
-            raise Error(f"{paths.relative(self.path)} lacks the timetable of the run {self.id}; train it again")
+            raise Error(f"{paths.relative(self.path)} lacks the communication trace of run {self.id}; train it again")
         return self.environment["timetable"]
 
     @property
@@ -243,7 +243,7 @@ class Run:
         return np.stack([leaves.mean(axis=1), centre / leaves.shape[1]], axis=1)
 
     def seconds(self, clock: str = "measured") -> np.ndarray:
-        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "virtual" clock.
+        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "virtual" time.
 
         Times that the run lacks are NaN, and so are those of the old clock.
         """

@@ -30,7 +30,7 @@ from skewbench.sweeps.sweep_file import EXAMPLES
 FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
 
-TIMETABLES = ".timetables.jsonl"  # beside the CSV of runs that have them
+COMM_TRACES = ".timetables.jsonl"  # beside the CSV of runs that have them
 # {column: its key in Run.environment}
 ENVIRONMENT = {"revision": "git_revision"} | {
     key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")
@@ -104,7 +104,7 @@ class StoredRun(Run):
 
     @functools.cached_property
     def timetable(self) -> str:
-        for text, ids in _read_timetables(self.path).items():
+        for text, ids in _read_comm_traces(self.path).items():
             if self.id in ids:
                 return text
         return super().timetable
@@ -168,10 +168,10 @@ def outcomes(sweep: str | None = None) -> dict[str, Outcome]:
 
     A case that two sweeps share is stored with the one that ran it first. So look up a sweep's cases in outcomes().
     """
-    return outcomes_of(runs(sweep))
+    return outcomes_by_case(runs(sweep))
 
 
-def outcomes_of(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
+def outcomes_by_case(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
     """Returns {case name: Outcome} with the first run of each case."""
     found = {}
     for run in stored_runs:
@@ -182,7 +182,7 @@ def outcomes_of(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
 
 def find(run_id: str) -> Outcome:
     """Returns the stored run with this ID of 8 hex digits. Raises Error if there is none, or if cases share it."""
-    found = outcomes_of(run for run in runs() if run.id == run_id.lower())
+    found = outcomes_by_case(run for run in runs() if run.id == run_id.lower())
     if not found:
         raise Error(f"no stored run has the ID {run_id}; `skewbench paper show NAME --cell ROW/COLUMN` lists IDs")
     if len(found) > 1:
@@ -193,10 +193,10 @@ def find(run_id: str) -> Outcome:
 def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
     """Stores a complete run, unless this very run is stored already. Another run of its case becomes a repeat.
 
-    Writers take turns. A reader, or a crash, sees the file either with the whole row or without it.
+    Writers hold a lock. A reader, or a crash, sees the file either with the whole row or without it.
     `core_seconds` defaults to the run's wall time, times its ranks and threads.
     """
-    row = row_of(run, core_seconds)
+    row = to_row(run, core_seconds)
     path = FOLDER / f"{sweep}.csv"
     FOLDER.mkdir(parents=True, exist_ok=True)
     with liveness.exclusive_lock(FOLDER / "writers.lock"):
@@ -206,7 +206,7 @@ def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
                 return
             before = path.read_text(encoding="utf-8").rstrip("\n") or before
         if "timetable" in run.environment:
-            _add_timetable(path, run)
+            _add_comm_trace(path, run)
         line = io.StringIO()
         csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(row)
         _replace(path, f"{before}\n{line.getvalue()}")
@@ -220,23 +220,23 @@ def _replace(path: Path, text: str) -> None:
     os.replace(file.name, path)
 
 
-def _add_timetable(rows: Path, run: Run) -> None:
-    """Many runs share a timetable, so it is kept once, with their IDs."""
-    timetables = _read_timetables(rows)
-    if not any(run.id in ids for ids in timetables.values()):  # the first run of a case counts
-        timetables = timetables | {run.timetable: [*timetables.get(run.timetable, []), run.id]}
-    lines = [json.dumps({"runs": ids, "timetable": text}) + "\n" for text, ids in timetables.items()]
-    _replace(rows.with_suffix(TIMETABLES), "".join(lines))
+def _add_comm_trace(rows: Path, run: Run) -> None:
+    """Many runs share a communication trace, so it is kept once, with their IDs."""
+    traces = _read_comm_traces(rows)
+    if not any(run.id in ids for ids in traces.values()):  # the first run of a case counts
+        traces = traces | {run.timetable: [*traces.get(run.timetable, []), run.id]}
+    lines = [json.dumps({"runs": ids, "timetable": text}) + "\n" for text, ids in traces.items()]
+    _replace(rows.with_suffix(COMM_TRACES), "".join(lines))
 
 
-def _read_timetables(rows: Path) -> dict[str, list[str]]:
-    """Returns {timetable: the IDs of its runs} for a CSV of stored runs. Callers must not change it."""
-    path = rows.with_suffix(TIMETABLES)
-    return _parse_timetables(path, path.read_bytes()) if path.exists() else {}
+def _read_comm_traces(rows: Path) -> dict[str, list[str]]:
+    """Returns {communication trace: the IDs of its runs} for a CSV of stored runs. Callers must not change it."""
+    path = rows.with_suffix(COMM_TRACES)
+    return _parse_comm_traces(path, path.read_bytes()) if path.exists() else {}
 
 
 @functools.lru_cache(maxsize=8)
-def _parse_timetables(path: Path, content: bytes) -> dict[str, list[str]]:
+def _parse_comm_traces(path: Path, content: bytes) -> dict[str, list[str]]:
     try:
         return {line["timetable"]: line["runs"] for line in map(json.loads, content.splitlines())}
     except (ValueError, KeyError, TypeError) as error:
@@ -244,11 +244,11 @@ def _parse_timetables(path: Path, content: bytes) -> dict[str, list[str]]:
 
 
 def differences(stored_run: StoredRun, run: Run) -> list[str]:
-    """Returns the columns in which two runs differ. There are none if every worker computed the same bits.
+    """Returns the columns in which two runs differ. There are none if the runs are bit-identical.
 
-    A digest includes the virtual clock. So for runs of different clocks, only the other stored values count.
+    A digest includes the simulated time. So for runs of different clocks, only the other stored values count.
     """
-    rows = [stored_run.row, row_of(run)]
+    rows = [stored_run.row, to_row(run)]
     if stored_run.has_old_clock != run.has_old_clock:
         rows = [_without(row, results_file.CLOCK) | {"digest": ""} for row in rows]
     if not all(f"{WORST_CLASS}=" in row["recorded"] for row in rows):
@@ -323,7 +323,7 @@ def _config(row: dict[str, str]) -> dict[str, str]:
     return config
 
 
-def row_of(run: Run, core_seconds: float | None = None) -> dict[str, str]:
+def to_row(run: Run, core_seconds: float | None = None) -> dict[str, str]:
     """Returns {column: text} for a complete run."""
     if isinstance(run, StoredRun):
         return run.row

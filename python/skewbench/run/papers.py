@@ -75,7 +75,7 @@ def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
 
 def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
     """Tunes the sweeps of claim files, and runs the cases that their findings lack."""
-    files = {path: claims.sweep_of(path).with_overrides(overrides) for path in paths}
+    files = {path: claims.load_claim_sweep(path).with_overrides(overrides) for path in paths}
     for file in files.values():
         check_tasks(file)
     runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
@@ -89,7 +89,7 @@ def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
         case.options for finding in paper_runs.judged_claim(path).findings for case in finding.cases if not case.run
     ]
     choices = []
-    for choice, options in zip(file.choices, claims.sweep_of(path).stated_cases()):
+    for choice, options in zip(file.choices, claims.load_claim_sweep(path).stated_cases()):
         if {name: str(value) for name, value in options.items()} in lacking:
             choices.append(choice)
     file.choices = choices

@@ -136,7 +136,7 @@ def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
     result = comm_results.read(tmp_path / "rows.h5")
     assert [comm_results.has_times(row) for row in result.rows] == 20 * [True]
     labels = [
-        cost.label for cost in codec_costs.costs_of(result) if cost.has_codec and math.isfinite(cost.codec_seconds)
+        cost.label for cost in codec_costs.compute_costs(result) if cost.has_codec and math.isfinite(cost.codec_seconds)
     ]
     assert labels == ["gossip:sign mpi", "gossip:sign nccl"]
 

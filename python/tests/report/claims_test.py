@@ -111,7 +111,9 @@ def test_a_target_that_is_never_reached(judge):
     effect = judge(misses, cheap, **keys).effect
     assert (effect.verdict, effect.reason) == ("not supported", "the target is not reached on 1 of 5 seeds")
     assert judge(misses, misses, **keys).effect.verdict == "inconclusive"
-    assert judge([8e6] * 5, [math.inf] * 5, **keys).effect.verdict == "inconclusive"  # the rival's cost is only a bound
+    assert (
+        judge([8e6] * 5, [math.inf] * 5, **keys).effect.verdict == "inconclusive"
+    )  # the baseline's cost is only a bound
 
 
 @pytest.mark.parametrize(
@@ -138,35 +140,35 @@ def example_run(folder, **more):
 
 def test_metrics_at_the_end_and_at_a_target(tmp_path):
     run = example_run(tmp_path)
-    assert metrics.value_of(run, "accuracy") == approx(90)
-    assert metrics.value_of(run, "accuracy", last=3) == approx(85)  # without the evaluation before the first step
-    values = [metrics.value_of(run, name) for name in ("payload", "payload@80", "payload@95", "steps@80")]
+    assert metrics.metric_value(run, "accuracy") == approx(90)
+    assert metrics.metric_value(run, "accuracy", last=3) == approx(85)  # without the evaluation before the first step
+    values = [metrics.metric_value(run, name) for name in ("payload", "payload@80", "payload@95", "steps@80")]
     assert values == [20000, 10000, math.inf, 10]
     quadratics = example_run(tmp_path, lowest_loss=1, loss_of_average=[2, 1.01, 1.0005])
-    assert metrics.value_of(quadratics, "steps@1e-3") == 20
+    assert metrics.metric_value(quadratics, "steps@1e-3") == 20
 
 
 def test_metrics_at_an_epoch(tmp_path):
     run = example_run(tmp_path)
-    assert metrics.value_of(run, "accuracy", epoch=1) == approx(80)
-    assert math.isnan(metrics.value_of(run, "accuracy", epoch=3))
+    assert metrics.metric_value(run, "accuracy", epoch=1) == approx(80)
+    assert math.isnan(metrics.metric_value(run, "accuracy", epoch=3))
 
 
 def test_a_diverged_run_has_chance_accuracy_and_misses_targets(tmp_path):
     run = example_run(tmp_path, verdict="DIVERGED")
-    assert [metrics.value_of(run, "accuracy"), metrics.value_of(run, "payload@80")] == [10, math.inf]
-    assert math.isnan(metrics.value_of(run, "payload"))
+    assert [metrics.metric_value(run, "accuracy"), metrics.metric_value(run, "payload@80")] == [10, math.inf]
+    assert math.isnan(metrics.metric_value(run, "payload"))
 
 
 def test_a_diverged_run_without_classes_has_no_chance_accuracy(tmp_path):
     run = example_run(tmp_path, verdict="DIVERGED")
     run.class_histogram = None
-    assert math.isnan(metrics.value_of(run, "accuracy"))
+    assert math.isnan(metrics.metric_value(run, "accuracy"))
 
 
 def test_only_a_star_has_an_upload(tmp_path):
     with pytest.raises(Error, match="payload_up needs the topology star, not ring"):
-        metrics.value_of(example_run(tmp_path), "payload_up")
+        metrics.metric_value(example_run(tmp_path), "payload_up")
 
 
 def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):

@@ -61,8 +61,8 @@ class CommResultsTest(FolderTest):
             (2, 3, "SLOWER"),
             (float("nan"), float("nan"), "UNCLEAR"),
         ):
-            self.assertEqual(compare_comm.word_for(low, high), word, (low, high))
-        low, high = compare_comm.ratio_of(row(2.0, 0.1), row(1.0, 0.1))
+            self.assertEqual(compare_comm.classify_ratio(low, high), word, (low, high))
+        low, high = compare_comm.ratio_interval(row(2.0, 0.1), row(1.0, 0.1))
         self.assertAlmostEqual(low, 0.9 / 2.2)
         self.assertAlmostEqual(high, 1.1 / 1.8)
 
@@ -121,12 +121,12 @@ def codec_rows(**given):
     return [plain, row(0.008, operation="gossip:sign", busiest_link_bytes=500_000, processing_s=0.004, **given)]
 
 
-def costs_of(rows):
-    return codec_costs.costs_of(comm_results.CommResult(None, {}, rows))
+def compute_costs(rows):
+    return codec_costs.compute_costs(comm_results.CommResult(None, {}, rows))
 
 
 def test_a_codec_is_compared_with_float32_of_the_same_settings():
-    costs = costs_of([codec_rows(bytes=4)[0], *codec_rows(), codec_rows(transport="mpi")[1]])
+    costs = compute_costs([codec_rows(bytes=4)[0], *codec_rows(), codec_rows(transport="mpi")[1]])
     assert codec_costs.table(costs).rows == [
         ["gossip float32", "2 MB", "-", "20.0 ms", "-", "-"],
         ["gossip:sign", "500 kB", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
@@ -136,27 +136,27 @@ def test_a_codec_is_compared_with_float32_of_the_same_settings():
 
 
 def test_compression_does_not_pay_on_one_rank_or_always_if_it_was_slower():
-    assert "One rank sends nothing" in codec_costs.finding(costs_of(codec_rows(ranks=1)))
+    assert "One rank sends nothing" in codec_costs.finding(compute_costs(codec_rows(ranks=1)))
     plain, encoded = codec_rows()
     free = encoded | {"processing_s": 0.0009}
-    assert costs_of([plain, free])[1].break_even == math.inf
-    assert math.isnan(costs_of([plain, free | {"t_p50_s": 0.03}])[1].break_even)
+    assert compute_costs([plain, free])[1].break_even == math.inf
+    assert math.isnan(compute_costs([plain, free | {"t_p50_s": 0.03}])[1].break_even)
 
 
 def test_a_noisy_float32_row_gives_no_winner():
     plain, encoded = codec_rows()
-    costs = costs_of([plain | {"verdict": "NOISY", "reason": "busy"}, encoded])
+    costs = compute_costs([plain | {"verdict": "NOISY", "reason": "busy"}, encoded])
     assert "too uncertain" in codec_costs.finding(costs)
     assert codec_costs.table(costs).rows[1][-2:] == ["2.50x*", "4 Gbit/s*"]
 
 
 def test_codec_times_on_a_gpu_come_from_one_rank_and_never_from_phases():
     rows = codec_rows(memory="device")
-    assert math.isnan(costs_of(rows)[1].break_even)
+    assert math.isnan(compute_costs(rows)[1].break_even)
     alone = [each | {"ranks": 1, "t_p50_s": time} for each, time in zip(rows, (0.001, 0.003))]
-    _, cost = costs_of(rows + alone)
+    _, cost = compute_costs(rows + alone)
     assert cost.break_even == pytest.approx(1.5e6 / 0.001)
-    assert math.isnan(costs_of(rows + [each | {"workers": 4} for each in alone])[1].break_even)
+    assert math.isnan(compute_costs(rows + [each | {"workers": 4} for each in alone])[1].break_even)
 
 
 def write_with_links(folder, hosts, special):

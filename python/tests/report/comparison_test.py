@@ -62,7 +62,7 @@ def text(name=NORMS):
 
 
 def test_cells_without_a_run_say_not_run():
-    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "NOT RUN"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "not run"]
     assert text().count("78.9") == 1
 
 
@@ -89,7 +89,7 @@ def test_only_runs_in_the_published_set_up_reduce_what_is_missing(write):
 
 def test_an_unfinished_run_does_not_count(write):
     write(SETUP, 0.79, state="running")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "NOT RUN"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "not run"]
 
 
 def test_a_cell_lists_its_runs_with_the_ids_that_rerun_takes(write):
@@ -115,9 +115,9 @@ def test_the_stored_runs_of_a_variant_count(write):
 
 def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
     write_as_published(write, [0.781, 0.782, 0.783], algorithm="gaia", norm="batch", lr="0.002")  # these would agree
-    assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "NO VERDICT"]
-    assert [row("DGC, BatchNorm/iid")[2], row("DGC, GroupNorm/iid")[2]] == ["NO VERDICT", "NOT RUN"]
-    assert "NO VERDICT for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm" in text()
+    assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "no verdict"]
+    assert [row("DGC, BatchNorm/iid")[2], row("DGC, GroupNorm/iid")[2]] == ["no verdict", "not run"]
+    assert "no verdict for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm" in text()
 
 
 def test_one_seed_is_undecided(write):
@@ -127,14 +127,14 @@ def test_one_seed_is_undecided(write):
 
 def test_another_set_up_is_shown_and_explained_but_not_compared(write):
     write(SETUP | {"dataset": "fashion_mnist", "norm": "batch", "skew": "label-mod"}, 0.371)
-    assert row("BSP, BatchNorm/label 100 %") == ["67.1", "37.1 n=1", "NOT COMPARABLE"]
+    assert row("BSP, BatchNorm/label 100 %") == ["67.1", "37.1 n=1", "not comparable"]
     assert "dataset cifar10 / fashion_mnist" in text()
     assert "epochs 128" not in text()
 
 
 def test_an_option_that_the_paper_does_not_have_is_another_set_up(write):
     write_as_published(write, [0.500, 0.501, 0.502], codec="sign", device="cuda")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "50.1 ± 0.10 n=3", "NOT COMPARABLE"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "50.1 ± 0.10 n=3", "not comparable"]
     assert "published / ours: codec not set / sign -" in text()
     write_as_published(write, [0.76, 0.80])
     assert row("BSP, GroupNorm/iid")[1].startswith("78.0 ±")
@@ -178,11 +178,11 @@ def write_quadratics(folder, losses=(9, 4, 3), **options):
 @pytest.mark.parametrize(
     "change, wanted",
     [
-        ({}, ["10.0 n=1", "OFF"]),
-        ({"eval-every": "10"}, ["10.0 n=1", "NOT COMPARABLE"]),
-        ({"lr": "1"}, ["-", "NOT RUN"]),
-        ({"seed": "10"}, ["-", "NOT RUN"]),
-        ({"dataset": "quadratics"}, ["-", "NOT RUN"]),
+        ({}, ["10.0 n=1", "DIFFERS"]),
+        ({"eval-every": "10"}, ["10.0 n=1", "not comparable"]),
+        ({"lr": "1"}, ["-", "not run"]),
+        ({"seed": "10"}, ["-", "not run"]),
+        ({"dataset": "quadratics"}, ["-", "not run"]),
     ],
 )
 def test_an_exact_table_judges_only_the_published_runs(no_runs, change, wanted):
@@ -195,7 +195,7 @@ def test_an_exact_table_judges_only_the_published_runs(no_runs, change, wanted):
 
 def test_quadratics_fill_no_cell_of_accuracy(no_runs):
     write_quadratics(no_runs / "relaysum-table2", algorithm="all_reduce_sgd", topology="complete")
-    assert row("all-reduce/iid", "relaysum-table2")[1:] == ["-", "NOT RUN"]
+    assert row("all-reduce/iid", "relaysum-table2")[1:] == ["-", "not run"]
 
 
 def test_a_diverged_run_counts_as_chance_accuracy(write):
@@ -212,12 +212,12 @@ def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(write):
     write(options | {"all-reduce": "library"}, 0.80, name)
     assert row(cell, name) == ["19.9", "-", "no baseline"]
     write(options, 0.80, name, payload_per_step=1000)
-    assert row(cell, name) == ["19.9", "10.0 n=1", "NO VERDICT"]
+    assert row(cell, name) == ["19.9", "10.0 n=1", "no verdict"]
 
 
 def test_a_smoke_test_fills_the_cells_of_the_models_it_replaces(write):
     options = SETUP | {"algorithm": "fedavg", "dataset": "fashion_mnist"}  # with LeNet and group norm
     write(options, 0.60, "quagmire-models")
-    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["-", "NOT RUN"]
+    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["-", "not run"]
     write(options, 0.60, "quagmire-models-small")
-    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["60.0 n=1", "NOT COMPARABLE"]
+    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["60.0 n=1", "not comparable"]

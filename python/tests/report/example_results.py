@@ -85,7 +85,7 @@ def write_example(
     """Writes one file into `folder` and returns its path.
 
     `accuracy` holds fractions, [evaluations, evaluated workers], from epoch 0. Top-5 errors are half of top-1 errors.
-    An epoch has 10 steps and takes i + 1 virtual seconds on worker i. The last two rows use the full test set.
+    An epoch has 10 steps and takes i + 1 simulated seconds on worker i. The last two rows use the full test set.
     Each worker sends `payload_per_step` bytes per step, unless `payload` gives cumulative bytes, [rows, workers].
     `recorded` is {name: (description, values [rows, workers])}. `state` is complete, running or interrupted.
     `by_class` is the accuracy [rows, 10]; without it, the file is like an older one.
@@ -128,7 +128,10 @@ def write_example(
         rows[f"seconds_{name}"] = share * epoch[:, None] * seconds_per_row * per_rank
     rows["seconds_evaluation"] = evaluation_seconds * epoch[:, None] * per_rank
     rows["seconds_evaluation"][:, 1:] /= 2  # rank 0 evaluates longest
-    recorded = {"virtual_seconds": ("virtual time (s)", np.outer(epoch, 1.0 + np.arange(workers))), **(recorded or {})}
+    recorded = {
+        "virtual_seconds": ("simulated time (s)", np.outer(epoch, 1.0 + np.arange(workers))),
+        **(recorded or {}),
+    }
     rows |= {f"recorded/{name}": np.asarray(values, dtype=np.float64) for name, (_, values) in recorded.items()}
     if by_class is not None:
         rows["accuracy_by_class"] = np.asarray(by_class, dtype=np.float64)

@@ -74,7 +74,7 @@ def test_a_legend_names_the_methods_and_every_line_is_data(runs):
 
 def test_names_beside_a_panel_follow_the_lines_and_draw_no_leaders(runs):
     _, (panel,), _ = figure_style.panels(1)
-    low, high = figure_style.distinct_looks(2)
+    low, high = figure_style.distinct_styles(2)
     figure_style.name_lines(panel, [figure_style.LineEnd(0.2, "low", low), figure_style.LineEnd(0.9, "high", high)])
     assert [text.get_text() for text in panel.get_legend().texts] == ["high", "low"]
     assert (len(panel.lines), len(panel.texts)) == (0, 0)
@@ -139,16 +139,16 @@ def test_recorded_values_have_a_panel_each(runs):
 
 
 def test_no_two_lines_look_the_same():
-    looks = figure_style.looks_of(["x", "relaysgd", *["d_psgd"] * 30])
-    assert len({(look["color"], look["linestyle"], look["marker"]) for look in looks}) == 32
+    styles = figure_style.algorithm_styles(["x", "relaysgd", *["d_psgd"] * 30])
+    assert len({(style["color"], style["linestyle"], style["marker"]) for style in styles}) == 32
 
 
 def test_an_algorithm_has_its_own_colour_in_any_company():
     names = [*figure_style.COLOURS, "mine", "yours"]
-    colours = [look["color"] for look in figure_style.looks_of(names)]
+    colours = [style["color"] for style in figure_style.algorithm_styles(names)]
     assert len(set(colours)) == len(names)
     for name, colour in zip(names, colours):
-        assert [look["color"] for look in figure_style.looks_of([f"{name}:mu=0", name])] == [colour] * 2
+        assert [style["color"] for style in figure_style.algorithm_styles([f"{name}:mu=0", name])] == [colour] * 2
 
 
 def test_a_python_algorithm_keeps_its_colour_when_it_is_edited_or_moved():

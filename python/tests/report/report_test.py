@@ -78,7 +78,7 @@ def test_a_mixed_sweep_gives_every_case_and_figure_in_one_page(runs, report_of):
     sweep = runs.load(*CASES)
     printed, text = report_of(sweep)
     page = Page(text)
-    for word in ("1 MISSING, 1 RUNNING, 2 PASSED", "bad.h5", "<script>x"):
+    for word in ("1 missing, 1 running, 2 finished", "bad.h5", "<script>x"):
         assert word in printed
         assert word in page.text
     assert all(case.case in page.text for case in sweep.cases)
@@ -152,7 +152,9 @@ def test_a_format_prints_one_table_and_writes_nothing(runs, tmp_path):
     assert report(runs.folder, "--format", "csv").splitlines()[1:] == ["D-PSGD,80.0,70.0,85.0"]
     assert "| D-PSGD | 80.0 | 70.0 | 10 kB |" in report(runs.folder, "--brief", "--format", "markdown")
     assert r"D-PSGD & 10 kB \\" in report(runs.folder, "--table", "traffic", "--format", "latex")
-    assert report(runs.folder, "--table", "cost", "--target", "50").startswith("Cost until the mean worker reaches 50")
+    assert report(runs.folder, "--table", "cost", "--target", "50").startswith(
+        "Cost until the mean worker accuracy reaches 50"
+    )
     assert set(tmp_path.rglob("*")) == before
     with pytest.raises(Error, match="no table 'speed-up', only accuracy, cost, traffic"):
         report(runs.folder, "--table", "speed-up")
@@ -206,7 +208,7 @@ def test_stored_runs_give_a_page_without_unmeasured_values(runs, tmp_path, no_fi
     report(paths.ROOT / "results/stored/distilbert.csv")
     page = Page((tmp_path / "results/comparison/report.html").read_text(encoding="utf-8"))
     assert "No times for 4 of 4 runs" in page.text
-    assert "virtual time" not in page.text.lower()
+    assert "simulated time" not in page.text.lower()
     assert not re.search(r"\bnan\b", page.text)
 
 

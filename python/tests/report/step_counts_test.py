@@ -29,6 +29,6 @@ def test_only_the_checked_steps_count(tmp_path, errors, first, plateau):
     path = write_example(tmp_path, options, accuracy=[[math.nan]] * len(errors), loss_of_average=losses, lowest_loss=3)
     whole = read_run(path)
     whole.rows["step"] = np.arange(len(errors))
-    for run in (whole, stored.StoredRun(stored.row_of(whole), path)):
+    for run in (whole, stored.StoredRun(stored.to_row(whole), path)):
         assert step_counts.count(run, 10_000, to_plateau=False) == first
         assert step_counts.count(run, 10_000, to_plateau=True) == plateau

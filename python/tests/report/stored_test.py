@@ -14,7 +14,7 @@ from skewbench.cases.expansion import cases_of, expand
 from skewbench.figures import figures
 from skewbench.papers import agreement, comparison, metrics, published, tables
 from skewbench.report import table
-from skewbench.report.evaluations import rows_of
+from skewbench.report.evaluations import evaluation_rows
 from skewbench.report.result_table import Grid
 from skewbench.results import results_file, stored
 from skewbench.results.outcome import Outcome
@@ -46,15 +46,15 @@ def test_the_first_run_of_a_case_counts_and_keeps_its_numbers(make_run):
     (outcome,) = stored.outcomes().values()
     assert outcome.options["dataset"] == options["dataset"]
     for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
-        assert metrics.value_of(outcome.run, metric) == pytest.approx(metrics.value_of(run, metric)), metric
+        assert metrics.metric_value(outcome.run, metric) == pytest.approx(metrics.metric_value(run, metric)), metric
 
 
 def test_the_worst_class_is_stored_and_changes_no_digest(make_run):
     older = make_run()
     run = make_run(by_class=[[0] * 9 + [1], [np.nan, 0.25] + [0.5] * 8])
-    before, now = (stored.StoredRun(stored.row_of(each), stored.FOLDER) for each in (older, run))
-    assert metrics.value_of(run, "worst_class") == metrics.value_of(now, "worst_class") == 25
-    assert np.isnan(metrics.value_of(before, "worst_class")) and now.recorded.keys() == before.recorded.keys()
+    before, now = (stored.StoredRun(stored.to_row(each), stored.FOLDER) for each in (older, run))
+    assert metrics.metric_value(run, "worst_class") == metrics.metric_value(now, "worst_class") == 25
+    assert np.isnan(metrics.metric_value(before, "worst_class")) and now.recorded.keys() == before.recorded.keys()
     assert stored.differences(before, run) == stored.differences(now, run) == []
     assert stored.differences(now, make_run(by_class=np.zeros((2, 10)))) == ["recorded"]
 
@@ -185,8 +185,8 @@ def test_seeds_on_their_own_splits_fill_a_table_and_a_report_without_a_driver(ma
     monkeypatch.setattr(paths, "WORK", tmp_path)
     file = store_dpa(make_run, ("d_psgd", "d2"), lambda seed: [[0.1]] * 2 + [[0.5]] * 4 + [[1]], after_gossip)
     rows = {cell: (texts["ours"], texts["verdict"]) for (_, cell), texts in table_rows(file.name).items()}
-    assert rows["DSGD/0.01"] == ("60.0 ± 0.00 n=3", "OFF")
-    assert rows["DSGD, averaged/0.01"] == ("84.1 ± 0.10 n=3", "UNDECIDED")
+    assert rows["DSGD/0.01"] == ("60.0 ± 0.00 n=3", "DIFFERS")
+    assert rows["DSGD, averaged/0.01"] == ("84.1 ± 0.10 n=3", "undecided")
     assert rows["D2, lazy weights/0.01"][1] == "unpublished"
     assert "tracking/0.01" not in rows
     grid = Grid(sweep_cases.load_sweep(file).cases)
@@ -216,7 +216,7 @@ def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):
     rows = {cell: texts["ours"] for (_, cell), texts in table_rows(file.name).items()}
     assert [rows[f"round {number}/iid"] for number in (1, 2, 3)] == ["70.0 n=1", "80.0 n=1", "nan"]
     fedavg = published.load_table(file.name)
-    points = agreement.points_of(fedavg, comparison.compare(fedavg, paper_runs.runs_of(fedavg).outcomes))
+    points = agreement.accuracy_points(fedavg, comparison.compare(fedavg, paper_runs.runs_of(fedavg).outcomes))
     assert points and np.isfinite([point.ours for point in points]).all()
 
 
@@ -263,9 +263,9 @@ def test_the_network_and_the_route_are_named(make_run):
     outcome = Outcome(run.config, run.case, run.verdict, run)
     assert table.clock_description(Grid([outcome])) == (
         "Times are simulated, and are those of the slowest worker. Messages travel on the network gaia. "
-        "Computing takes 2 ms per sample. An average over all workers is sent through worker 1."
+        "Computing takes 2 ms per sample. An all-reduce is sent through worker 1."
     )
-    assert rows_of(outcome)[0]["mean_route_taken"] == "hub:1"
+    assert evaluation_rows(outcome)[0]["mean_route_taken"] == "hub:1"
 
 
 @pytest.mark.parametrize("options", [{"algorithm": "mine.py@12345678"}, {"codec": "int8"}])

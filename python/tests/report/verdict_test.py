@@ -1,4 +1,4 @@
-"""Tests intervals by hand and against SciPy, the reading of published spreads, and how the scoreboard counts."""
+"""Tests intervals by hand and against SciPy, the reading of published spreads, and how the status counts."""
 
 import dataclasses
 import math
@@ -6,8 +6,8 @@ import math
 import pytest
 from pytest import approx
 
-from skewbench.papers import comparison, published, scoreboard, tables, verdict
-from skewbench.papers.scoreboard import CellScore, Scoreboard
+from skewbench.papers import comparison, published, status, tables, verdict
+from skewbench.papers.status import CellScore, ReproductionStatus
 from skewbench.papers.verdict import Judgement, Sample
 from skewbench.report import layout
 from skewbench.results import stored
@@ -29,7 +29,7 @@ def texts(cell, numbers, **more):
 
 @pytest.fixture(scope="module")
 def empty_board():
-    return Scoreboard({})
+    return ReproductionStatus({})
 
 
 def test_the_interval_of_a_mean_by_hand():
@@ -44,8 +44,8 @@ def test_the_interval_of_a_mean_by_hand():
         ([89, 90, 91], 90, 2.5, "AGREES"),  # 90 +- 4.3027 / sqrt(3) = 2.484
         ([89, 90, 91], 90, 2.4, "UNDECIDED"),
         ([89, 90, 91], 91, 2.5, "UNDECIDED"),
-        ([89, 90, 91], 94, 1.5, "OFF"),
-        ([89, 90, 91], 86, 1.5, "OFF"),
+        ([89, 90, 91], 94, 1.5, "DIFFERS"),
+        ([89, 90, 91], 86, 1.5, "DIFFERS"),
         ([89, 90, 91], 94, 1.6, "UNDECIDED"),
         ([90, math.nan], 90, 1, "UNDECIDED"),
         ([90], 90, 1, "UNDECIDED"),
@@ -53,7 +53,7 @@ def test_the_interval_of_a_mean_by_hand():
     ],
 )
 def test_agrees_off_or_undecided_by_hand(values, published_value, margin, wanted):
-    assert verdict.decide(Sample.of(values), Sample(published_value), (-margin, margin)) == wanted
+    assert verdict.decide(Sample.from_values(values), Sample(published_value), (-margin, margin)) == wanted
 
 
 def test_seeds_needed_by_hand():  # 2.571 / sqrt(6) > 1 > 2.447 / sqrt(7)
@@ -81,7 +81,7 @@ def test_spreads_come_from_the_columns_and_not_from_the_text():
 
 
 def test_two_samples_get_welchs_interval():
-    ours = Sample.of([46, 35, 45, 50, 36, 42, 43, 44, 54, 49])
+    ours = Sample.from_values([46, 35, 45, 50, 36, 42, 43, 44, 54, 49])
     assert verdict.difference(ours, Sample(43.1, 5.22, 10))[1:] == approx((-3.943, 6.543), abs=0.005)  # ttest_ind
 
 
@@ -93,7 +93,7 @@ def test_an_exact_cell_agrees_only_if_every_seed_is_equal():
     same_mean = {0: steps[0] + 1, 1: steps[1] - 1}
     for change in (same_mean, {0: math.nan, 1: math.inf}):
         judgement = verdict.judge(cell, steps | change)
-        assert (judgement.verdict, judgement.equal) == ("OFF", 8)
+        assert (judgement.verdict, judgement.equal) == ("DIFFERS", 8)
 
 
 @pytest.mark.parametrize(
@@ -111,11 +111,11 @@ def test_undecided_has_a_reason_and_a_side(row, numbers, wanted):
 
 def test_failed_runs_count_in_the_interval_and_stand_beside_it():
     shown = texts(cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01"), SEVEN_FAIL, failed=7)  # 76.977 +- 3.128
-    assert (shown["verdict"], shown["difference"][:6], shown["failed"]) == ("OFF", "-11.70", "7 of 40")
+    assert (shown["verdict"], shown["difference"][:6], shown["failed"]) == ("DIFFERS", "-11.70", "7 of 40")
 
 
 @pytest.mark.parametrize(
-    "numbers, wanted", [([10, 10], "AGREES"), ([80, 80], "OFF"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")]
+    "numbers, wanted", [([10, 10], "AGREES"), ([80, 80], "DIFFERS"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")]
 )
 def test_published_divergence_agrees_if_all_runs_fail(numbers, wanted):
     cell = cell_of("relaysum-chains", "D2, trees/alpha 0.01")
@@ -128,7 +128,7 @@ def test_ratios_are_averaged_by_their_logarithms():
 
 
 def counted_rows(name):
-    return [score.cell.row for score in scoreboard.scores_of(published.load_table(name), [])]
+    return [score.cell.row for score in status.score_cells(published.load_table(name), [])]
 
 
 def test_cells_that_read_the_same_runs_count_once():
@@ -143,23 +143,23 @@ def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts():
 
 def test_the_verdict_at_the_papers_learning_rate_counts():
     table = published.load_table("quagmire-norms")
-    own = comparison.CellResult(table.cells[0], comparison.TUNED, {}, [], Judgement("OFF"))
+    own = comparison.CellResult(table.cells[0], comparison.TUNED, {}, [], Judgement("DIFFERS"))
     same = comparison.CellResult(table.cells[0], comparison.SAME, {}, [], Judgement("AGREES"))
-    for results, wanted in (([own, same], "AGREES"), ([own], "OFF")):
-        assert scoreboard.scores_of(table, results)[0].judgement.verdict == wanted
+    for results, wanted in (([own, same], "AGREES"), ([own], "DIFFERS")):
+        assert status.score_cells(table, results)[0].judgement.verdict == wanted
 
 
 def test_off_names_the_failed_runs():
     cell = cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01")
     score = CellScore(None, cell, judge(cell, SEVEN_FAIL, failed=7))
-    assert "is lower, and 7 of 40 runs fail" in scoreboard.explain(score)
+    assert "is lower, and 7 of 40 runs fail" in status.explain(score)
 
 
 def test_a_repeat_counts_only_if_all_its_runs_have_the_same_bits():
     a, b, c = stored.runs("distilbert")[:3]
     other_b = stored.StoredRun(b.row | {"digest": "0"}, b.path)
-    note = scoreboard.repeats_note([a, b, c, a, b, other_b])
-    assert note.startswith("2 stored cases") and note.endswith(": 1 gave the same bits")
+    note = status.repeats_note([a, b, c, a, b, other_b])
+    assert note.startswith("2 stored cases") and note.endswith(": 1 were bit-identical")
 
 
 def test_without_runs_nothing_has_a_verdict(empty_board):
@@ -183,6 +183,6 @@ def test_every_cost_is_known_and_names_its_processor(empty_board):
 
 
 def test_the_reasons_account_for_every_result_that_ran():
-    block = Scoreboard(comparison.stored_runs()).overview()
+    block = ReproductionStatus(comparison.stored_runs()).overview()
     for word, total in zip(("agree", "off", "undecided"), block.rows[-1][1:]):
         assert sum(int(note.split()[0]) for note in block.notes if f" {word}: " in note) == total > 0

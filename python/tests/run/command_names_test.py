@@ -22,7 +22,7 @@ def test_commands_options_and_choices_work_in_any_letter_case():
     ("line", "ending"),
     [
         ("paper lst", "Did you mean `skewbench paper list`?"),
-        ("paper score", "Did you mean `skewbench paper scoreboard`?"),
+        ("paper stats", "Did you mean `skewbench paper status`?"),
         ("sweep start", "run, status, submit, tune"),
         ("sweep run a.toml --dry", "Did you mean --dry-run?"),
         ("sweep run a.toml --restore-all", "No such option: --restore-all"),

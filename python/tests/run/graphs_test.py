@@ -108,7 +108,7 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
     written = Path(cases[2].options["topology"].removeprefix("file:")).read_text()
     assert written == edge_list.of_weights(stl_fw.mixing_matrix(run.class_histogram, 3))
 
-    options = stored.StoredRun(stored.row_of(run), tmp_path / "s.csv").sweep_options()
+    options = stored.StoredRun(stored.to_row(run), tmp_path / "s.csv").sweep_options()
     assert options["topology"] == "stl_fw:3"
     assert expand(SweepFile({"name": "again", "reason": "r", "grid": [options]})).cases[0].text == cases[2].text
     with pytest.raises(Error, match="stl_fw:0 needs a degree of at least 1"):

@@ -56,7 +56,7 @@ def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, m
     assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + of_mean, rel=1e-12)
 
     (tmp_path / "stored/tiny.timetables.jsonl").write_text("")
-    with pytest.raises(Error, match="lacks the timetable"):
+    with pytest.raises(Error, match="lacks the communication trace"):
         stored.StoredRun(stored.runs("tiny")[0].row, tmp_path / "stored/tiny.csv").timetable  # noqa: B018
 
 

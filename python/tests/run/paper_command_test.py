@@ -10,7 +10,7 @@ from skewbench import Error
 from skewbench.cases import sweep_cases
 from skewbench.commands.paper import command
 from skewbench.papers import comparison, published, summary
-from skewbench.papers.scoreboard import Scoreboard
+from skewbench.papers.status import ReproductionStatus
 from tests.fixture import write_file
 
 
@@ -31,8 +31,8 @@ def test_show_prints_the_published_number_beside_ours():
 def test_show_prints_the_difference_and_gives_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
     assert re.search(r"DSGD +0.1 +85.974 +86.4 ± 1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
-    assert "n=40‡" in shown and "UNDECIDED" not in shown
-    assert "UNDECIDED" in paper(*shown.splitlines()[-1].split()[2:])
+    assert "n=40‡" in shown and "undecided" not in shown
+    assert "undecided" in paper(*shown.splitlines()[-1].split()[2:])
 
 
 @pytest.mark.parametrize("name, runs", [("relaysum-figure2", 300), ("relaysum-appendix-quadratics", 26)])
@@ -51,7 +51,7 @@ def test_a_table_without_runs_shows_its_published_numbers(name):
 
 def test_claims_are_listed_and_lead_with_their_effect_size():
     printed = paper("claims").splitlines()
-    overview = [line for line in printed if not line.startswith("Judging the claims")]  # progress, on a busy machine
+    overview = [line for line in printed if not line.startswith("Evaluating the claims")]  # progress, on a busy machine
     assert len(overview) < 24
     assert "streams Tyagi and Swany 3".split() in [line.split() for line in overview]
     named = paper("claims", "Uneven_Speeds")
@@ -85,28 +85,38 @@ def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypa
     assert "FAILED without a result" in paper("show", "qgm-introduction")
 
 
-def test_the_brief_scoreboard_is_short():
-    lines = paper("scoreboard").splitlines()
-    assert lines[0].split()[2:5] == ["agree", "off", "undecided"] and len(lines) <= 15
+def test_the_former_name_of_status_is_a_hidden_alias():
+    assert "reproduction status" in paper("scoreboard", "--help")
+    assert "scoreboard" not in paper("--help")
 
 
-def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
-    points = {point.name: point for point in Scoreboard(comparison.stored_runs()).accuracies()}
+def test_a_number_that_differs_is_shown_with_its_interval():
+    rows = ReproductionStatus(comparison.stored_runs()).disagreements().rows
+    assert ["dpa-fashion-mnist", "QG-DSGDm/0.01", "-12.3 [-21.9, -2.7]"] in rows
+
+
+def test_the_brief_status_is_short():
+    lines = paper("status").splitlines()
+    assert lines[0].split()[2:5] == ["agree", "differ", "undecided"] and len(lines) <= 15
+
+
+def test_the_status_sets_published_accuracies_against_ours(tmp_path):
+    points = {point.name: point for point in ReproductionStatus(comparison.stored_runs()).accuracies()}
     dsgd = points["DSGD, alpha 0.1"]
     assert (dsgd.published, round(dsgd.ours, 1), dsgd.runs) == (85.974, 86.4, 5)
     assert "DPA-1G, alpha 0.1" not in points and "all-reduce, alpha 0.1" not in points, "not run, and not published"
     assert points["round 10, split iid"].paper == "FLBenchmark, 2026 (no verdict)"
-    paper("scoreboard", "--brief", "--figure", str(tmp_path / "figure.svg"))
+    paper("status", "--brief", "--figure", str(tmp_path / "figure.svg"))
     assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
     assert "22 accuracies, median distance 0.3 points" in (tmp_path / "figure.svg").read_text(), "of DPA alone"
     with pytest.raises(Error, match="--figure must end in"):
-        paper("scoreboard", "--figure", "figure.xyz")
+        paper("status", "--figure", "figure.xyz")
 
 
 def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
     done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
     assert "4.59x [4.12 to 5.1]" in done.stdout and "missing" not in done.stdout
-    assert "ScaDLES is over 3 times sooner" in (tmp_path / "claims.svg").read_text()
+    assert "ScaDLES is over 3x faster" in (tmp_path / "claims.svg").read_text()
 
 
 def test_an_unknown_claim_is_refused_with_a_near_one_or_with_all():

@@ -233,7 +233,7 @@ class Names(FilesTest):
         self.assertEqual(self.show_case("--case", case), case)
         code, _, errors = self.run_train("--case", case, "--data", str(self.folder), "--out", str(self.out / "x.h5"))
         self.assertEqual(code, 0, errors)
-        self.assertEqual(worker_graphs.graph_of(read_run(self.out / "x.h5")).links, {(0, 1), (0, 3), (1, 2)})
+        self.assertEqual(worker_graphs.load_graph(read_run(self.out / "x.h5")).links, {(0, 1), (0, 3), (1, 2)})
 
 
 class ShardOrder(FilesTest):

@@ -1,4 +1,4 @@
-"""Counts the verdicts of all published tables, from the stored runs alone."""
+"""The reproduction status of all published tables, from the stored runs alone."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from skewbench.papers import agreement, comparison, costs, published, verdict
 from skewbench.papers.comparison import CellResult
 from skewbench.papers.published import PublishedCell, PublishedTable
-from skewbench.papers.tables import data_of, unique
-from skewbench.papers.verdict import AGREES, NO_VERDICT, NOT_RUN, OFF, UNDECIDED, Judgement
+from skewbench.papers.tables import dataset_name, judgement_texts, unique
+from skewbench.papers.verdict import AGREES, DIFFERS, NO_VERDICT, NOT_RUN, UNDECIDED, Judgement
 from skewbench.report.layout import Block
 from skewbench.results import stored
 from skewbench.results.outcome import Outcome
 
-COUNTED = {AGREES: "agree", OFF: "off", UNDECIDED: "undecided", NOT_RUN: "not run", NO_VERDICT: "no verdict"}
-JUDGED = (AGREES, OFF, UNDECIDED)
+COUNTED = {AGREES: "agree", DIFFERS: "differ", UNDECIDED: "undecided", NOT_RUN: "not run", NO_VERDICT: "no verdict"}
+JUDGED = (AGREES, DIFFERS, UNDECIDED)
 
 
 @dataclass
@@ -33,7 +33,7 @@ class CellScore:
         return self.judgement.verdict in JUDGED
 
 
-def scores_of(table: PublishedTable, results: list[CellResult]) -> list[CellScore]:
+def score_cells(table: PublishedTable, results: list[CellResult]) -> list[CellScore]:
     """Returns the CellScores of a table. Of the cells that read the same runs, only one counts.
 
     It is one that can get a verdict, if there is any. Among those it is the one at the latest epoch, or else the first.
@@ -75,7 +75,7 @@ def _tolerance(cell: PublishedCell) -> str:
 
 def _paper_and_data(score: CellScore) -> str:
     """Leaves out the paper's year, so that the table fits 80 columns."""
-    return f"{score.table.paper.partition(',')[0]}: {data_of(score.cell)}"
+    return f"{score.table.paper.partition(',')[0]}: {dataset_name(score.cell)}"
 
 
 def _grouped(scores: Iterable[CellScore], key: Callable[[CellScore], str]) -> dict[str, list[CellScore]]:
@@ -92,11 +92,11 @@ def _counts(scores: list[CellScore]) -> list[int]:
 
 def _tally(judgements: Iterable[Judgement]) -> str:
     counts = Counter(judgement.verdict for judgement in judgements)
-    return f"{counts[AGREES]} agree, {counts[OFF]} off, {counts[UNDECIDED]} undecided"
+    return f"{counts[AGREES]} agree, {counts[DIFFERS]} differ, {counts[UNDECIDED]} undecided"
 
 
 def repeats_note(runs: list[stored.StoredRun]) -> str:
-    """Says how many cases were stored more than once, and how many of those gave the same bits each time."""
+    """Says how many cases were stored more than once, and how many of those were bit-identical."""
     by_case = defaultdict(list)
     for run in runs:
         by_case[run.name].append(run)
@@ -105,10 +105,10 @@ def repeats_note(runs: list[stored.StoredRun]) -> str:
     for first, *others in repeated:
         if not any(stored.differences(first, other) for other in others):
             same += 1
-    return f"{len(repeated)} stored cases ran again, also with later revisions: {same} gave the same bits"
+    return f"{len(repeated)} stored cases ran again, also with later revisions: {same} were bit-identical"
 
 
-class Scoreboard:
+class ReproductionStatus:
     """The CellScores of all tables. `outcomes` are those of comparison.stored_runs(). Raises Error."""
 
     def __init__(self, outcomes: dict[str, Outcome]) -> None:
@@ -118,13 +118,13 @@ class Scoreboard:
         for table in self.tables:
             runs = list(comparison.stored_for(table, outcomes).values())
             self.results[table.name] = comparison.compare(table, runs)
-            self.scores += scores_of(table, self.results[table.name])
+            self.scores += score_cells(table, self.results[table.name])
 
     def accuracies(self) -> list[agreement.Point]:
         """Returns every published accuracy that ran at full scale, also where several read the same runs."""
         points = []
         for table in self.tables:
-            points += agreement.points_of(table, self.results[table.name])
+            points += agreement.accuracy_points(table, self.results[table.name])
         return points
 
     def brief(self) -> Block:
@@ -136,7 +136,7 @@ class Scoreboard:
             else:
                 others += scores
         if others:
-            data, _ = Counter(data_of(score.cell) for score in others).most_common(1)[0]
+            data, _ = Counter(dataset_name(score.cell) for score in others).most_common(1)[0]
             rows.append([f"others, mostly {data}", *_counts(others)])
         rows.append(["total", *_counts(self.scores)])
         by_measure = _grouped([score for score in self.scores if score.is_judged], lambda score: _measure(score.cell))
@@ -145,7 +145,7 @@ class Scoreboard:
             margins.append(f"{measure} {unique((_tolerance(score.cell) for score in scores), ' or ')}")
         notes = [
             f"agree: {'; '.join(margins) or 'within a margin'}. A margin must hold with 95 % confidence",
-            "no verdict: the paper's set-up is not known, or the suite lacks its method or network",
+            "no verdict: the paper's set-up is not known, or the suite lacks its method or model",
         ]
         return Block("", ["published numbers", *COUNTED.values()], rows, 1, notes)
 
@@ -166,6 +166,16 @@ class Scoreboard:
         for paper, points in agreement.by_paper(self.accuracies()).items():
             block.notes.append(f"{paper}, all that ran: {agreement.summary(points)}")
         return block
+
+    def disagreements(self) -> Block:
+        """Returns the numbers that differ from the published ones by more than their margin."""
+        rows = []
+        for score in self.scores:
+            if score.judgement.verdict == DIFFERS:
+                difference = judgement_texts(score.judgement, decimals=1)["difference"]
+                rows.append([score.table.name, score.cell.name, difference or explain(score)])
+        notes = ["difference: ours minus published, with its 95 % interval; in points for accuracies, otherwise in %"]
+        return Block("Numbers that differ", ["table", "cell", "difference"], rows, 2, notes)
 
     def by_table(self) -> Block:
         """Returns a row for each table, with notes on how results are counted."""
@@ -200,7 +210,7 @@ class Scoreboard:
                 rows.append([name, len(runs), estimate.hours, estimate.measured_on])
         notes = [
             "left out: cells without a verdict, and quadratics, which take seconds each",
-            "a network whose speed was not measured is scaled from the one closest in size",
+            "a model whose speed was not measured is scaled from the one closest in size",
         ]
         header = ["table", "runs", "core-hours", "speed measured on"]
         return Block("Missing runs, and their estimated cost", header, rows, 1, notes)
