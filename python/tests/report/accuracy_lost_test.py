@@ -78,7 +78,7 @@ def test_runs_at_another_rate_do_not_count(sweep):
 
 def test_an_untuned_setting_is_rejected(sweep):
     sweep.add_table("[[grid]]", {"algorithm": "d2", "seed": 1})
-    with pytest.raises(Error, match="no tuned rate for algorithm=d2"):
+    with pytest.raises(Error, match="no tuned learning rate for algorithm=d2"):
         sweep.cell()
 
 

@@ -27,7 +27,7 @@ WHOLE_RUN = 9e6  # the payload of a run that misses its target
 def judge(monkeypatch):
     """Returns the Finding on algorithms a, b and c, from a number for each seed. None is a run that is missing."""
 
-    def value_of(run, name):
+    def metric_value(run, name):
         return WHOLE_RUN if math.isinf(run["value"]) and "@" not in name else run["value"]
 
     def finding(a, b, c=(0,) * 5, **changes):
@@ -39,7 +39,7 @@ def judge(monkeypatch):
         keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
         return claims.Finding(keys, cases, "f")
 
-    monkeypatch.setattr(metrics, "value_of", value_of)
+    monkeypatch.setattr(metrics, "metric_value", metric_value)
     return finding
 
 
@@ -91,7 +91,7 @@ def test_a_list_of_values_takes_the_minimum(judge):
         ((80, 80, 80, 80, 10), ("inconclusive", 14, C)),
     ],
 )
-def test_the_least_favourable_rival_counts(judge, c, wanted):
+def test_the_least_favourable_baseline_counts(judge, c, wanted):
     effect = judge([80] * 5, [70] * 5, c, minus={}, each={"algorithm": ["b", "c"]}).effect
     assert (effect.verdict, effect.interval.middle, effect.variant) == wanted
 
@@ -197,7 +197,7 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
     write(no_runs / "claim", 5, 0.9)
     assert "| 90.00 points | 90.00 to 90.00 | good | supported |" in page()
     assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
-    assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()
+    assert "1 of 5 runs are your own, and 1 of those are outdated" in page()
 
 
 STATED = {"dataset": "synthetic", "algorithm": "d_psgd", "topology": "ring", "workers": 4, "seed": 1}

@@ -51,7 +51,8 @@ def row(cell, name=NORMS, block=0):
     """Returns the columns published, ours and verdict."""
     shown = tables.table_blocks(*compared(name))[block]
     found = next(row for row in shown.rows if f"{row[0]}/{row[1]}" == cell)
-    return [*found[2:4], found[shown.header.index("verdict")]]
+    columns = dict(zip(shown.header, found))
+    return [columns["published"], columns.get("ours") or "-", columns["verdict"]]
 
 
 def text(name=NORMS):
@@ -75,7 +76,7 @@ def test_stored_runs_of_every_network_reach_their_table():
 
 def test_the_same_set_up_gets_a_verdict_by_the_interval_of_its_seeds(write):
     write_as_published(write, [0.788, 0.790, 0.792])  # 79.0 +- 4.3027 * 0.2 / sqrt(3)
-    assert row("BSP, GroupNorm/iid") == ["78.9", "79.0 ± 0.20 n=3", "AGREES"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "79.0 ± 0.20 n=3", "agrees"]
     assert "+0.10 [-0.40, +0.60]" in text()
 
 
@@ -122,7 +123,7 @@ def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
 
 def test_one_seed_is_undecided(write):
     write(SETUP, 0.789)
-    assert row("BSP, GroupNorm/iid") == ["78.9", "78.9 n=1", "UNDECIDED"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "78.9 n=1", "undecided"]
 
 
 def test_another_set_up_is_shown_and_explained_but_not_compared(write):
@@ -158,7 +159,7 @@ def test_published_and_other_learning_rates_are_two_tables(write):
     write(options | {"momentum": "0", "lr": "1.2"}, 0.80, name)
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]
-    assert re.search("ours, same rate.*ours, own rate", text(name))
+    assert re.search("at the paper's learning rates.*at our own learning rates", text(name))
     brief = {f"{row[0]}/{row[1]}": row[3:] for row in summary.block(*compared(name)).rows}
     assert brief["RelaySGD/alpha 1"] == ["80.0 n=1*", "-"], "the paper's learning rate, in another set-up"
 
@@ -178,7 +179,7 @@ def write_quadratics(folder, losses=(9, 4, 3), **options):
 @pytest.mark.parametrize(
     "change, wanted",
     [
-        ({}, ["10.0 n=1", "DIFFERS"]),
+        ({}, ["10.0 n=1", "differs"]),
         ({"eval-every": "10"}, ["10.0 n=1", "not comparable"]),
         ({"lr": "1"}, ["-", "not run"]),
         ({"seed": "10"}, ["-", "not run"]),
@@ -200,7 +201,7 @@ def test_quadratics_fill_no_cell_of_accuracy(no_runs):
 
 def test_a_diverged_run_counts_as_chance_accuracy(write):
     write(SETUP, 0.80, verdict="DIVERGED")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "10.0 n=1", "UNDECIDED"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "10.0 n=1", "undecided"]
     assert "-68.90" in text() and "1 of 1" in text()
 
 

@@ -51,7 +51,7 @@ def test_latex_is_ascii_with_booktabs_rules():
     text = layout.render(AWKWARD, "latex")
     assert text.isascii()
     assert r"\caption{50 \% of $\alpha$}" in text
-    assert text.splitlines()[3:11] == [
+    assert text.splitlines()[4:12] == [
         r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
         r"\begin{tabular}{lrr}",
         r"\toprule",

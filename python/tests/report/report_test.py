@@ -188,7 +188,7 @@ def test_a_comparison_shows_every_option_that_differs(runs, tmp_path, no_figures
 
 def test_an_empty_sweep_nan_and_divergence_give_a_report(runs, report_of):
     printed, page = report_of(runs.load(*CASES))
-    assert "4 MISSING" in printed
+    assert "4 missing" in printed
     assert page.count("<details>") == 4
     runs.write([[NAN, NAN]] * 2)
     runs.write([[0.1, 0.1]], {"skew": "label:100"}, verdict="DIVERGED")

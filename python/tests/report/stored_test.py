@@ -185,7 +185,7 @@ def test_seeds_on_their_own_splits_fill_a_table_and_a_report_without_a_driver(ma
     monkeypatch.setattr(paths, "WORK", tmp_path)
     file = store_dpa(make_run, ("d_psgd", "d2"), lambda seed: [[0.1]] * 2 + [[0.5]] * 4 + [[1]], after_gossip)
     rows = {cell: (texts["ours"], texts["verdict"]) for (_, cell), texts in table_rows(file.name).items()}
-    assert rows["DSGD/0.01"] == ("60.0 ± 0.00 n=3", "DIFFERS")
+    assert rows["DSGD/0.01"] == ("60.0 ± 0.00 n=3", "differs")
     assert rows["DSGD, averaged/0.01"] == ("84.1 ± 0.10 n=3", "undecided")
     assert rows["D2, lazy weights/0.01"][1] == "unpublished"
     assert "tracking/0.01" not in rows

@@ -123,7 +123,7 @@ def test_a_task_without_classes_shows_its_loss(runs):
 def test_a_diverged_run_has_no_accuracy_and_no_speed(runs):
     runs.write(verdict="DIVERGED")
     assert (runs.cell().accuracy_text("mean"), runs.cell().cost_text(80, "measured")) == ("diverged", "diverged")
-    assert "DIVERGED: train:" in one_line(runs.text())
+    assert "diverged: train:" in one_line(runs.text())
 
 
 def test_one_diverged_seed_is_not_averaged_away(runs):
@@ -149,7 +149,7 @@ def test_an_outdated_result_is_marked(runs):
     runs.write(build="of other sources")
     text = runs.text({})
     assert "90.0‡" in text
-    assert "‡ OUTDATED" in text
+    assert "‡ outdated" in text
 
 
 def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(runs):

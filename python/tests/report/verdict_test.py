@@ -41,15 +41,15 @@ def test_the_interval_of_a_mean_by_hand():
 @pytest.mark.parametrize(
     "values, published_value, margin, wanted",
     [
-        ([89, 90, 91], 90, 2.5, "AGREES"),  # 90 +- 4.3027 / sqrt(3) = 2.484
-        ([89, 90, 91], 90, 2.4, "UNDECIDED"),
-        ([89, 90, 91], 91, 2.5, "UNDECIDED"),
-        ([89, 90, 91], 94, 1.5, "DIFFERS"),
-        ([89, 90, 91], 86, 1.5, "DIFFERS"),
-        ([89, 90, 91], 94, 1.6, "UNDECIDED"),
-        ([90, math.nan], 90, 1, "UNDECIDED"),
-        ([90], 90, 1, "UNDECIDED"),
-        ([90, 90], 90, 1, "AGREES"),
+        ([89, 90, 91], 90, 2.5, "agrees"),  # 90 +- 4.3027 / sqrt(3) = 2.484
+        ([89, 90, 91], 90, 2.4, "undecided"),
+        ([89, 90, 91], 91, 2.5, "undecided"),
+        ([89, 90, 91], 94, 1.5, "differs"),
+        ([89, 90, 91], 86, 1.5, "differs"),
+        ([89, 90, 91], 94, 1.6, "undecided"),
+        ([90, math.nan], 90, 1, "undecided"),
+        ([90], 90, 1, "undecided"),
+        ([90, 90], 90, 1, "agrees"),
     ],
 )
 def test_agrees_off_or_undecided_by_hand(values, published_value, margin, wanted):
@@ -88,20 +88,20 @@ def test_two_samples_get_welchs_interval():
 def test_an_exact_cell_agrees_only_if_every_seed_is_equal():
     cell = cell_of("relaysum-figure2", "D2, ring/12")
     steps = cell.exact.steps
-    assert verdict.judge(cell, steps).verdict == "AGREES"
-    assert verdict.judge(cell, {0: steps[0]}).verdict == "UNDECIDED"
+    assert verdict.judge(cell, steps).verdict == "agrees"
+    assert verdict.judge(cell, {0: steps[0]}).verdict == "undecided"
     same_mean = {0: steps[0] + 1, 1: steps[1] - 1}
     for change in (same_mean, {0: math.nan, 1: math.inf}):
         judgement = verdict.judge(cell, steps | change)
-        assert (judgement.verdict, judgement.equal) == ("DIFFERS", 8)
+        assert (judgement.verdict, judgement.equal) == ("differs", 8)
 
 
 @pytest.mark.parametrize(
     "row, numbers, wanted",
     [
-        ("DSGD", [85.9, 86, 86.1], ("UNDECIDED", "none: wide")),
-        ("tracking", [83.4, 83.5, 83.6], ("UNDECIDED, lower", "none: margin")),
-        ("QG-GUTm", [88.67, 89.67, 90.67], ("UNDECIDED", "7")),
+        ("DSGD", [85.9, 86, 86.1], ("undecided", "n/a (paper's spread)")),
+        ("tracking", [83.4, 83.5, 83.6], ("undecided, lower", "n/a (near margin)")),
+        ("QG-GUTm", [88.67, 89.67, 90.67], ("undecided", "7")),
     ],
 )
 def test_undecided_has_a_reason_and_a_side(row, numbers, wanted):
@@ -111,11 +111,11 @@ def test_undecided_has_a_reason_and_a_side(row, numbers, wanted):
 
 def test_failed_runs_count_in_the_interval_and_stand_beside_it():
     shown = texts(cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01"), SEVEN_FAIL, failed=7)  # 76.977 +- 3.128
-    assert (shown["verdict"], shown["difference"][:6], shown["failed"]) == ("DIFFERS", "-11.70", "7 of 40")
+    assert (shown["verdict"], shown["difference"][:6], shown["failed"]) == ("differs", "-11.70", "7 of 40")
 
 
 @pytest.mark.parametrize(
-    "numbers, wanted", [([10, 10], "AGREES"), ([80, 80], "DIFFERS"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")]
+    "numbers, wanted", [([10, 10], "agrees"), ([80, 80], "differs"), ([10, 80], "undecided"), ([10], "undecided")]
 )
 def test_published_divergence_agrees_if_all_runs_fail(numbers, wanted):
     cell = cell_of("relaysum-chains", "D2, trees/alpha 0.01")
@@ -143,9 +143,9 @@ def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts():
 
 def test_the_verdict_at_the_papers_learning_rate_counts():
     table = published.load_table("quagmire-norms")
-    own = comparison.CellResult(table.cells[0], comparison.TUNED, {}, [], Judgement("DIFFERS"))
-    same = comparison.CellResult(table.cells[0], comparison.SAME, {}, [], Judgement("AGREES"))
-    for results, wanted in (([own, same], "AGREES"), ([own], "DIFFERS")):
+    own = comparison.CellResult(table.cells[0], comparison.TUNED, {}, [], Judgement("differs"))
+    same = comparison.CellResult(table.cells[0], comparison.SAME, {}, [], Judgement("agrees"))
+    for results, wanted in (([own, same], "agrees"), ([own], "differs")):
         assert status.score_cells(table, results)[0].judgement.verdict == wanted
 
 
@@ -184,5 +184,5 @@ def test_every_cost_is_known_and_names_its_processor(empty_board):
 
 def test_the_reasons_account_for_every_result_that_ran():
     block = ReproductionStatus(comparison.stored_runs()).overview()
-    for word, total in zip(("agree", "off", "undecided"), block.rows[-1][1:]):
+    for word, total in zip(("agree", "differ", "undecided"), block.rows[-1][1:]):
         assert sum(int(note.split()[0]) for note in block.notes if f" {word}: " in note) == total > 0
