@@ -1,4 +1,4 @@
-"""The tables and figures of communication.md. Their records come from analysis/record_*.py."""
+"""The tables and figure of communication.md. Their records come from analysis/record_*.py."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import click
 from skewbench.comm import codec_costs
 from skewbench.comm.comm_figure import label_log_axis
 from skewbench.comm.comm_results import size_text
-from skewbench.figures.figure_style import QUIET, STYLE, algorithm_style, distinct_styles, panels, plt, save
+from skewbench.figures.figure_style import QUIET, STYLE, distinct_styles, panels, plt, save
 from skewbench.paths import ROOT
 from skewbench.report import layout
 from skewbench.report.layout import bytes_text, time_text
@@ -141,77 +141,21 @@ def _transports_figure(rows: list[Timing]) -> plt.Figure:
     return figure
 
 
-def _codecs_figure(rows: list[Timing]) -> plt.Figure:
-    figure, (panel,), _ = panels(1, "bandwidth of a worker's link", width=4)
-    bit_rates = [10 ** (tenths / 10) for tenths in range(80, 111)]
-    measured = select(rows, part="codecs")
-    for row, style in zip(measured, [algorithm_style("all_reduce_sgd"), *distinct_styles(len(measured) - 1)]):
-        seconds = [row.seconds / row.workers + 8 * row.payload_bytes / rate for rate in bit_rates]
-        panel.plot(bit_rates, seconds, markevery=10, label=row.operation.partition(":")[2] or "no codec", **style)
-    panel.set(xscale="log", yscale="log", ylabel="a round of gossip, predicted")
-    label_log_axis(panel.xaxis, "bit/s")
-    label_log_axis(panel.yaxis, "s")
-    panel.legend(loc="upper left", bbox_to_anchor=(1, 1))
-    return figure
-
-
-def _steps_figure(rows: list[Timing]) -> plt.Figure:
-    figure, (times, wire), _ = panels(2, "workers", width=2.6, gap=0.9)
-    for method, name in METHODS.items():
-        series = select(rows, part="steps", operation=method)
-        workers = [row.workers for row in series]
-        times.plot(workers, [row.seconds for row in series], **algorithm_style(method))
-        wire.plot(workers, [row.wire_bytes for row in series], label=name, **algorithm_style(method))
-    times.set(title="time of a step", xscale="log", yscale="log")
-    wire.set(title="bytes between the two ranks", yscale="log")
-    times.set_xticks(workers, labels=workers)
-    times.set_xticks([], minor=True)
-    label_log_axis(times.yaxis, "s")
-    label_log_axis(wire.yaxis, "B")
-    wire.legend(loc="upper left", bbox_to_anchor=(1, 1))
-    return figure
-
-
-def draw_simulation(folder: Path = RESULTS / "summaries") -> None:
-    """Writes the figure of the simulated steps."""
-    rows = select(read(SIMULATION, SimulatedStep), ranks_per_host=4)
-    styles = [
-        algorithm_style("d_psgd"),
-        algorithm_style("all_reduce_sgd"),
-        algorithm_style("all_reduce_sgd", variant=1),
-    ]
-    with plt.rc_context(STYLE):
-        figure, (panel,), _ = panels(1, "ranks, four on each host", width=4)
-        for (method, name), style in zip(SIMULATED.items(), styles):
-            series = select(rows, method=method)
-            panel.plot([4 * row.hosts for row in series], [row.seconds for row in series], label=name, **style)
-        panel.set(title="simulated: 407 kB at 100 Gbit/s", xscale="log", ylabel="time of a step", ylim=(0, None))
-        ranks = sorted({4 * row.hosts for row in rows})
-        panel.set_xticks(ranks, labels=ranks)
-        panel.set_xticks([], minor=True)
-        panel.yaxis.set_major_formatter(lambda seconds, _: f"{1e6 * seconds:.0f} us")
-        panel.legend(loc="upper left", bbox_to_anchor=(1, 1))
-        save(figure, folder / "communication_simulated.svg")
-
-
 TABLES = {"transports": transports_table, "codecs": codecs_table, "steps": steps_table}
-FIGURES = {"transports": _transports_figure, "codecs": _codecs_figure, "steps": _steps_figure}
 
 
-def draw_figures(rows: list[Timing], folder: Path = RESULTS / "summaries") -> None:
-    """Writes the page's three figures."""
+def draw_figure(rows: list[Timing], folder: Path = RESULTS / "summaries") -> None:
+    """Writes communication_transports.svg."""
     with plt.rc_context(STYLE):
-        for name, draw in FIGURES.items():
-            save(draw(rows), folder / f"communication_{name}.svg")
+        save(_transports_figure(rows), folder / "communication_transports.svg")
 
 
 @click.command()
-@click.argument("what", type=click.Choice([*TABLES, "simulated", "figures"]))
+@click.argument("what", type=click.Choice([*TABLES, "simulated", "figure"]))
 def main(what: str) -> None:
-    """Print a table of results/summaries/communication.md, or redraw its figures."""
-    if what == "figures":
-        draw_figures(read())
-        draw_simulation()
+    """Print a table of results/summaries/communication.md, or redraw its figure."""
+    if what == "figure":
+        draw_figure(read())
     elif what == "simulated":
         layout.show(simulated_table(read(SIMULATION, SimulatedStep)), format="markdown")
     else:

@@ -1,4 +1,4 @@
-"""Measures what results/summaries/communication.md shows, and rewrites its record and figures."""
+"""Measures what results/summaries/communication.md shows, and rewrites its record and figure."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ def main() -> None:
         sys.exit(f"record_communication: {error}")
     with open(communication.RECORD, "w", newline="", encoding="utf-8") as file:
         csv.writer(file, lineterminator="\n").writerows([Timing._fields, *rows])
-    communication.draw_figures(rows)
+    communication.draw_figure(rows)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs the driver on SimGrid, and rewrites the record and the figure of simulated steps in communication.md."""
+"""Runs the driver on SimGrid, and rewrites results/timings/simulation.csv."""
 
 from __future__ import annotations
 
@@ -105,7 +105,6 @@ def main() -> None:
         sys.exit(f"record_simulation: {error}")
     with open(communication.SIMULATION, "w", newline="", encoding="utf-8") as file:
         csv.writer(file, lineterminator="\n").writerows([SimulatedStep._fields, *rows])
-    communication.draw_simulation()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Tests the arithmetic and the figures of the page on communication."""
+"""Tests the arithmetic and the figure of the page on communication."""
 
 import math
 
@@ -13,15 +13,8 @@ class CommunicationTest(FolderTest):
         self.assertAlmostEqual(communication.break_even(plain, coded), 7e6 / 0.002, delta=1)
         self.assertEqual(communication.break_even(plain, coded._replace(seconds=0.007)), math.inf)
 
-    def test_the_record_has_every_line_of_the_figures(self):
-        communication.draw_figures(communication.read(), self.folder)
-        communication.draw_simulation(self.folder)
-        drawn = {path.stem: path.read_text() for path in self.folder.glob("*.svg")}
-        for name, labels in (
-            ("transports", communication.TRANSPORTS),
-            ("codecs", ("no codec", "qsgd", "random_k")),
-            ("steps", communication.METHODS.values()),
-            ("simulated", communication.SIMULATED.values()),
-        ):
-            for label in labels:
-                self.assertIn(f"<!-- {label} -->", drawn[f"communication_{name}"])
+    def test_the_record_has_every_line_of_the_figure(self):
+        communication.draw_figure(communication.read(), self.folder)
+        drawn = (self.folder / "communication_transports.svg").read_text()
+        for transport in communication.TRANSPORTS:
+            self.assertIn(f"<!-- {transport} -->", drawn)
