@@ -1,6 +1,6 @@
 // build/bin/bench_train measures the time and memory of training. `skewbench bench train` runs all its modes.
 //
-//   bench_train                                 the networks alone on one core, or on --threads T
+//   bench_train                                 the models alone on one core, or on --threads T
 //   bench_train --device cuda                   whole steps and their phases on one GPU
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
@@ -42,25 +42,25 @@ struct CommandLine {
 void describe(CLI::App& app, CommandLine& line) {
   std::vector<std::string> models;
   for (const Named& model : list_models()) models.push_back(model.name);
-  app.add_flag("--list")->description("List the networks");
+  app.add_flag("--list")->description("List the models");
   app.add_option("--batch", line.speed.batch, "Samples per worker and step")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--repetitions", line.speed.repetitions, "Repetitions per median")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--micro-batch", line.speed.micro_batch, "Networks: micro-batch size; 0: the model's default")
+  app.add_option("--micro-batch", line.speed.micro_batch, "Models: micro-batch size; 0: the model's default")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
-  app.add_flag("--layers", line.speed.layers, "Networks: also print the time per layer");
+  app.add_flag("--layers", line.speed.layers, "Models: also print the time per layer");
   app.add_flag("--training", line.is_training, "Time whole training steps on all ranks");
-  app.add_option("--model", line.speed.model, "Time only this network")
+  app.add_option("--model", line.speed.model, "Time only this model")
       ->transform([](const std::string& model) { return as_listed(model, list_models()); })
       ->check(CLI::IsMember(models).description(""));
-  app.add_option("--threads", line.speed.threads, "Networks: compute threads")
+  app.add_option("--threads", line.speed.threads, "Models: compute threads")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for 'skewbench bench pytorch')")
+  app.add_flag("--turns", line.speed.is_interactive, "Read step counts from stdin (for 'skewbench bench pytorch')")
       ->needs("--model");
   app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")
       ->check(CLI::PositiveNumber);
@@ -84,7 +84,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--cuda-streams", line.speed.cuda_streams, "GPU: as for train")->check(CLI::Range(1, 32));
 }
 
-void require_options_of_device(const CLI::App& app, bool on_device, int ranks) {
+void check_device_options(const CLI::App& app, bool on_device, int ranks) {
   for (const char* name : {"--workers", "--kernels", "--precision", "--cuda-graph", "--cuda-streams"})
     REQUIRE(on_device || app.count(name) == 0, "{} requires --device cuda", name);
   for (const char* name :
@@ -110,7 +110,7 @@ std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator&
   const int ranks = communicator.size();
   if (line.memory_workers == 0) {
     REQUIRE(!line.is_training || ranks >= 2, "--training needs at least 2 ranks, not {}", ranks);
-    REQUIRE(line.is_training || ranks == 1, "networks are timed on 1 rank, not {}; use --training for more", ranks);
+    REQUIRE(line.is_training || ranks == 1, "models are timed on 1 rank, not {}; use --training for more", ranks);
     return std::nullopt;
   }
   set_option(line.options, "workers", std::to_string(line.memory_workers));
@@ -132,7 +132,7 @@ bool measure(CommandLine& line, const exchange::Communicator& communicator) {
   print_header(communicator, line.speed.threads, line.speed.is_oversubscribed);
   MPI_CALL(MPI_Barrier(communicator.handle()));  // load all cores at once, which may lower their clock
   const double peak = fma_peak();
-  return line.is_training ? measure_training(line.speed, peak, communicator) : measure_networks(line.speed, peak);
+  return line.is_training ? measure_training(line.speed, peak, communicator) : measure_models(line.speed, peak);
 }
 
 }  // namespace
@@ -154,7 +154,7 @@ int main(int argc, char** argv) {
     const exchange::Communicator communicator;
     try {
       app.parse(argc, argv);
-      train::agreed([&] { train::require_options_of_device(app, line.device == "cuda", communicator.size()); });
+      train::agreed([&] { train::check_device_options(app, line.device == "cuda", communicator.size()); });
       return train::measure(line, communicator) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
       return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();

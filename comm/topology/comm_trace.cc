@@ -20,7 +20,7 @@ const std::vector<std::string> kEventNames = {
     "compute",    "send",  "round",      "mean",         "gather",
     "start_mean", "await", "mean_among", "encoded_mean", "encoded_mean_among"};
 
-/// A line of a timetable's text.
+/// A line of a trace's text.
 struct Line {
   std::string text, word;
   std::vector<double> numbers;
@@ -28,25 +28,24 @@ struct Line {
 
 Line read_line(std::istream& text) {
   Line line;
-  REQUIRE(std::getline(text >> std::ws, line.text), "the timetable ends before its cycle");
+  REQUIRE(std::getline(text >> std::ws, line.text), "the communication trace ends before its cycle");
   std::istringstream words(line.text);
   words >> line.word;
   line.numbers.assign(std::istream_iterator<double>(words), {});
   const bool has_negative = std::ranges::any_of(line.numbers, [](double number) { return number < 0; });
-  REQUIRE(words.eof() && !has_negative, "the timetable's line '{}' needs numbers of at least 0", line.text);
+  REQUIRE(words.eof() && !has_negative, "the communication trace's line '{}' needs numbers of at least 0", line.text);
   return line;
 }
 
 bool is_index(double number, double count) { return number < count && number == std::floor(number); }
 
-bool is_valid(const Event& event, int workers) {
-  const std::vector<double>& numbers = event.numbers;
+bool is_valid(Kind kind, const std::vector<double>& numbers, int workers) {
   const auto are_workers = [&](std::size_t first, std::size_t stride) {
     for (std::size_t at = first; at < numbers.size(); at += stride)
       if (!is_index(numbers[at], workers)) return false;
     return true;
   };
-  switch (event.kind) {
+  switch (kind) {
     case Kind::compute:
       return numbers.size() == 2 && is_index(numbers[0], workers);
     case Kind::send:
@@ -60,6 +59,55 @@ bool is_valid(const Event& event, int workers) {
       return numbers.empty();
     default:
       return numbers.size() == 1;
+  }
+}
+
+/// Builds an event from the numbers of its line, which must have passed is_valid().
+Event parse_event(Kind kind, const std::vector<double>& numbers) {
+  switch (kind) {
+    case Kind::compute:
+      return {.kind = kind, .worker = static_cast<int>(numbers[0]), .seconds = numbers[1]};
+    case Kind::send: {
+      Event event{.kind = kind, .worker = static_cast<int>(numbers[0])};
+      for (std::size_t at = 1; at < numbers.size(); at += 2)
+        event.messages.push_back({static_cast<int>(numbers[at]), numbers[at + 1]});
+      return event;
+    }
+    case Kind::mean_among:
+      return {.kind = kind,
+              .bytes = numbers[0],
+              .reply_bytes = numbers[0],
+              .members = {numbers.begin() + 1, numbers.end()}};
+    case Kind::encoded_mean_among:
+      return {.kind = kind,
+              .bytes = numbers[0],
+              .reply_bytes = numbers[1],
+              .members = {numbers.begin() + 2, numbers.end()}};
+    case Kind::round:
+    case Kind::await:
+      return {.kind = kind};
+    default:
+      return {.kind = kind, .bytes = numbers[0]};
+  }
+}
+
+std::string format_event(const Event& event) {
+  std::string text = kEventNames[static_cast<std::size_t>(event.kind)];
+  switch (event.kind) {
+    case Kind::compute:
+      return text + fmt::format(" {} {}", event.worker, event.seconds);
+    case Kind::send:
+      text += fmt::format(" {}", event.worker);
+      for (const Outgoing& message : event.messages) text += fmt::format(" {} {}", message.to, message.bytes);
+      return text;
+    case Kind::round:
+    case Kind::await:
+      return text;
+    default:
+      text += fmt::format(" {}", event.bytes);
+      if (event.kind == Kind::encoded_mean_among) text += fmt::format(" {}", event.reply_bytes);
+      for (const int member : event.members) text += fmt::format(" {}", member);
+      return text;
   }
 }
 
@@ -88,43 +136,40 @@ class Clocks {
     return offsets;
   }
 
-  void follow(const Event& event) {
-    const std::vector<double>& numbers = event.numbers;
+  void apply(const Event& event) {
     switch (event.kind) {
       case Kind::compute:
-        return compute(placed(numbers[0]), numbers[1]);
+        return compute(placed(event.worker), event.seconds);
       case Kind::send:
-        return send(numbers);
+        return send(placed(event.worker), event.messages);
       case Kind::round:
         return end_round();
       case Kind::mean:
-        return set_all(now_, end_of(Collective::mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::mean, event.bytes));
       case Kind::gather:
-        return set_all(now_, end_of(Collective::gather, numbers[0]));
+        return set_all(now_, collective_end(Collective::gather, event.bytes));
       case Kind::start_mean:
-        return set_all(busy_until_, end_of(Collective::mean, numbers[0]));
+        return set_all(busy_until_, collective_end(Collective::mean, event.bytes));
       case Kind::await:
         return await();
-      case Kind::mean_among:
-        return mean_among(numbers[0], numbers[0], std::span(numbers).subspan(1));
       case Kind::encoded_mean:
-        return set_all(now_, end_of(Collective::encoded_mean, numbers[0]));
+        return set_all(now_, collective_end(Collective::encoded_mean, event.bytes));
+      case Kind::mean_among:
       case Kind::encoded_mean_among:
-        return mean_among(numbers[0], numbers[1], std::span(numbers).subspan(2));
+        return mean_among(event.bytes, event.reply_bytes, event.members);
     }
   }
 
  private:
   static void set_all(std::vector<double>& times, double seconds) { std::ranges::fill(times, seconds); }
 
-  int placed(double worker) const { return placement_[static_cast<int>(worker)]; }
+  int placed(int worker) const { return placement_[worker]; }
 
   void compute(int worker, double seconds) { now_[worker] += seconds * network_.slowdown(worker); }
 
-  void send(const std::vector<double>& numbers) {
-    const int from = placed(numbers[0]);
+  void send(int from, const std::vector<Outgoing>& messages) {
     messages_.clear();
-    for (std::size_t at = 1; at < numbers.size(); at += 2) messages_.push_back({placed(numbers[at]), numbers[at + 1]});
+    for (const Outgoing& message : messages) messages_.push_back({placed(message.to), message.bytes});
     busy_until_[from] = send_round(network_, from, std::max(busy_until_[from], now_[from]), messages_, incoming_);
   }
 
@@ -137,13 +182,13 @@ class Clocks {
     for (int i = 0; i < workers_; ++i) now_[i] = std::max(now_[i], busy_until_[i]);
   }
 
-  double end_of(Collective collective, double bytes) {
+  double collective_end(Collective collective, double bytes) {
     return latest() + routed_.collective_seconds(collective, bytes);
   }
 
-  void mean_among(double up, double down, std::span<const double> workers) {
+  void mean_among(double up, double down, const std::vector<int>& workers) {
     std::vector<int> members;
-    for (const double worker : workers) members.push_back(placed(worker));
+    for (const int worker : workers) members.push_back(placed(worker));
     set_all(now_, latest() + routed_.partial_mean_seconds(members, up, down));
   }
 
@@ -160,7 +205,7 @@ class Clocks {
 /// steps has doubled (Brent, BIT 20, 1980).
 class PeriodFinder {
  public:
-  /// Call it after each cycle of the timetable. Returns the period in steps, or 0 if none is known yet.
+  /// Call it after each cycle of the trace. Returns the period in steps, or 0 if none is known yet.
   int64_t observe(const Clocks& clocks, int64_t step) {
     if (clocks.has_unreceived_messages()) return 0;
     const double rounding = 1e-13 * clocks.latest();
@@ -214,7 +259,7 @@ CommTrace::CommTrace(std::istream& text) {
   Line line = read_line(text);
   REQUIRE(line.word == "timetable" && line.numbers.size() == 2 && line.numbers[0] >= 1 &&
               is_index(line.numbers[0], kMaxWorkers + 1),
-          "a timetable starts with 'timetable WORKERS BYTES', not with '{}'", line.text);
+          "a communication trace starts with 'timetable WORKERS BYTES', not with '{}'", line.text);
   workers_ = static_cast<int>(line.numbers[0]);
   model_bytes_ = line.numbers[1];
   for (line = read_line(text); line.word != "cycle"; line = read_line(text)) {
@@ -223,36 +268,32 @@ CommTrace::CommTrace(std::istream& text) {
       continue;
     }
     const auto name = std::ranges::find(kEventNames, line.word);
-    const Event event{static_cast<Kind>(name - kEventNames.begin()), line.numbers};
-    REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(event, workers_),
-            "the line '{}' is no event in a step of {} workers", line.text, workers_);
-    kinds_.back().push_back(event);
+    const auto kind = static_cast<Kind>(name - kEventNames.begin());
+    REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(kind, line.numbers, workers_),
+            "the line '{}' is not a valid event in a step of {} workers", line.text, workers_);
+    kinds_.back().push_back(parse_event(kind, line.numbers));
   }
-  for (std::size_t kind = 0; kind < kinds_.size(); ++kind) numbers_.emplace(kinds_[kind], kind);
+  for (std::size_t kind = 0; kind < kinds_.size(); ++kind) kind_indices_.emplace(kinds_[kind], kind);
   for (const double kind : line.numbers) {
     REQUIRE(is_index(kind, static_cast<double>(kinds_.size())),
             "the cycle has a step of kind {}, but there are {} kinds", kind, kinds_.size());
     steps_.push_back(static_cast<std::size_t>(kind));
   }
-  REQUIRE(!steps_.empty(), "the timetable's cycle has no step");
+  REQUIRE(!steps_.empty(), "the communication trace's cycle has no step");
 }
 
 void CommTrace::end_step() {
-  const auto [known, is_first] = numbers_.try_emplace(present_step_, kinds_.size());
-  if (is_first) kinds_.push_back(present_step_);
+  const auto [known, is_first] = kind_indices_.try_emplace(current_step_, kinds_.size());
+  if (is_first) kinds_.push_back(current_step_);
   steps_.push_back(known->second);
-  present_step_.clear();
+  current_step_.clear();
 }
 
 std::string CommTrace::text() const {
   std::string text = fmt::format("timetable {} {}\n", workers_, model_bytes_);
   for (const Step& step : kinds_) {
     text += "step\n";
-    for (const auto& [kind, numbers] : step) {
-      text += kEventNames[static_cast<std::size_t>(kind)];
-      for (const double number : numbers) text += fmt::format(" {}", number);
-      text += '\n';
-    }
+    for (const Event& event : step) text += format_event(event) + '\n';
   }
   auto end_of_cycle = steps_.begin() + (steps_.empty() ? 0 : 1);
   while (!std::equal(end_of_cycle, steps_.end(), steps_.begin())) ++end_of_cycle;
@@ -274,7 +315,7 @@ std::vector<double> CommTrace::replay(const Network& network, const Route& route
   for (const int64_t last : steps) {
     REQUIRE(last >= step, "the steps of a replay must ascend, but {} follows {}", last, step);
     for (; step < last; ++step)
-      for (const Event& event : step_at(step)) clocks.follow(event);
+      for (const Event& event : step_at(step)) clocks.apply(event);
     seconds.push_back(clocks.latest());
   }
   return seconds;
@@ -292,7 +333,7 @@ std::vector<double> CommTrace::fast_replay(RoutedNetwork& network, const Placeme
   for (const int64_t last : steps) {
     REQUIRE(last >= 0, "the steps of a replay must be at least 0, not {}", last);
     while (step < last && period == 0) {
-      for (const Event& event : step_at(step)) clocks.follow(event);
+      for (const Event& event : step_at(step)) clocks.apply(event);
       simulated.push_back(clocks.latest());
       ++step;
       if (step % std::ssize(steps_) == 0) period = finder.observe(clocks, step);

@@ -1,4 +1,4 @@
-// Tests a timetable's text, and its replay against times by hand.
+// Tests a trace's text, and its replay against times by hand.
 // python/tests/train/train_network_test.py compares replays with the clocks of real runs.
 #include "comm/topology/comm_trace.h"
 
@@ -8,7 +8,7 @@
 
 #include "kernels/base/error.h"
 
-namespace skewbench::topology::timetable_test {
+namespace skewbench::topology::comm_trace_test {
 
 using Kind = CommTrace::Kind;
 using Seconds = std::vector<double>;
@@ -24,9 +24,9 @@ CommTrace parsed(const std::string& text) {
 /// Worker 0 computes in each step, and sends to worker 1 in every third.
 void add_steps(CommTrace& comm_trace, int first, int last) {
   for (int step = first; step < last; ++step) {
-    comm_trace.add({Kind::compute, {0, 0.5}});
+    comm_trace.add({.kind = Kind::compute, .worker = 0, .seconds = 0.5});
     if (step % 3 == 2) {
-      comm_trace.add({Kind::send, {0, 1, 20}});
+      comm_trace.add({.kind = Kind::send, .worker = 0, .messages = {{1, 20}}});
       comm_trace.add({Kind::round});
     }
     comm_trace.end_step();
@@ -112,7 +112,14 @@ TEST(CommTrace, TheBestRouteSendsSmallVectorsInOneHopAndLargeOnesInSlices) {
   EXPECT_DOUBLE_EQ(routed.collective_seconds(Collective::mean, 400), 2 * (1 + 3 * 10));
 }
 
-TEST(CommTrace, RefusesADamagedText) {
+TEST(CommTrace, EveryEventRoundTrips) {
+  const std::string text =
+      "timetable 3 40\nstep\ncompute 1 0.5\nsend 2 0 8 1 16\nsend 1\nround\nmean 40\ngather 4\nstart_mean 20\nawait\n"
+      "mean_among 40 0 2\nencoded_mean 12\nencoded_mean_among 12 40 1 2\ncycle 0\n";
+  EXPECT_EQ(parsed(text).text(), text);
+}
+
+TEST(CommTrace, RejectsMalformedText) {
   for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
                            "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
                            "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",
@@ -121,4 +128,4 @@ TEST(CommTrace, RefusesADamagedText) {
     EXPECT_THROW(parsed(text), Error) << text;
 }
 
-}  // namespace skewbench::topology::timetable_test
+}  // namespace skewbench::topology::comm_trace_test

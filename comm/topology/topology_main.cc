@@ -88,7 +88,7 @@ void print_weighted_edges(const MixingMatrix& matrix, int phase, int lane) {
 
 void run(const std::string& name, int workers, const std::string& weights, bool with_edges) {
   const Topology topology = make_topology(name, workers, weights);
-  const bool has_own_weights = !outline(name, workers).own_weights.empty();
+  const bool has_own_weights = !make_compact_topology(name, workers).own_weights.empty();
   if (!with_edges) return print_topology(topology, has_own_weights ? "its own" : weights);
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) {
@@ -116,17 +116,17 @@ std::vector<Integer> read_integers(std::istream& input, const char* what) {
   return integers;
 }
 
-/// Reads timetables. Each is followed by a line of steps, and optionally by a line for each placement.
-/// Prints a line for each timetable and placement: the seconds of one all-reduce of the model, and then the seconds
+/// Reads traces. Each is followed by a line of steps, and optionally by a line for each placement.
+/// Prints a line for each trace and placement: the seconds of one all-reduce of the model, and then the seconds
 /// after each of those steps.
 void replay(std::istream& input, const PlanOptions& options, const std::string& mean_route) {
   const Route route = mean_route == "best" ? Route{Route::Kind::best} : parse_route(mean_route, options.workers);
   RoutedNetwork network(make_network(options.network, options.workers), route, options.workers);
   while (!(input >> std::ws).eof()) {
     const CommTrace comm_trace(input);
-    REQUIRE(comm_trace.workers() == options.workers, "a timetable of {} workers does not fit --workers {}",
+    REQUIRE(comm_trace.workers() == options.workers, "a communication trace of {} workers does not fit --workers {}",
             comm_trace.workers(), options.workers);
-    const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a timetable");
+    const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a communication trace");
     std::vector<Placement> placements;
     while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
     if (placements.empty()) placements.push_back(identity_placement(options.workers));
@@ -156,15 +156,16 @@ int main(int argc, char** argv) {
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
   app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
       ->needs("--network");
-  app.add_flag("--replay", with_replay,
-               "Time the timetables of the standard input,\neach followed by a line of steps, and\noptionally by lines "
-               "of placements")
+  app.add_flag(
+         "--replay", with_replay,
+         "Replay communication traces from standard input,\neach followed by a line of steps, and\noptionally by lines "
+         "of placements")
       ->needs("--network");
   app.add_option("--mean-route", mean_route, "All-reduce route: as in training, or best")->needs("--replay");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
       "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); },
-      "Hub of the exact mean (default: the best worker)");
+      "Hub of the all-reduce (default: the best worker)");
   app.add_option("--model", options.model, "Model size, such as 40MB");
   app.add_option("--accuracy", options.accuracy,
                  "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");

@@ -52,16 +52,16 @@ void pin(const std::string& wanted, device::Choice& choice) {
   const auto equals = wanted.find('=');
   REQUIRE(equals != std::string::npos && equals > 0, "--kernels hand: '{}' does not have the form OPERATION=VERSION",
           wanted);
-  const std::string name = wanted.substr(0, equals), idea = wanted.substr(equals + 1);
+  const std::string name = wanted.substr(0, equals), variant = wanted.substr(equals + 1);
   std::vector<std::string> known;
   bool is_known = false;
   for (const auto& [full_name, operation] : device::operations()) {
     known.push_back(full_name);
     if (full_name != name && !full_name.starts_with(name + "_")) continue;
     is_known = true;
-    if (std::find(operation.ideas.begin(), operation.ideas.end(), idea) == operation.ideas.end())
-      fail_unknown("version of " + full_name, idea, operation.ideas);
-    REQUIRE(choice.ideas.emplace(full_name, idea).second, "--kernels names {} twice", full_name);
+    if (std::find(operation.names.begin(), operation.names.end(), variant) == operation.names.end())
+      fail_unknown("version of " + full_name, variant, operation.names);
+    REQUIRE(choice.names.emplace(full_name, variant).second, "--kernels names {} twice", full_name);
   }
   if (!is_known) fail_unknown("operation of --kernels", name, known);
 }
@@ -77,10 +77,10 @@ device::Choice parse_kernels(const std::string& text, bool on_device) {
   REQUIRE(on_device || std::find(host_choices.begin(), host_choices.end(), name) != host_choices.end(),
           "--kernels {} requires --device cuda; the host supports auto and ref", name);
   REQUIRE(!has_versions || name == "hand", "--kernels {}: only hand takes versions", text);
-  device::Choice choice{.vendor = name == "vendor", .ideas = {}};
+  device::Choice choice{.vendor = name == "vendor", .names = {}};
   std::stringstream parts(versions);
   for (std::string part; std::getline(parts, part, ',');) pin(part, choice);
-  REQUIRE(!has_versions || !choice.ideas.empty(),
+  REQUIRE(!has_versions || !choice.names.empty(),
           "--kernels {}: the versions are missing; expected OPERATION=VERSION,...", text);
   return choice;
 }

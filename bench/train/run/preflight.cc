@@ -151,7 +151,7 @@ Platform compare_platforms(std::vector<std::pair<std::string, std::string>> own,
   platform.facts = std::move(own);
   std::vector<std::string> differences;
   for (auto& [name, value] : platform.facts) {
-    const std::string all_values = harness::text_of_ranks(all.at(name));
+    const std::string all_values = harness::format_by_rank(all.at(name));
     if (all_values != value) differences.push_back(fmt::format("{} ({})", name, all_values));
     value = all_values;
   }

@@ -26,7 +26,7 @@ from skewbench.run.progress import duration, say
 from skewbench.run.runner import Runner, Settings
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
 BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
@@ -131,7 +131,7 @@ def command(**options: Any) -> None:
     Your entries and custom workloads are trained after a time estimate. Rules: results/summaries/leaderboard.md.
     """
     request = Request(**options)
-    with Waiting("Preparing the leaderboard"):
+    with Spinner("Preparing the leaderboard"):
         plan = _plan(request, leaderboard_rules.read_rules())
     progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
     with contextlib.redirect_stdout(progress):
@@ -314,7 +314,7 @@ def _train(
     for group in groups:
         own = group.pending(runner)
         if own or "data" in group.workload.options:
-            with Waiting(f"Checking {group.workload.name}"):
+            with Spinner(f"Checking {group.workload.name}"):
                 group.check_first_step()
         pending += own
     if pending:
@@ -380,7 +380,7 @@ def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:
 
     results = [leaderboard.simulate_grid(group, LATENCIES, BANDWIDTHS, plan.route, plan.rules) for group in groups]
     figure.parent.mkdir(parents=True, exist_ok=True)
-    with Waiting("Drawing the figure"):
+    with Spinner("Drawing the figure"):
         winner_map.draw(results, LATENCIES, BANDWIDTHS, figure)
     click.echo(f"Map of the fastest entries: {paths.relative(figure)}")
     _print_notes(plan)

@@ -25,7 +25,7 @@ from skewbench.run import launch, replay, sweeps
 from skewbench.run.runner import Runner
 from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
 from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.waiting import Waiting
+from skewbench.spinner import Spinner
 
 PROBE_STEPS = 20
 LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
@@ -207,8 +207,8 @@ def core_seconds(trials: list[Trial]) -> float:
     probes: dict[tuple[str, str, str], Case] = {}
     for trial in trials:
         probes.setdefault((trial.entry.name, trial.case.config["model"], trial.case.config["workers"]), trial.case)
-    with Waiting("Estimating the time to train") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
-        costs = dict(zip(probes, waiting.over(pool.map(_probe, probes.values()), len(probes))))
+    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+        costs = dict(zip(probes, spinner.over(pool.map(_probe, probes.values()), len(probes))))
     seconds = 0.0
     for trial in trials:
         config = trial.case.config
@@ -299,6 +299,6 @@ def _simulate(
         for timed, seconds in zip(successful, times):
             timed.seconds[network] = seconds
 
-    with Waiting(f"Timing the runs of {workload.name}") as waiting, ThreadPoolExecutor(launch.cores()) as pool:
-        list(waiting.over(pool.map(time_on, networks), len(networks)))
+    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+        list(spinner.over(pool.map(time_on, networks), len(networks)))
     return report.WorkloadResult(workload, networks, list(entries.values()), rules)

@@ -46,7 +46,7 @@ class Part:
 
 def load(file: SweepFile, only: str) -> Sweep:
     """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned."""
-    with Waiting("Preparing the cases"):
+    with Spinner("Preparing the cases"):
         sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")

@@ -60,11 +60,11 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
 
 
 def test_time_is_virtual_on_request_or_if_a_case_sets_that_clock(runs):
-    runs.write(RISING)  # by the virtual clock, the slower worker takes 2 s for an epoch
+    runs.write(RISING)  # by the simulated time, the slower worker takes 2 s for an epoch
     assert re.search(r"training time:\n.*\nD-PSGD +16\.0 s", runs.text())
-    assert re.search(r"virtual time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
+    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
-    assert re.search(r"virtual time:\n.*\nD-PSGD +4\.00 s\nScaDLES +uniform38 +4\.00 s", runs.text())
+    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s\nScaDLES +uniform38 +4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")
 
 
@@ -123,7 +123,7 @@ def test_a_task_without_classes_shows_its_loss(runs):
 def test_a_diverged_run_has_no_accuracy_and_no_speed(runs):
     runs.write(verdict="DIVERGED")
     assert (runs.cell().accuracy_text("mean"), runs.cell().cost_text(80, "measured")) == ("diverged", "diverged")
-    assert "DIVERGED: train:" in one_line(runs.text())
+    assert "diverged: train:" in one_line(runs.text())
 
 
 def test_one_diverged_seed_is_not_averaged_away(runs):
@@ -149,7 +149,7 @@ def test_an_outdated_result_is_marked(runs):
     runs.write(build="of other sources")
     text = runs.text({})
     assert "90.0‡" in text
-    assert "‡ OUTDATED" in text
+    assert "‡ outdated" in text
 
 
 def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(runs):
