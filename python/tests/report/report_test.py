@@ -228,3 +228,9 @@ def test_arguments_without_results_are_refused(tmp_path):
 
 def test_a_missing_sweep_file_ends_with_one_sentence(cli):
     assert re.fullmatch(r"skewbench: .*absent.toml.*\n", cli("report", "absent.toml", code=1).stderr)
+
+
+def test_the_former_name_of_the_simulated_clock_is_an_alias(runs):
+    runs.write()
+    for name in ("simulated", "virtual"):
+        assert "simulated time" in report(runs.folder, "--table", "cost", "--clock", name)

@@ -1,1 +1,0 @@
-"""Scripts that make the tables, figures and timing records in results/."""
