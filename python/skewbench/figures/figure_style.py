@@ -7,6 +7,7 @@ import colorsys
 import logging
 import math
 import os
+import re
 import zlib
 from collections.abc import Sequence
 from pathlib import Path
@@ -61,7 +62,7 @@ FILE_OPTIONS: dict[str, dict] = {
 }
 
 # Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green
-# blindness, and the others are spread as widely as possible in Oklab. Markers follow this order and part similar ones.
+# blindness. Markers follow this order, and distinguish similar colours.
 COLOURS = {
     "all_reduce_sgd": "#6e7781",  # the reference stays neutral
     "d_psgd": "#d55e00",
@@ -87,18 +88,35 @@ COLOURS = {
     "data_quantization": "#007e00",
     "splitnn": "#7e78c0",
     "no_communication": "#a08a6c",
+    "powersgd": "#c98200",
+    "streaming_diloco": "#8f3fa8",
+    "muon": "#12877f",
+    "sparseloco": "#6f9a1e",
+    "noloco": "#d9705f",
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
 
 
-def look_of(algorithm: str, variant: int = 0) -> dict:
+def _algorithm_name(algorithm: str) -> str:
+    """Strips the parameters from a value of --algorithm, and the folder, suffix and hash from a Python file."""
+    python_file = re.search(r"([^/:]+)\.py(?=[@:]|$)", algorithm)
+    return python_file[1] if python_file else algorithm.partition(":")[0]
+
+
+def algorithm_colour(algorithm: str) -> str:
+    """Returns the colour, as #rrggbb, that a value of --algorithm has in every figure."""
+    return algorithm_style(algorithm)["color"]
+
+
+def algorithm_style(algorithm: str, variant: int = 0) -> dict:
     """Returns the plot() arguments of an algorithm's series number `variant`. Unknown names get a hue by hash."""
-    if algorithm in COLOURS:
-        number = list(COLOURS).index(algorithm)
-        colour = COLOURS[algorithm]
+    name = _algorithm_name(algorithm)
+    if name in COLOURS:
+        number = list(COLOURS).index(name)
+        colour = COLOURS[name]
     else:
-        number = zlib.crc32(algorithm.encode(errors="replace"))
+        number = zlib.crc32(name.encode(errors="replace"))
         colour = colors.to_hex(colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number)))
     return {
         "color": colour,
@@ -109,21 +127,21 @@ def look_of(algorithm: str, variant: int = 0) -> dict:
     }
 
 
-def looks_of(algorithms: list[str]) -> list[dict]:
+def algorithm_styles(algorithms: list[str]) -> list[dict]:
     """Returns plot() arguments for each series. Those of one algorithm share a colour and differ in dashes."""
     seen: collections.Counter[str] = collections.Counter()
-    looks = []
+    styles = []
     for algorithm in algorithms:
-        name = algorithm.partition(":")[0]
-        looks.append(look_of(name, seen[name]))
+        name = _algorithm_name(algorithm)
+        styles.append(algorithm_style(name, seen[name]))
         seen[name] += 1
-    return looks
+    return styles
 
 
-def distinct_looks(count: int) -> list[dict]:
+def distinct_styles(count: int) -> list[dict]:
     """Returns plot() arguments for series that are not algorithms. None is grey."""
     names = list(COLOURS)[1:]
-    return [look_of(names[number % len(names)], number // len(names)) for number in range(count)]
+    return [algorithm_style(names[number % len(names)], number // len(names)) for number in range(count)]
 
 
 def panels(
@@ -175,20 +193,20 @@ class LineEnd(NamedTuple):
 
     height: float
     name: str
-    look: dict
+    style: dict
 
 
 def name_lines(panel: plt.Axes, ends: list[LineEnd]) -> None:
     """Puts a legend to the right of a panel. The line that ends highest comes first."""
     ends = sorted(ends, key=lambda end: -end.height)
-    handles = [plt.Line2D([], [], label=end.name, **end.look) for end in ends]
+    handles = [plt.Line2D([], [], label=end.name, **end.style) for end in ends]
     panel.legend(handles=handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
 
 
-def legend_below(figure: plt.Figure, looks: dict[str, dict]) -> None:
-    """Puts a legend of {name: look} below the whole figure, in as many columns as fit."""
-    handles = [plt.Line2D([], [], label=name, **look) for name, look in looks.items()]
-    column_inches = 0.6 + 0.065 * max(map(len, looks))
+def legend_below(figure: plt.Figure, styles: dict[str, dict]) -> None:
+    """Puts a legend of {name: style} below the whole figure, in as many columns as fit."""
+    handles = [plt.Line2D([], [], label=name, **style) for name, style in styles.items()]
+    column_inches = 0.6 + 0.065 * max(map(len, styles))
     columns = max(1, int((figure.get_figwidth() + 0.7) / column_inches))
     bottom = figure.get_tightbbox().y0 / figure.get_figheight()
     figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)

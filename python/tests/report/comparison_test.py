@@ -51,7 +51,8 @@ def row(cell, name=NORMS, block=0):
     """Returns the columns published, ours and verdict."""
     shown = tables.table_blocks(*compared(name))[block]
     found = next(row for row in shown.rows if f"{row[0]}/{row[1]}" == cell)
-    return [*found[2:4], found[shown.header.index("verdict")]]
+    columns = dict(zip(shown.header, found))
+    return [columns["published"], columns.get("ours") or "-", columns["verdict"]]
 
 
 def text(name=NORMS):
@@ -62,7 +63,7 @@ def text(name=NORMS):
 
 
 def test_cells_without_a_run_say_not_run():
-    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "NOT RUN"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "not run"]
     assert text().count("78.9") == 1
 
 
@@ -75,7 +76,7 @@ def test_stored_runs_of_every_network_reach_their_table():
 
 def test_the_same_set_up_gets_a_verdict_by_the_interval_of_its_seeds(write):
     write_as_published(write, [0.788, 0.790, 0.792])  # 79.0 +- 4.3027 * 0.2 / sqrt(3)
-    assert row("BSP, GroupNorm/iid") == ["78.9", "79.0 ± 0.20 n=3", "AGREES"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "79.0 ± 0.20 n=3", "agrees"]
     assert "+0.10 [-0.40, +0.60]" in text()
 
 
@@ -89,7 +90,7 @@ def test_only_runs_in_the_published_set_up_reduce_what_is_missing(write):
 
 def test_an_unfinished_run_does_not_count(write):
     write(SETUP, 0.79, state="running")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "NOT RUN"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "-", "not run"]
 
 
 def test_a_cell_lists_its_runs_with_the_ids_that_rerun_takes(write):
@@ -115,26 +116,26 @@ def test_the_stored_runs_of_a_variant_count(write):
 
 def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
     write_as_published(write, [0.781, 0.782, 0.783], algorithm="gaia", norm="batch", lr="0.002")  # these would agree
-    assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "NO VERDICT"]
-    assert [row("DGC, BatchNorm/iid")[2], row("DGC, GroupNorm/iid")[2]] == ["NO VERDICT", "NOT RUN"]
-    assert "NO VERDICT for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm" in text()
+    assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "no verdict"]
+    assert [row("DGC, BatchNorm/iid")[2], row("DGC, GroupNorm/iid")[2]] == ["no verdict", "not run"]
+    assert "no verdict for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm" in text()
 
 
 def test_one_seed_is_undecided(write):
     write(SETUP, 0.789)
-    assert row("BSP, GroupNorm/iid") == ["78.9", "78.9 n=1", "UNDECIDED"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "78.9 n=1", "undecided"]
 
 
 def test_another_set_up_is_shown_and_explained_but_not_compared(write):
     write(SETUP | {"dataset": "fashion_mnist", "norm": "batch", "skew": "label-mod"}, 0.371)
-    assert row("BSP, BatchNorm/label 100 %") == ["67.1", "37.1 n=1", "NOT COMPARABLE"]
+    assert row("BSP, BatchNorm/label 100 %") == ["67.1", "37.1 n=1", "not comparable"]
     assert "dataset cifar10 / fashion_mnist" in text()
     assert "epochs 128" not in text()
 
 
 def test_an_option_that_the_paper_does_not_have_is_another_set_up(write):
     write_as_published(write, [0.500, 0.501, 0.502], codec="sign", device="cuda")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "50.1 ± 0.10 n=3", "NOT COMPARABLE"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "50.1 ± 0.10 n=3", "not comparable"]
     assert "published / ours: codec not set / sign -" in text()
     write_as_published(write, [0.76, 0.80])
     assert row("BSP, GroupNorm/iid")[1].startswith("78.0 ±")
@@ -158,7 +159,7 @@ def test_published_and_other_learning_rates_are_two_tables(write):
     write(options | {"momentum": "0", "lr": "1.2"}, 0.80, name)
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]
-    assert re.search("ours, same rate.*ours, own rate", text(name))
+    assert re.search("at the paper's learning rates.*at our own learning rates", text(name))
     brief = {f"{row[0]}/{row[1]}": row[3:] for row in summary.block(*compared(name)).rows}
     assert brief["RelaySGD/alpha 1"] == ["80.0 n=1*", "-"], "the paper's learning rate, in another set-up"
 
@@ -178,11 +179,11 @@ def write_quadratics(folder, losses=(9, 4, 3), **options):
 @pytest.mark.parametrize(
     "change, wanted",
     [
-        ({}, ["10.0 n=1", "OFF"]),
-        ({"eval-every": "10"}, ["10.0 n=1", "NOT COMPARABLE"]),
-        ({"lr": "1"}, ["-", "NOT RUN"]),
-        ({"seed": "10"}, ["-", "NOT RUN"]),
-        ({"dataset": "quadratics"}, ["-", "NOT RUN"]),
+        ({}, ["10.0 n=1", "differs"]),
+        ({"eval-every": "10"}, ["10.0 n=1", "not comparable"]),
+        ({"lr": "1"}, ["-", "not run"]),
+        ({"seed": "10"}, ["-", "not run"]),
+        ({"dataset": "quadratics"}, ["-", "not run"]),
     ],
 )
 def test_an_exact_table_judges_only_the_published_runs(no_runs, change, wanted):
@@ -195,12 +196,12 @@ def test_an_exact_table_judges_only_the_published_runs(no_runs, change, wanted):
 
 def test_quadratics_fill_no_cell_of_accuracy(no_runs):
     write_quadratics(no_runs / "relaysum-table2", algorithm="all_reduce_sgd", topology="complete")
-    assert row("all-reduce/iid", "relaysum-table2")[1:] == ["-", "NOT RUN"]
+    assert row("all-reduce/iid", "relaysum-table2")[1:] == ["-", "not run"]
 
 
 def test_a_diverged_run_counts_as_chance_accuracy(write):
     write(SETUP, 0.80, verdict="DIVERGED")
-    assert row("BSP, GroupNorm/iid") == ["78.9", "10.0 n=1", "UNDECIDED"]
+    assert row("BSP, GroupNorm/iid") == ["78.9", "10.0 n=1", "undecided"]
     assert "-68.90" in text() and "1 of 1" in text()
 
 
@@ -212,12 +213,12 @@ def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(write):
     write(options | {"all-reduce": "library"}, 0.80, name)
     assert row(cell, name) == ["19.9", "-", "no baseline"]
     write(options, 0.80, name, payload_per_step=1000)
-    assert row(cell, name) == ["19.9", "10.0 n=1", "NO VERDICT"]
+    assert row(cell, name) == ["19.9", "10.0 n=1", "no verdict"]
 
 
 def test_a_smoke_test_fills_the_cells_of_the_models_it_replaces(write):
     options = SETUP | {"algorithm": "fedavg", "dataset": "fashion_mnist"}  # with LeNet and group norm
     write(options, 0.60, "quagmire-models")
-    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["-", "NOT RUN"]
+    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["-", "not run"]
     write(options, 0.60, "quagmire-models-small")
-    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["60.0 n=1", "NOT COMPARABLE"]
+    assert row("AlexNet, FedAvg/iid", "quagmire-models")[1:] == ["60.0 n=1", "not comparable"]

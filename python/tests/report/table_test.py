@@ -60,11 +60,11 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
 
 
 def test_time_is_virtual_on_request_or_if_a_case_sets_that_clock(runs):
-    runs.write(RISING)  # by the virtual clock, the slower worker takes 2 s for an epoch
+    runs.write(RISING)  # by the simulated time, the slower worker takes 2 s for an epoch
     assert re.search(r"training time:\n.*\nD-PSGD +16\.0 s", runs.text())
-    assert re.search(r"virtual time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
+    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
-    assert re.search(r"virtual time:\n.*\nD-PSGD +4\.00 s\nScaDLES +uniform38 +4\.00 s", runs.text())
+    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s\nScaDLES +uniform38 +4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")
 
 
@@ -123,7 +123,7 @@ def test_a_task_without_classes_shows_its_loss(runs):
 def test_a_diverged_run_has_no_accuracy_and_no_speed(runs):
     runs.write(verdict="DIVERGED")
     assert (runs.cell().accuracy_text("mean"), runs.cell().cost_text(80, "measured")) == ("diverged", "diverged")
-    assert "DIVERGED: train:" in one_line(runs.text())
+    assert "diverged: train:" in one_line(runs.text())
 
 
 def test_one_diverged_seed_is_not_averaged_away(runs):
@@ -149,7 +149,7 @@ def test_an_outdated_result_is_marked(runs):
     runs.write(build="of other sources")
     text = runs.text({})
     assert "90.0‡" in text
-    assert "‡ OUTDATED" in text
+    assert "‡ outdated" in text
 
 
 def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(runs):
@@ -332,3 +332,37 @@ def test_a_cell_names_a_verdict_other_than_passed(runs):
     runs.write(options={"seed": "2"}, verdict="NOT_VERIFIED")
     for block in table.all_blocks(runs.load(), runs.grid()).values():
         assert all(text.endswith(" not_verified") for text in block.rows[0][1:])
+
+
+def tables(runs, target=None):
+    return table.all_blocks(runs.load(), runs.grid(), target)
+
+
+def bold_cells(block):
+    return re.findall(r"\\textbf\{(.*?)\}", layout.as_latex(block))
+
+
+def test_latex_has_readable_headings_a_label_and_the_best_values_in_bold(runs):
+    for algorithm, final, payload in (("d2", [0.7, 1], 900), ("d_psgd", [0.82, 0.82], 2000), ("sgp", [0.5, 0.5], 10)):
+        runs.write([[0.1, 0.1], final], {"algorithm": algorithm, "skew": "dirichlet:0.1"}, payload_per_step=payload)
+    text = layout.as_latex(tables(runs)["accuracy"])
+    assert r"method & $\alpha$ = 0.1 &" in text and r"\label{tab:s-accuracy}" in text
+    assert bold_cells(table.brief_block(runs.load(), runs.grid())) == ["85.0", "82.0", "100 B"]
+    assert [cell for cell in bold_cells(tables(runs)["cost"]) if "B" in cell] == ["9 kB"]
+
+
+def test_ties_are_bold_and_tasks_are_ranked_separately(runs):
+    cells = [("a", "d2", NAN), ("a", "dgc", 0.9), ("a", "sgp", 0.9001), ("b", "d2", 0.4), ("b", "sgp", 0.5)]
+    for dataset, algorithm, value in cells:
+        runs.write([[0.1, 0.1], [value, value]], {"algorithm": algorithm, "dataset": dataset})
+    block = tables(runs)["accuracy"]
+    best = [block.rows[row][column] for row, column in block.best if column == block.labels]
+    assert sorted(best) == ["50.0", "90.0", "90.0"]
+
+
+def test_tables_without_a_number_are_left_out(runs):
+    missing = runs.load({"seed": "1"})
+    assert list(table.all_blocks(missing, Grid(missing.cases))) == ["accuracy"]
+    runs.write(RISING)
+    assert "cost" in tables(runs, target=80) and "cost" not in tables(runs, target=90)
+    assert "reaches 90 %, and the highest accuracy is 85.0 %" in table.why_no_costs(runs.load(), runs.grid(), 90)
