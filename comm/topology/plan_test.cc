@@ -59,8 +59,7 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
       else
         EXPECT_NEAR(planned, simulated, 1e-12) << name << " " << n;
       const bool is_compact_tree = n > 2 ? is_tree : std::holds_alternative<Graph>(compact.graphs[0]);
-      EXPECT_EQ(tree_diameter(compact), is_compact_tree ? std::optional(diameter) : std::nullopt)
-          << name << " " << n;
+      EXPECT_EQ(tree_diameter(compact), is_compact_tree ? std::optional(diameter) : std::nullopt) << name << " " << n;
     }
   }
 }

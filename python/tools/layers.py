@@ -39,9 +39,9 @@ INCLUDE = re.compile(r'\s*#\s*include\s*(?P<quote>["<])(?P<header>[^">]+)[">]')
 IMPORTS = {
     "paths": [],
     "names": [],
-    "waiting": [],
+    "spinner": [],
     "packages": [],
-    "user_sources": ["paths", "names", "waiting", "packages"],
+    "user_sources": ["paths", "names", "spinner", "packages"],
     "pytorch": ["user_sources", "worker", "pickled_task"],
     "worker": ["pytorch"],
     "graphs": ["paths", "names"],

@@ -39,8 +39,8 @@ class HappensBefore {
   bool is_some_lane_ordered(uint32_t stamp, uint32_t warp, uint32_t t) const;
   bool are_warps_ordered(uint32_t stamp, uint32_t warps, uint32_t t) const;
 
-  /// Accesses ordered before t: any thread's with a stamp below `block_stamp`, its warp's below `warp_stamp` and its own below
-  /// `own`. With partial masks and named barriers, `block_stamp` is the maximum over all threads.
+  /// Accesses ordered before t: any thread's with a stamp below `block_stamp`, its warp's below `warp_stamp` and its
+  /// own below `own`. With partial masks and named barriers, `block_stamp` is the maximum over all threads.
   struct Clocks {
     uint32_t block_stamp = 0, warp_stamp = 0, own = 0;
   };

@@ -24,9 +24,9 @@ from skewbench.run import launch, leaderboard, replay
 from skewbench.run.leaderboard import LeaderboardRuns
 from skewbench.run.progress import duration, say
 from skewbench.run.runner import Runner, Settings
+from skewbench.spinner import Spinner
 from skewbench.sweeps import leaderboard_rules
 from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
-from skewbench.spinner import Spinner
 
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
 BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from skewbench.figures import figure_style
 from skewbench.figures.figure_style import plt
@@ -38,7 +38,7 @@ def entry_styles(results: list[WorkloadResult]) -> dict[str, EntryStyle]:
 
 def draw(results: list[WorkloadResult], latencies: Sequence[float], bandwidths: Sequence[float], path: Path) -> None:
     """Draws a panel for each workload. Its networks are the grid [latency in seconds][bandwidth in bit/s]."""
-    fills = {}
+    fills: dict[str, dict[str, Any]] = {}
     for name, style in entry_styles(results).items():
         fills[name] = {"facecolor": style.colour, "edgecolor": "white", "hatch": HATCHES[style.variant % len(HATCHES)]}
     winners = [result.winner(network) for result in results for network in result.networks]

@@ -114,7 +114,7 @@ class Cell:
     def payload_text(self) -> str:
         """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
         sent = self.payloads()
-        return bytes_text(np.mean(sent)) if sent else "-"
+        return bytes_text(float(np.mean(sent))) if sent else "-"
 
     def costs(self, target: float, cost: str) -> list[float]:
         """Returns each finished run's cost for cost_text(), or infinity. Bytes on a star are up plus down."""

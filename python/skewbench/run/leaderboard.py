@@ -23,9 +23,9 @@ from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import Run, read_run
 from skewbench.run import launch, replay, sweeps
 from skewbench.run.runner import Runner
+from skewbench.spinner import Spinner
 from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
 from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.spinner import Spinner
 
 PROBE_STEPS = 20
 LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
