@@ -332,7 +332,7 @@ def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, mon
     torch.save(0, "e.pt")
     recorder = user_sources.Recorder()
     recorder._role = "algorithm"
-    recorder._hear_open("e.pt", 0)
+    recorder._on_open("e.pt", 0)
     assert any(word.endswith("/e.pt") for word in recorder.words())
 
 
