@@ -1,4 +1,4 @@
-# Everything that the CPU build needs, without root. `make deps` installs it, and can add CUDA: see README.md.
+# Everything that the CPU build needs, without root. `make deps` installs it, and can add CUDA: see docs/install.md.
 name: skewbench
 channels:
   - conda-forge

@@ -1,1 +1,1 @@
-"""Converts the graph, latency and partition files of other programs. README.md lists the formats."""
+"""Converts the graph, latency and partition files of other programs. docs/convert.md lists the formats."""
