@@ -179,16 +179,17 @@ clean: ## remove the build folder
 	rm -rf $(BUILD)
 
 # --- Not in the help: more tools for developers, beside compile_commands.json and those of kernels/cuda.mk ---
-.PHONY: answers same-bits
+.PHONY: answers bit-identical same-bits
 
 # Rewrites the known answers in results/answers.csv.
 answers: build
 	$(PYTHON) -m tools.answers
 
 # Compares ten runs with those of REVISION, bit for bit.
-same-bits: build
+bit-identical: build
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
-	$(HEARTBEAT) $(PYTHON) -m tools.same_bits $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
+	$(HEARTBEAT) $(PYTHON) -m tools.bit_identical $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
+same-bits: bit-identical  # the former name
 
 # --- Steps of other targets, and of python/tools/setup/pip_build.py ---
 .PHONY: programs tests venv tools ready-to-test try-pytorch bundle-setup missing in-parallel

@@ -1,8 +1,8 @@
-"""LeNet-5, ResNet-20 and VGG-11 in PyTorch, as twins of the networks in bench/train/models/.
+"""LeNet-5, ResNet-20 and VGG-11 in PyTorch, as references for the models in bench/train/models/.
 
     skewbench train --task python/examples/networks.py:model=resnet20,norm=group --dataset fashion_mnist
 
-The twins have the same flat vector as the suite's networks, element for element, but PyTorch's default initial values.
+They have the same flat vector as the built-in models, element for element, but PyTorch's default initial values.
 They are written by hand so that networks_test.py checks the wiring as well as the kernels.
 """
 
@@ -79,7 +79,7 @@ MODELS = {"lenet5": lenet5, "resnet20": resnet20, "vgg11": vgg11}
 
 
 def task(data, model="resnet20", norm="group") -> skewbench.TorchTask:
-    """Returns the twin of `--model MODEL --norm NORM`, on the suite's --dataset."""
+    """Returns the reference model for `--model MODEL --norm NORM`, on the suite's --dataset."""
     for name, value, known in (("model", model, MODELS), ("norm", norm, NORMS)):
         if value not in known:
             raise skewbench.Error(f"{name} must be one of {', '.join(known)}, not {value}")

@@ -1,4 +1,4 @@
-"""Measures the suite's share of a training step in processor time, for a network of networks.py.
+"""Measures the overhead of a training step in CPU time, for a model in networks.py.
 
 PyTorch's part is the forward pass, the loss and backward(). Everything else in both processes counts as the suite's,
 including the optimiser and the mixing. Use one rank, since waiting for another takes processor time too.

@@ -64,7 +64,7 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
         dataset, _, checksum = case.config.get("dataset", "").rpartition("@")
         if dataset and not dataset.startswith("file:"):  # the stated options cover a file's checksum
             defaults[DATA_CHECKSUM] = checksum
-        file.present_defaults[key] = defaults
+        file.current_defaults[key] = defaults
 
 
 def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
@@ -81,7 +81,7 @@ def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
     }
     for key in keys_with_task.intersection(file.tuned()):
         (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
-        file.present_tasks[key] = current_task.TASKS.checksum(trial)
+        file.current_tasks[key] = current_task.TASKS.checksum(trial)
 
 
 def expand(file: SweepFile, untuned: str = "error", build_tasks: bool = True) -> Sweep:

@@ -124,10 +124,10 @@ def collect(
     """
     runs, skipped = read_folder(folder)
     now = case_state.Folder(folder)
-    faults = [f"not read: {message}" for message in skipped]
+    problems = [f"not read: {message}" for message in skipped]
     if not expected:  # an expected case has its failure as its outcome
-        faults += _failure_notes(now)
-    notes = list(faults)
+        problems += _failure_notes(now)
+    notes = list(problems)
     found = _best_run_per_case(runs, notes)
     outcomes = [_case_outcome(case, found.pop(case.name, None), now) for case in expected]
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
@@ -138,7 +138,7 @@ def collect(
     others = list(found.values())
     if others and only_expected:
         notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
-        return SweepResults(name, folder, outcomes, notes, faults=faults)
+        return SweepResults(name, folder, outcomes, notes, problems=problems)
     if others and expected:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
@@ -147,7 +147,7 @@ def collect(
         if check_build:
             edited += user_code.edited_files(run)
         outcomes.append(_run_outcome(run, hashes.get(run.case), now, edited))
-    return SweepResults(name, folder, outcomes, notes, faults=faults)
+    return SweepResults(name, folder, outcomes, notes, problems=problems)
 
 
 def changed_files(folder: Path, cases: list[Case]) -> dict[str, list[str]]:

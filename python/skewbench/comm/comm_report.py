@@ -69,7 +69,7 @@ def _rows_table(rows: list[dict]) -> Block:
         "n × k: n samples, each the mean of k short rounds; p99 needs 100 single rounds (--iterations 100)",
         *comm_results.noise_notes(rows),
     ]
-    return Block("All rows", ["case", "remark", "samples", "min", "p50", "p99", "bytes", "busbw"], lines, 2, notes)
+    return Block("All rows", ["case", "note", "samples", "min", "p50", "p99", "bytes", "busbw"], lines, 2, notes)
 
 
 def write(result: CommResult, folder: Path) -> None:

@@ -151,7 +151,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
         blocks = tables.table_blocks(table, results)
     else:
         blocks = [summary.block(table, results)]
-    blocks[-1].notes = found.faults + blocks[-1].notes
+    blocks[-1].notes = found.problems + blocks[-1].notes
     layout.show(*blocks, format=format)
     if format == "text" and not (cell or details):
         advise("For verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])

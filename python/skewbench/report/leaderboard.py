@@ -100,7 +100,7 @@ class EntryResult:
 
 @dataclass
 class WorkloadResult:
-    """All entries on one workload, simulate on some networks."""
+    """All entries on one workload, simulated on some networks."""
 
     workload: Workload
     networks: list[str]

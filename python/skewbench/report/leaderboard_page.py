@@ -58,7 +58,7 @@ def render(results: list[WorkloadResult], title: str, notes: list[str]) -> str:
 def _workload_data(result: WorkloadResult) -> dict:
     workload = result.workload
     run = result.reference.timed_runs[0].run
-    _keyword, _workers, model_bytes = run.timetable.splitlines()[0].split()
+    _keyword, _workers, model_bytes = run.comm_trace.splitlines()[0].split()
     options = workload.options
     task = Path(options["task"]).name if "task" in options else f"{options['model']} on {run.config['dataset']}"
     entries = []

@@ -83,13 +83,13 @@ class Cell:
             return self._state_text()
         return f"{np.mean(losses):.4g}" + self._seed_count_text(len(losses))
 
-    def metric_text(self, name: str, of_average: bool) -> str:
+    def metric_text(self, name: str, averaged_model: bool) -> str:
         """Returns the last value of a task's own metric, for the averaged model or the mean worker."""
         if not self.finished:
             return self._state_text()
         if any(name not in run.metric_names for run in self.finished):
             return "-"
-        if of_average:
+        if averaged_model:
             values = [run.metric_of_average(name)[-1] for run in self.finished]
         else:
             values = [run.metric_of_workers(name)[-1].mean() for run in self.finished]

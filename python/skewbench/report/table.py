@@ -279,8 +279,8 @@ def _own_block(grid: Grid) -> Block:
 
 def _metric_block(grid: Grid, name: str) -> Block:
     columns = {
-        METRICS["mean"]: Column(functools.partial(Cell.metric_text, name=name, of_average=False)),
-        METRICS["average"]: Column(functools.partial(Cell.metric_text, name=name, of_average=True)),
+        METRICS["mean"]: Column(functools.partial(Cell.metric_text, name=name, averaged_model=False)),
+        METRICS["average"]: Column(functools.partial(Cell.metric_text, name=name, averaged_model=True)),
     }
     block = _block(grid, f"{name} at the last evaluation", columns)
     block.notes += sampling_notes(run.worker_counts for run in grid.runs) + _mark_notes(grid)

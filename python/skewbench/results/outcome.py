@@ -51,7 +51,7 @@ class Outcome:
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
     edited: list[str] = field(default_factory=list)  # the user's files among them
-    task_is_verified: bool = False  # the user's task was compared with the present one, and is the same
+    task_is_verified: bool = False  # the user's task was compared with the current one, and is the same
 
     def __post_init__(self):
         self.options = dict(self.options)
@@ -124,5 +124,5 @@ class SweepResults:
     notes: list[str] = field(default_factory=list)
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
-    faults: list[str] = field(default_factory=list)  # the notes about unreadable files and failed cases
+    problems: list[str] = field(default_factory=list)  # the notes about unreadable files and failed cases
     file: SweepFile | None = None  # if the report is that of a sweep file

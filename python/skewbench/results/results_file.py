@@ -127,7 +127,7 @@ class Run:
         return self.topology.get("mean_route", "")
 
     @property
-    def timetable(self) -> str:
+    def comm_trace(self) -> str:
         """The trace of --comm-trace, as in comm/topology/comm_trace.h. Raises Error for a run without it."""
         if "timetable" not in self.environment:
             raise Error(f"{paths.relative(self.path)} lacks the communication trace of run {self.id}; train it again")

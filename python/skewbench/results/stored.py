@@ -103,11 +103,11 @@ class StoredRun(Run):
             self.class_histogram = np.array([counts.split() for counts in row["class_histogram"].split(";")], int)
 
     @functools.cached_property
-    def timetable(self) -> str:
+    def comm_trace(self) -> str:
         for text, ids in _read_comm_traces(self.path).items():
             if self.id in ids:
                 return text
-        return super().timetable
+        return super().comm_trace
 
     def metric_of_workers(self, name: str) -> np.ndarray:
         return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
@@ -224,7 +224,7 @@ def _add_comm_trace(rows: Path, run: Run) -> None:
     """Many runs share a communication trace, so it is kept once, with their IDs."""
     traces = _read_comm_traces(rows)
     if not any(run.id in ids for ids in traces.values()):  # the first run of a case counts
-        traces = traces | {run.timetable: [*traces.get(run.timetable, []), run.id]}
+        traces = traces | {run.comm_trace: [*traces.get(run.comm_trace, []), run.id]}
     lines = [json.dumps({"runs": ids, "timetable": text}) + "\n" for text, ids in traces.items()]
     _replace(rows.with_suffix(COMM_TRACES), "".join(lines))
 

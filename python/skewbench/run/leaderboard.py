@@ -59,7 +59,7 @@ class LeaderboardRuns:
         """`specs` has each run's entry, setting and options. Raises Error if the driver rejects one."""
         self.workload = workload
         self.folder = sweep_cases.RUNS / workload.sweep
-        grid = [options | {"timetable": True} for _, _, options in specs]
+        grid = [options | {"comm-trace": True} for _, _, options in specs]
         file = SweepFile({"name": workload.sweep, "grid": grid}, path="the leaderboard")
         self.trials = []
         for (entry, setting, _), case in zip(specs, cases_of(file, grid)):

@@ -46,7 +46,7 @@ def seconds_to_averaged_model(
         requests = []
         for run, step in runs:
             sites = tour if run.config["topology"] in TOUR_TOPOLOGIES else in_order
-            requests.append((run.timetable, sites, step))
+            requests.append((run.comm_trace, sites, step))
         arguments = ["--network", links, "--workers", workers, "--mean-route", route]
         return _replay(requests, min(placements, workers), arguments)
 
@@ -59,7 +59,7 @@ def seconds_on_uniform_links(
         links = Path(folder) / "links.csv"
         links.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8}B/s\n")
         sites = tuple(range(workers))
-        requests = [(run.timetable, sites, step) for run, step in runs]
+        requests = [(run.comm_trace, sites, step) for run, step in runs]
         return _replay(requests, 1, ["--network", links, "--workers", workers, "--mean-route", route])
 
 

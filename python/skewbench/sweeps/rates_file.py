@@ -26,7 +26,7 @@ class Rate(NamedTuple):
     key: str
     value: float
     case: dict[str, str]  # the options that the key does not state
-    trials: dict[str, str]  # the [tune] table; empty if the file does not say what the rate is for
+    trials: dict[str, str]  # the [tune] table; empty if the file does not say what it was tuned for
     defaults: dict[str, str]  # the driver's values of the options and parameters that the case does not state
     sources: list[user_sources.Source]  # the user's files, as the trials read them
 

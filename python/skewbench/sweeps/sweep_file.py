@@ -31,7 +31,7 @@ KEYS: dict[str, type | tuple[type, ...]] = {
 }
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 EXAMPLES = "python/examples/"
-DATA_CHECKSUM = "dataset:checksum"  # among the defaults of a rate, unless its dataset is the published one
+DATA_CHECKSUM = "dataset:checksum"  # among the defaults of a learning rate, unless its dataset is the published one
 # These say where a case runs and what it writes. A change of any other option needs a new learning rate.
 KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
@@ -63,8 +63,8 @@ class SweepFile:
         self.content = content
         self.rates_path = rates_path
         # expansion.check_tasks() asks the driver for these two, by the keys of the rates.
-        self.present_defaults: dict[str, dict[str, str]] = {}  # the values of all that the case leaves unstated
-        self.present_tasks: dict[str, str] = {}  # the checksum of the user's task, or "" if it cannot be built
+        self.current_defaults: dict[str, dict[str, str]] = {}  # the values of all that the case leaves unstated
+        self.current_tasks: dict[str, str] = {}  # the checksum of the user's task, or "" if it cannot be built
         self.path = path or content.get("name", "the sweep")
         _check_structure(content, self.path)
         self.name = content["name"]
@@ -72,7 +72,7 @@ class SweepFile:
         self.defaults = with_lower_keys(content.get("defaults", {}))
         self.tune = with_lower_keys(content.get("tune", {}))  # the options of tuning runs
         self.rates = self.tune.pop("lr", [])  # the learning rates that tuning tries
-        self.borrowed = as_list(self.tune.pop("borrow", []))  # options in which a rate's case may differ
+        self.borrowed = as_list(self.tune.pop("borrow", []))  # options in which the tuned case may differ
         self.grids = [with_lower_keys(grid) for grid in content["grid"]]
         self.choices = [choice for grid in self.grids for choice in combinations(grid)]
         if "tune" in content:
@@ -92,11 +92,11 @@ class SweepFile:
         return copy
 
     def rate_key(self, choice: dict) -> str | None:
-        """Returns a choice's key in the rates file, such as "algorithm=d2 skew=iid", or None if its rate is fixed."""
+        """Returns a choice's key in the rates file, such as "algorithm=d2 skew=iid", or None if it states lr."""
         if "tune" not in self.content or "lr" in choice or "lr" in self.overrides:
             return None
         names = set(choice) - set(LAUNCH)
-        if "seed" in self.tune:  # all seeds share the rate of the tuning seed
+        if "seed" in self.tune:  # all seeds share the learning rate of the tuning seed
             names.discard("seed")
         return " ".join(f"{name}={choice[name]}" for name in sorted(names))
 
@@ -110,7 +110,7 @@ class SweepFile:
         return rates_file.read(self.rates_path)
 
     def tuned(self) -> dict[str, float]:
-        """Returns {key: learning rate} for the rates that were tuned for the current cases."""
+        """Returns {key: learning rate} for those that were tuned for the current cases."""
         choices = self.rate_keys()
         own = [rate for rate in self.recorded_rates() if rate.key in choices]
         return {rate.key: rate.value for rate in own if not self._changes(rate, choices[rate.key])}
@@ -128,10 +128,10 @@ class SweepFile:
         """Adds the learning rate of one of rate_keys() to the rates file, with its current case."""
         assert self.rates_path, "a sweep that is tuned has a rates file"
         choice = self.rate_keys()[key]
-        self.present_tasks.pop(key, None)  # the trials have built it since
+        self.current_tasks.pop(key, None)  # the trials have built it since
         in_key = self._options_in_key(choice)
         case = {name: text for name, text in self._tuned_case(choice).items() if in_key.get(name) != text}
-        rate = rates_file.Rate(key, value, case, self._trials(), self.present_defaults.get(key, {}), sorted(sources))
+        rate = rates_file.Rate(key, value, case, self._trials(), self.current_defaults.get(key, {}), sorted(sources))
         rates_file.append(self.rates_path, rate, comment)
 
     def for_trials(self) -> SweepFile:
@@ -185,19 +185,19 @@ class SweepFile:
         return {name: rates_file.option_text(value) for name, value in options.items()}
 
     def _changes(self, rate: rates_file.Rate, choice: dict) -> list[str]:
-        """Returns a phrase for each difference between a choice and the case that a rate was tuned for."""
+        """Returns a phrase for each difference between a choice and the case that a learning rate was tuned for."""
         if not rate.trials:
             return ["the rates file does not name its case"]
         case_changes = rates_file.differences(self._options_in_key(choice) | rate.case, self._tuned_case(choice))
         trial_changes = rates_file.differences(rate.trials, self._trials())
         phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()} | case_changes
-        present = self.present_defaults.get(rate.key, {})
-        if present and not rate.defaults:
+        current = self.current_defaults.get(rate.key, {})
+        if current and not rate.defaults:
             phrases["defaults"] = "the rates file does not name the driver's defaults"
-        for name, phrase in rates_file.differences(rate.defaults, present).items():
-            if name == DATA_CHECKSUM and present:
+        for name, phrase in rates_file.differences(rate.defaults, current).items():
+            if name == DATA_CHECKSUM and current:
                 phrases.setdefault("dataset", "the dataset's files have changed")
-            elif name in rate.defaults and name in present:  # or else it is stated, or the driver has gained it since
+            elif name in rate.defaults and name in current:  # or else it is stated, or the driver has gained it since
                 phrases[name] = f"the driver's default of {phrase}"
         changes = [phrase for name, phrase in phrases.items() if name not in self.borrowed]
         if changes or not rate.sources:
@@ -206,7 +206,7 @@ class SweepFile:
         sources = [source for source in rate.sources if source.role not in self.borrowed]
         edited = user_sources.changed(sources, folders)
         tasks = {source.checksum for source in sources if source.name == user_sources.TASK}
-        if tasks and rate.key in self.present_tasks and self.present_tasks[rate.key] not in tasks:
+        if tasks and rate.key in self.current_tasks and self.current_tasks[rate.key] not in tasks:
             edited.append(user_sources.TASK)
         return [f"{name} has changed" for name in edited]
 

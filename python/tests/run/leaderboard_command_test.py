@@ -24,7 +24,7 @@ from tests.train.helpers import idx, write_images
 RULES = leaderboard_rules.read_rules()
 ENTRIES = leaderboard_rules.read_entries(leaderboard_rules.ENTRIES, RULES)
 DATASET = "synthetic:8x8x1,4,1200,100"
-TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "timetable": True}
+TINY = {"dataset": DATASET, "model": "mlp", "workers": 4, "epochs": "6steps", "comm-trace": True}
 CUSTOM_WORKLOAD = ["leaderboard", f"--set=dataset={DATASET}", "--set=workers=2", "--samples=2048", "--only=^all-reduce"]
 
 
@@ -58,7 +58,7 @@ def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, m
 
     (tmp_path / "stored/tiny.timetables.jsonl").write_text("")
     with pytest.raises(Error, match="lacks the communication trace"):
-        stored.StoredRun(stored.runs("tiny")[0].row, tmp_path / "stored/tiny.csv").timetable  # noqa: B018
+        stored.StoredRun(stored.runs("tiny")[0].row, tmp_path / "stored/tiny.csv").comm_trace  # noqa: B018
 
 
 def test_a_ring_follows_the_short_tour(tmp_path):
@@ -107,7 +107,7 @@ def test_each_stored_trace_gives_the_simulated_time_of_its_run(name):
     assert {trial.entry.name for trial in group.trials} >= set(RULES.exempt_from_trials)
     runs = group.runs()
     assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
-    request = "".join(f"{run.timetable}{run.rows['step'][-1]:.0f}\n" for run in runs)
+    request = "".join(f"{run.comm_trace}{run.rows['step'][-1]:.0f}\n" for run in runs)
     printed = programs.output(
         "topology", "--replay", "--network=ethernet", "--workers", workload.workers, given=request
     )

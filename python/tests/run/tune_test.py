@@ -100,7 +100,7 @@ def test_searches_that_start_from_known_rates_run_side_by_side(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\nworkers = [4, 8]\nepochs = 2\n')
     for key in ("epochs=2 skew=iid workers=4", "epochs=2 skew=hang workers=8"):
         file = sweep_file.load(work.file, ["skew=hang"])
-        file.present_defaults[key] = {"batch": "32"}  # only the fake driver knows this skew
+        file.current_defaults[key] = {"batch": "32"}  # only the fake driver knows this skew
         file.save_rate(key, 0.1)
     process = work.start("tune", "--jobs", "2", "--set", "skew=hang")
     work.hanging(2)

@@ -279,7 +279,7 @@ class Restart(RunTest):
         self.request_stop(process)
         self.ended(process, 42)
         self.assertIn("resuming after step", self.run_train(options, 1, self.out))
-        self.assertEqual(read_run(self.out).timetable, read_run(self.result(1, *options.items())).timetable)
+        self.assertEqual(read_run(self.out).comm_trace, read_run(self.result(1, *options.items())).comm_trace)
 
     def test_a_run_may_resume_without_its_comm_trace(self):
         options = ON_REQUEST | {"epochs": "750"}  # one rank must not finish before the signal arrives

@@ -319,7 +319,7 @@ class TaskRunner(ModelRunner):
         else:
             samples, _ = self._load(batch, key)
             loss = self._train(x, samples, out)
-        if math.isnan(loss) and self._excuse_empty_mean(x, batch, out, key):
+        if math.isnan(loss) and self._is_empty_mean(x, batch, out, key):
             return None
         return loss
 
@@ -369,7 +369,7 @@ class TaskRunner(ModelRunner):
         is_average = (second < MAX_DECAY) & ((first - second).abs() < 0.01 * (1 - second))
         return max([1 - STATISTIC_MOMENTUM, *second[is_average].tolist()])
 
-    def _excuse_empty_mean(
+    def _is_empty_mean(
         self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
     ) -> bool:
         """Repeats a training batch whose loss was NaN, and returns whether a mean over no targets is the cause.

@@ -1,4 +1,4 @@
-"""Checks that a change keeps results bit-identical: `make same-bits REVISION=main`.
+"""Checks that a change keeps results bit-identical: `make bit-identical REVISION=main`.
 
 Runs ten cases with two drivers. Every dataset of their results must be bit-identical, except for measured times.
 Simulated time is also ignored if the other revision predates the latency fix.
@@ -63,7 +63,7 @@ def run(*command: object) -> str:
 def build_revision(revision: str, devices: list[str]) -> Path:
     """Builds the drivers of a revision in a git worktree, and returns its build folder."""
     commit = run("git", "rev-parse", "--short=12", "--verify", f"{revision}^{{commit}}")
-    worktree = BUILD / "same_bits" / commit
+    worktree = BUILD / "bit_identical" / commit
     if not worktree.exists():
         run("git", "worktree", "add", "--force", "--detach", worktree, commit)
     click.echo(f"building {commit}")
@@ -117,7 +117,7 @@ def main(revision: str, cuda: bool) -> None:
         other_build = build_revision(revision, devices)
     same = [compare(other_build, device, example) for device in devices for example in EXAMPLES]
     if not all(same):
-        sys.exit(f"same_bits: {same.count(False)} cases differ")
+        sys.exit(f"bit_identical: {same.count(False)} cases differ")
 
 
 if __name__ == "__main__":
