@@ -1,15 +1,16 @@
-"""Case-insensitive lookup of names, with suggestions for misspelt ones."""
+"""Case-insensitive lookup of names, with suggestions for misspelt ones, and lists of names for messages."""
 
 from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from skewbench import Error
 
 MIN_SIMILARITY = 0.7  # difflib's default of 0.6 would suggest running-stats for learning-rate
 MIN_SUBSTRING_LENGTH = 3
+MAX_LISTED = 3
 
 
 def canonical_name(typed: str, known: Collection[str]) -> str:
@@ -56,3 +57,10 @@ def choose(what: str, typed: str, known: Collection[str]) -> str:
 def plain(name: str) -> str:
     """Returns the letters and digits of a name in lower case, so that "Local SGD" equals "local_sgd"."""
     return re.sub("[^a-z0-9]", "", name.lower())
+
+
+def first_few(values: Iterable) -> str:
+    """Returns "a, b, c and 2 more"."""
+    texts = [str(value) for value in values]
+    more = f" and {len(texts) - MAX_LISTED} more" if len(texts) > MAX_LISTED else ""
+    return ", ".join(texts[:MAX_LISTED]) + more

@@ -8,12 +8,12 @@ from typing import NamedTuple
 
 from skewbench import Error
 from skewbench.comm.comm_results import CommResult, bandwidth_text
+from skewbench.names import first_few
 from skewbench.report.layout import Block, time_text
 
 # A link is slow if it is worse than the reference by more than one of these factors.
 BANDWIDTH_FACTOR = 2
 LATENCY_FACTOR = 3  # a few more switches on the path can double it
-MAX_NAMED = 3  # in a sentence
 MAX_LISTED = 10  # in the table
 
 
@@ -108,11 +108,11 @@ def finding(result: CommResult, links: list[Link]) -> str:
     if not slow:
         return f"None of the {len(links)} links between hosts is a clear outlier. {typical}"
     names = [f"{link.name} ({link.description})" for link in slow]
-    text = f"{len(slow)} of {len(links)} links {'is' if len(slow) == 1 else 'are'} slow: {_first_few(names)}. {typical}"
+    text = f"{len(slow)} of {len(links)} links {'is' if len(slow) == 1 else 'are'} slow: {first_few(names)}. {typical}"
     other_hosts = len(by_host(links)) - 1
     slow_hosts = [host for host, own in by_host(slow).items() if len(own) == other_hosts]
     if slow_hosts:
-        text += f" All links of {_first_few(slow_hosts)} are slow."
+        text += f" All links of {first_few(slow_hosts)} are slow."
     return text
 
 
@@ -134,11 +134,6 @@ def _describe_spread(links: list[Link]) -> str:
             f" {farthest.name} has a latency of {time_text(farthest.latency)}, but the run was disturbed: repeat it."
         )
     return text
-
-
-def _first_few(names: list[str]) -> str:
-    rest = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return ", ".join(names[:MAX_NAMED]) + rest
 
 
 def table(links: list[Link]) -> Block:

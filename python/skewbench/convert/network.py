@@ -13,7 +13,8 @@ import networkx
 
 from skewbench import Error
 from skewbench.convert import reading, topology
-from skewbench.convert.reading import Ambiguous, examples, is_number
+from skewbench.convert.reading import Ambiguous, is_number
+from skewbench.names import first_few
 
 MILLISECONDS = {"s": 1000, "ms": 1, "us": 0.001, "km": 0.005}  # light in fibre travels 200 km in 1 ms
 NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null", "*", "?", "timeout")
@@ -40,7 +41,7 @@ def read_latencies(
         elif sender != receiver:
             unmeasured.append(f"{sender} to {receiver}")
     if unmeasured:
-        notes.append(f"Dropped entries that are not a positive number: {examples(unmeasured)}.")
+        notes.append(f"Dropped entries that are not a positive number: {first_few(unmeasured)}.")
     merged = sum(len(values) > 1 for values in measurements.values())
     if merged:
         notes.append(f"Links with several values, merged to their median: {merged}.")
@@ -64,9 +65,9 @@ def fill_missing_links(graph: networkx.DiGraph, shortest_paths: bool, notes: lis
         return
     reachable = max(networkx.strongly_connected_components(graph), key=len)
     if len(reachable) < len(graph):
-        raise Error(f"no link joins {examples(site for site in graph if site not in reachable)} to the other sites")
+        raise Error(f"no link joins {first_few(site for site in graph if site not in reachable)} to the other sites")
     if not shortest_paths:
-        pairs = examples(" to ".join(pair) for pair in missing)
+        pairs = first_few(" to ".join(pair) for pair in missing)
         raise Ambiguous(f"it has no positive latency for {pairs}", ["--shortest-paths"])
     lengths = networkx.floyd_warshall_numpy(graph, weight="ms")
     for (i, sender), (j, receiver) in itertools.permutations(enumerate(graph), 2):
@@ -142,7 +143,7 @@ def _link_entries(
     if column not in numeric:
         raise Ambiguous("--column must name the latency of its links", *(["--column", name] for name in numeric))
     if len(numeric) > 1:
-        notes.append(f"Ignored columns: {examples(name for name in numeric if name != column)}.")
+        notes.append(f"Ignored columns: {first_few(name for name in numeric if name != column)}.")
     return reading.in_worker_order(sites), [(sender, receiver, data.get(column)) for sender, receiver, data in links]
 
 
@@ -164,12 +165,12 @@ def _object_entries(path: Path, has_header: bool | None, notes: list[str]) -> tu
 def _matrix_entries(rows: list[list[str]], has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
     senders, receivers, cells = _split_off_names(rows, has_header, notes)
     if reading.repeated(senders):
-        raise Error(f"it has several rows for {examples(reading.repeated(senders))}; {HEADER_HINT}")
+        raise Error(f"it has several rows for {first_few(reading.repeated(senders))}; {HEADER_HINT}")
     if len(senders) != len(receivers):
         shape = f"{len(senders)} rows and {len(receivers)} columns"
         raise Error(f"its matrix has {shape}; a row of site IDs needs --header, and {HEADER_HINT}")
     if set(senders) != set(receivers):
-        raise Error(f"only a row or only a column is named {examples(sorted(set(senders) ^ set(receivers)))}")
+        raise Error(f"only a row or only a column is named {first_few(sorted(set(senders) ^ set(receivers)))}")
     is_lower_triangle = all(len(row) in (index, index + 1) for index, row in enumerate(cells))
     entries = []
     for sender, row in zip(senders, cells):
@@ -208,7 +209,7 @@ def _has_header(rows: list[list[str]], notes: list[str]) -> bool:
     is_symmetric = rows == [list(column) for column in zip(*rows)]
     has_fractions = any("." in cell for row in body for cell in row)
     if counts_up or (len(ids) > 2 and (numbers == sorted(numbers) or has_fractions or not is_symmetric)):
-        message = f"its first row and column ({examples(ids)}) may be site IDs or latencies"
+        message = f"its first row and column ({first_few(ids)}) may be site IDs or latencies"
         raise Ambiguous(message, ["--header"], ["--no-header"])
     notes.append("Read the first row and column as latencies. If they are site IDs, pass --header.")
     return False

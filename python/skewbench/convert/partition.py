@@ -12,8 +12,9 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.convert import reading
-from skewbench.convert.reading import Ambiguous, examples
+from skewbench.convert.reading import Ambiguous
 from skewbench.graphs import programs
+from skewbench.names import first_few
 
 PADDING = -1
 MAX_INDEX = 2**53  # floats are exact up to here
@@ -53,7 +54,7 @@ def select(content: Any, keys: tuple[str, ...]) -> Any:
         elif all(isinstance(entry, dict) and key in entry for entry in entries.values()):
             content = {name: entry[key] for name, entry in entries.items()}
         else:
-            raise Error(f"it has no key '{key}', but {examples(entries)}")
+            raise Error(f"it has no key '{key}', but {first_few(entries)}")
     return content
 
 
@@ -71,7 +72,7 @@ def convert(content: Any, labels: np.ndarray | None, options: Options, notes: li
     if len(empty) == len(shards):
         raise Error("it has no sample index")
     if empty:
-        notes.append(f"Dropped clients without samples: {examples(empty)}.")
+        notes.append(f"Dropped clients without samples: {first_few(empty)}.")
     shards = {name: shard for name, shard in shards.items() if len(shard)}
     _check_repeats(list(shards.values()), options, notes)
     used = np.unique(np.concatenate(list(shards.values())))
@@ -112,7 +113,7 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
     entries = _by_name(content)
     metadata = [name for name, value in entries.items() if np.isscalar(value) and not re.search(r"\d", name)]
     if 0 < len(metadata) < len(entries):
-        notes.append(f"Ignored keys without a list: {examples(metadata)}.")
+        notes.append(f"Ignored keys without a list: {first_few(metadata)}.")
         entries = {name: value for name, value in entries.items() if name not in metadata}
     if options.clients is not None:
         entries = _matching(entries, options.clients, notes)
@@ -130,9 +131,9 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
         entries = values[0]
     keys = [key for key, value in entries.items() if isinstance(value, (list, dict))]
     if not keys:
-        raise Error(f"it has no list of sample indices under {examples(entries)}")
+        raise Error(f"it has no list of sample indices under {first_few(entries)}")
     choices = [["--key", key] for key in keys]
-    raise Ambiguous(f"the training indices may be under {examples(keys)}", *choices[: reading.MAX_EXAMPLES])
+    raise Ambiguous(f"the training indices may be under {first_few(keys)}", *choices[: reading.MAX_CHOICES])
 
 
 def _matching(entries: dict, pattern: str, notes: list[str]) -> dict:
@@ -144,9 +145,9 @@ def _matching(entries: dict, pattern: str, notes: list[str]) -> dict:
     except re.error as error:
         raise Error(f"--clients is not a regular expression: {error}") from None
     if not kept:
-        raise Error(f"--clients matches none of {examples(entries)}")
+        raise Error(f"--clients matches none of {first_few(entries)}")
     if len(kept) < len(entries):
-        notes.append(f"Ignored keys that are not clients: {examples(name for name in entries if name not in kept)}.")
+        notes.append(f"Ignored keys that are not clients: {first_few(name for name in entries if name not in kept)}.")
     return kept
 
 
@@ -161,11 +162,11 @@ def _check_names(entries: dict) -> None:
         return
     others = [name for name in entries if reading.name_pattern(name) not in likely]
     if len(entries) - len(others) > 1 and (numbered or all(map(_is_flat_list, entries.values()))):
-        message = f"{examples(others)} may not be among its clients"
+        message = f"{first_few(others)} may not be among its clients"
         raise Ambiguous(message, ["--clients", "|".join(likely)], ["--clients", ".*"])
     choices = [["--key", key] for key in entries if not re.search(r"\d", key)]
     choices += [["--clients", pattern] for pattern in patterns if r"\d" in pattern]
-    raise Ambiguous(f"the training indices may be under {examples(entries)}", *choices, ["--clients", ".*"])
+    raise Ambiguous(f"the training indices may be under {first_few(entries)}", *choices, ["--clients", ".*"])
 
 
 def _columns(entries: dict) -> dict[str, list]:
@@ -189,7 +190,7 @@ def _check_not_a_table(entries: dict, options: Options) -> None:
     samples = max(columns, key=lambda name: len(set(columns[name])), default="")
     owners = [name for name in columns if name != samples and reading.repeated(columns[name])]
     if owners and len(set(columns[samples])) > 2:  # else it is a mask
-        choices = [["--columns", samples, name] for name in owners[: reading.MAX_EXAMPLES]]
+        choices = [["--columns", samples, name] for name in owners[: reading.MAX_CHOICES]]
         message = "it may be a table of samples and their clients, or a list for each client"
         if all(reading.repeated(columns[name]) == [0] == columns[name][-1:] for name in owners):
             choices.insert(0, ["--zero-padded"])
@@ -198,7 +199,7 @@ def _check_not_a_table(entries: dict, options: Options) -> None:
 
 def _clients_from_columns(columns: dict[str, list], samples: str, owners: str) -> dict[str, list]:
     if samples == owners or not {samples, owners} <= set(columns):
-        raise Error(f"--columns must name two columns of equal length, and it has {examples(columns) or 'none'}")
+        raise Error(f"--columns must name two columns of equal length, and it has {first_few(columns) or 'none'}")
     return _grouped(columns[samples], columns[owners])
 
 
@@ -272,7 +273,7 @@ def _check_repeats(shards: list[np.ndarray], options: Options, notes: list[str])
         raise Error("it has only zeros and ones; turn each client's mask into indices with numpy.flatnonzero()")
     if not options.allow_repeats:
         padding = [["--zero-padded"]] if repeats[0] == 0 and any(shard[-1] == 0 for shard in shards) else []
-        raise Ambiguous(f"it repeats the sample indices {examples(repeats)}", *padding, ["--allow-repeats"])
+        raise Ambiguous(f"it repeats the sample indices {first_few(repeats)}", *padding, ["--allow-repeats"])
     notes.append(f"Samples that are listed repeatedly, and stay so: {len(repeats)}.")
 
 

@@ -19,8 +19,9 @@ from typing import Any
 import numpy as np
 
 from skewbench import Error
+from skewbench.names import first_few
 
-MAX_EXAMPLES = 3
+MAX_CHOICES = 3  # that an Ambiguous error offers from a longer list
 ARRAY_SUFFIXES = (".npy", ".npz", ".pkl", ".pickle")
 ENDPOINT_COLUMNS = (["source", "target"], ["source", "destination"], ["from", "to"], ["src", "dst"])
 ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge attributes of NetworkX
@@ -32,13 +33,6 @@ class Ambiguous(Error):
     def __init__(self, message: str, *choices: list[str]):
         super().__init__(message)
         self.choices = choices
-
-
-def examples(values: Iterable) -> str:
-    """Returns the first few values, and the number of the others."""
-    texts = [str(value) for value in values]
-    more = f" and {len(texts) - MAX_EXAMPLES} more" if len(texts) > MAX_EXAMPLES else ""
-    return ", ".join(texts[:MAX_EXAMPLES]) + more
 
 
 def repeated(values: Iterable) -> list:
@@ -79,7 +73,7 @@ def report_renumbering(names: list[str], kind: str, notes: list[str]) -> None:
     """Adds a note, unless the name of each worker is its number."""
     changes = [f"{name} -> {worker}" for worker, name in enumerate(names) if name != str(worker)]
     if changes:
-        notes.append(f"Renumbered {kind}: {examples(changes)}.")
+        notes.append(f"Renumbered {kind}: {first_few(changes)}.")
 
 
 def uncompressed(path: Path) -> Path:
@@ -181,7 +175,7 @@ def _read_arrays(path: Path, allow_pickle: bool) -> Any:
 def _with_unique_keys(pairs: list[tuple[str, Any]]) -> dict:
     duplicates = repeated(key for key, _ in pairs)
     if duplicates:
-        raise Error(f"it repeats the keys {examples(duplicates)}")
+        raise Error(f"it repeats the keys {first_few(duplicates)}")
     return dict(pairs)
 
 

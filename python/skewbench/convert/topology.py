@@ -11,8 +11,9 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.convert import reading
-from skewbench.convert.reading import Ambiguous, examples, is_number
+from skewbench.convert.reading import Ambiguous, is_number
 from skewbench.graphs import edge_list
+from skewbench.names import first_few
 
 GML_START = re.compile(r"(?m)^\s*graph\s*\[")
 MAX_COLUMNS = 4  # two nodes, a weight and a time
@@ -237,7 +238,7 @@ def _simplified(graph: networkx.Graph, directed: bool, notes: list[str]) -> netw
     simple.add_edges_from(edges)
     attributes = sorted({name for _, _, data in graph.edges(data=True) for name in data})
     if attributes:
-        notes.append(f"Ignored edge attributes: {examples(attributes)}.")
+        notes.append(f"Ignored edge attributes: {first_few(attributes)}.")
     if len(edges) < graph.number_of_edges():
         notes.append(f"Dropped self-loops: {graph.number_of_edges() - len(edges)}.")
     if simple.number_of_edges() < len(edges):
@@ -261,5 +262,5 @@ def _keep_one_component(graph: networkx.Graph, may_drop: bool, notes: list[str])
     if not may_drop:
         raise Ambiguous(message, *choices)
     dropped = [node for node in graph if node not in largest]
-    notes.append(f"Dropped nodes outside the largest component: {len(dropped)} ({examples(dropped)}).")
+    notes.append(f"Dropped nodes outside the largest component: {len(dropped)} ({first_few(dropped)}).")
     graph.remove_nodes_from(dropped)

@@ -239,7 +239,7 @@ def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[Sweep
     if variant and variant not in table.variants:
         raise Error(f"{name} has no variant '{variant}'")
     if smoke:
-        sections = {table.smoke_name: {"reason": "whether every cell of the table can be run"} | table.smoke}
+        sections = {table.smoke_name: table.smoke}
     elif variant:
         sections = {variant: table.variants[variant]}
     else:

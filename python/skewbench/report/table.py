@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from skewbench.names import first_few
 from skewbench.report import methods, speed_up
 from skewbench.report.layout import Block, bytes_text
 from skewbench.report.result_table import (
@@ -32,7 +33,6 @@ DEFAULT_TARGET = 80.0  # percent
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
-MAX_NAMED_RUNS = 3  # in a warning
 SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
 
@@ -390,9 +390,7 @@ def _warning_notes(grid: Grid) -> list[str]:
     notes = []
     for warning in sorted({run.environment.get("warning", "") for run in grid.runs} - {""}):
         names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
-        where = ", ".join(names[:MAX_NAMED_RUNS])
-        if len(names) > MAX_NAMED_RUNS:
-            where += f" and {len(names) - MAX_NAMED_RUNS} more"
+        where = first_few(names)
         notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
     return notes
 

@@ -8,11 +8,11 @@ import re
 import zlib
 
 from skewbench import user_sources
+from skewbench.names import first_few
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run
 
 OPTION = "sources"
-MAX_LISTED_FILES = 3  # per message
 _VERSIONED_FILE = re.compile(r"([^/]+\.py)@([0-9a-f]{8})")  # a task or an algorithm in a case string
 
 
@@ -59,7 +59,7 @@ def report_notes(outcomes: list[Outcome]) -> list[str]:
             notes.append(f"{file} differs between these runs: the hash after @ identifies its {len(hashes)} versions")
     if unchecked:
         notes.append(
-            f"not checked, because it would run your code: whether {_names_text(sorted(unchecked))} still builds the "
+            f"not checked, because it would run your code: whether {first_few(sorted(unchecked))} still builds the "
             "same data and model (`sweep status` and skewbench.train check that)"
         )
     return list(dict.fromkeys(notes))
@@ -68,14 +68,7 @@ def report_notes(outcomes: list[Outcome]) -> list[str]:
 def edits_text(outcomes: list[Outcome]) -> str:
     """Returns " (changed: FILE, ...)" for the user's files that make runs outdated, or "" if there is none."""
     edited = sorted({path for outcome in outcomes for path in outcome.edited})
-    return f" (changed: {_names_text(edited)})" if edited else ""
-
-
-def _names_text(files: list[str]) -> str:
-    text = ", ".join(files[:MAX_LISTED_FILES])
-    if len(files) > MAX_LISTED_FILES:
-        text += f" and {len(files) - MAX_LISTED_FILES} more"
-    return text
+    return f" (changed: {first_few(edited)})" if edited else ""
 
 
 def label_versions(outcomes: list[Outcome]) -> list[str]:
@@ -102,9 +95,7 @@ def label_versions(outcomes: list[Outcome]) -> list[str]:
         return []
     for outcome in outcomes:
         outcome.options.setdefault(OPTION, "")
-    return [
-        f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' distinguishes them"
-    ]
+    return [f"the runs read different versions of {first_few(sorted(names))}; the column '{OPTION}' distinguishes them"]
 
 
 def task_checksums(run: Run) -> set[str]:

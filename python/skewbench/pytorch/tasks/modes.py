@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from torch import nn
 
-
-def _format_names(names: Iterable[str]) -> str:
-    """Returns "a, b, c and 2 more"."""
-    names = list(names)
-    others = f" and {len(names) - 3} more" if len(names) > 3 else ""
-    return ", ".join(names[:3]) + others
+from skewbench.names import first_few
 
 
 def named_layers(modules: dict[str, nn.Module]) -> list[tuple[str, nn.Module]]:
@@ -58,7 +53,7 @@ class Modes:
                 inner |= set(layer.modules()) - {layer}
             names = [name or "the model" for name, layer in self._eval_layers.items() if layer not in inner]
             self.notes.append(
-                f"training leaves {_format_names(names)} in eval mode, without "
+                f"training leaves {first_few(names)} in eval mode, without "
                 "dropout or batch statistics (to train with them, call train() on that part in task())"
             )
         self._others = [layer for name, layer in layers if name not in self._eval_layers]
