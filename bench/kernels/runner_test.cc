@@ -88,7 +88,7 @@ TEST(Runner, AnErrorIsARowAndRatiosReferToTheFirst) {
   EXPECT_EQ(outcome.rows[1].name, "twice/forward/same/n:1/host/other/hot");
 }
 
-// The claimed 1e12 FLOPs far exceed a peak of 1e9. The runner remeasures the peak once before it mistrusts the row.
+// The claimed 1e12 FLOPs far exceed a peak of 1e9. The runner remeasures the peak once before it rejects the row.
 TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   Benchmark bench = twice("impossible", write_twice);
   bench.flops = 1e12;

@@ -1,6 +1,6 @@
 // Device probes for memory, fused multiply-adds and tensor cores, and a delay kernel.
 //
-// Idea       upper bounds: a streaming triad, and several independent chains of register operations per thread,
+// Method     upper bounds: a streaming triad, and several independent chains of register operations per thread,
 //            which are expected to hide each other's latency
 // Mapping    256 threads per block, grids that fill every multiprocessor several times
 // Traffic    triad: 12 bytes per element in 16-byte accesses; the others write one number per thread

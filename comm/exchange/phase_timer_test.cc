@@ -1,4 +1,4 @@
-// Tests that the meter and the timeline tell the same story. Times are compared only with each other.
+// Tests that the meter and the timeline agree. Times are compared only with each other.
 #include "comm/exchange/phase_timer.h"
 
 #include <gtest/gtest.h>

@@ -8,11 +8,11 @@
 //   update       c_i                           epfml/relaysgd algorithms.py d2, used in published runs;
 //                                              also with local momentum
 //   difference   c_i + (1 - q) (h'_i - x'_i)   epfml/quasi-global-momentum decentralized_d2.py:
-//                                              both gradients times the current rate
+//                                              both gradients times the current learning rate
 //   slope        q c_i                         decentralized_d2_v1.py there:
-//                                              differences of models are divided by the rate that made them
+//                                              differences of models are divided by the lr that made them
 // mu < 1 is Global Update Tracking (GUT; Aketi et al., NeurIPS 2023), and mu = 0 is D-PSGD.
-// GUT's code evaluates the message h_i + mu c_i, and treats a change of the rate like qg_gutm with --momentum 0.
+// GUT's code evaluates the message h_i + mu c_i, and treats a change of lr like qg_gutm with --momentum 0.
 // W needs eigenvalues above -1 / (1 + 2 mu). With --weights lazy, (W + I) / 2, D2 is exact diffusion.
 #include <cmath>
 #include <optional>

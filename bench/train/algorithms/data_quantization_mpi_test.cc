@@ -51,7 +51,7 @@ Vector formula(const Settings& settings, int bits, double select) {
   const CaseData data = load_case(settings);
   StateTable state(0, kWorkers);
   DataFeed feed(data.dataset, data.partition, state, settings.hyper.seed, {});
-  const auto seen = [&](const std::byte* values, int in_bits) {  // the network's input
+  const auto seen = [&](const std::byte* values, int in_bits) {  // the model's input
     Vector sample;
     const double step = 255 / (std::exp2(in_bits) - 1);
     for (int e = 0; e < kValues; ++e)

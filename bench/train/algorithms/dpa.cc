@@ -6,7 +6,7 @@
 //   x_i = sum_j w_ij ((1 - a) x_j + a y_j)             a second round of messages
 // NeurIPS 2026; Diyako754/DPA models/dpa.py. The defaults are those of test.sh there for Fashion-MNIST at alpha 0.1,
 // which also uses --momentum 0.95 --epochs 100 --lr-schedule ramp:25. Running statistics skip the moving average.
-// At small rates W needs eigenvalues above -1 / (1 + 2 beta beta2 / (2 - beta2)).
+// At small learning rates W needs eigenvalues above -1 / (1 + 2 beta beta2 / (2 - beta2)).
 // The warning assumes the worst case, beta = 1.
 #include "bench/train/algorithms/algorithm.h"
 

@@ -13,7 +13,7 @@
 //
 // FedNova: Wang et al., NeurIPS 2020. The reach a_i is the distance that a constant gradient of 1 would have moved
 // worker i in the round, so more steps earn a worker no extra weight. Only rounds by epochs have unequal reaches.
-// With a constant rate, heavy ball and momentum=reset this is JYWa/FedNova, distoptim/FedNova.py.
+// With a constant learning rate, heavy ball and momentum=reset this is JYWa/FedNova, distoptim/FedNova.py.
 // With mu > 0 that code puts the numbers of steps in the numerator instead.
 #include "bench/train/algorithms/local_rounds.h"
 

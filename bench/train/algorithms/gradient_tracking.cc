@@ -3,7 +3,7 @@
 //   c_i = sum_j w_ij y_j - g_i              the corrections' sum is 0, so the sum of all y_i is that of all g_i
 // and steps along y_i:
 //   form=relaysgd   x_i = sum_j w_ij (x_j + y_j),
-//                   tracking the update u_i = sgd_step(x_i) - x_i (with rate and momentum) instead of g_i:
+//                   tracking the update u_i = sgd_step(x_i) - x_i (with lr and momentum) instead of g_i:
 //                   epfml/relaysgd algorithms.py gradient_tracking, which has no published deep learning results
 //   form=qg         x_i = sum_j w_ij x_j - lr d(y_i),
 //                   with momentum applied to y_i and weight decay included in g_i:

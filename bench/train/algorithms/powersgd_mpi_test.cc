@@ -78,7 +78,7 @@ void powersgd(World& all, Matrix& q) {
   all.x = all.x + all.update(g + all.decay(all.x));
 }
 
-/// Compares ten steps. In `idle` steps before them, the rate and the matrix's gradient are zero.
+/// Compares ten steps. In `idle` steps before them, the learning rate and the matrix's gradient are zero.
 void expect_formula(std::size_t rank, const std::string& options, int idle = 0) {
   static const QuadraticsData data = random_quadratics(kWorkers, kDimension, 1, 10, 5);
   const Settings settings = parse_case(

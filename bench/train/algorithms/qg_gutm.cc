@@ -5,8 +5,8 @@
 //   m_i = beta m_i + y_i,  h_i = h_i - lr m_i
 //   x_i = sum_j w_ij h_j
 // Aketi et al., "Global update tracking", NeurIPS 2023; aparna-aketi/global_update_tracking models/gut.py and
-// gossip/distributed.py. That code also divides by the previous rate, and evaluates h_i (--eval-point before_mixing).
-// Terms whose lr' is 0 are omitted. Without momentum and at a constant rate, this is d2 with the same mu.
+// gossip/distributed.py. That code also divides by the previous lr, and evaluates h_i (--eval-point before_mixing).
+// Terms whose lr' is 0 are omitted. Without momentum and at a constant learning rate, this is d2 with the same mu.
 // Like d2, it needs a symmetric and constant W.
 #include "bench/train/algorithms/algorithm.h"
 

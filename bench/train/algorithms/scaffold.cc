@@ -4,7 +4,7 @@
 //   c_i = c_i - c + (z - x_i) / sum lr               after the round; equal to sum lr g_i / sum lr
 //   c = sum_j p_j c_j,  z = x_i = sum_j p_j x_j      two all-reduces
 // If only some workers participate, they send the changes of their c_i, so that c remains the mean over all workers.
-// Karimireddy et al., ICML 2020, option II with a global rate of 1.
+// Karimireddy et al., ICML 2020, option II with a global learning rate of 1.
 // The paper has plain SGD, for which these two forms are the same:
 //   corrects=gradient   the optimiser gets g_i - c_i + c, and c_i is the mean gradient.
 //                       The optimum is a fixed point with any momentum.

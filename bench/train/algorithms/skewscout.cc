@@ -4,7 +4,7 @@
 // y_i is x_i. Over dgc, whose models are equal, it also has the worker's unsent updates.
 //
 // controller=proportional sends the fraction C of the bytes of all_reduce_sgd, and promises no accuracy:
-//   C = spend sqrt(lr / base lr) (floor + gain L)      L starts at 1, and a warm-up counts as the base rate
+//   C = spend sqrt(lr / base lr) (floor + gain L)      L starts at 1, and a warm-up counts as the base lr
 //   dgc: share = C / n     fedavg: every = 1 / C     gaia: the threshold is steered until the bytes are C
 // The first probe is in step travel / 10. The gaps then double, up to `travel`.
 //

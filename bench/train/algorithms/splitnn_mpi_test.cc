@@ -1,4 +1,4 @@
-// Tests that a split network matches the whole network, trained on the workers' batches in turn, bit for bit.
+// Tests that a split model matches the whole model, trained on the workers' batches in turn, bit for bit.
 // Also checks byte counts.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
@@ -15,7 +15,7 @@ Settings settings_of(const std::string& model, int layers, const std::string& op
                                 model, kWorkers, layers, kBatch, options));
 }
 
-/// Trains a single network with a single set of moments.
+/// Trains a single model with a single set of moments.
 std::vector<float> train_unsplit(const Settings& settings, const CaseData& data) {
   const auto task = make_task<float>(settings, data.dataset);
   const Layout& layout = task->layout();

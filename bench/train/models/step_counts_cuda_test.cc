@@ -85,7 +85,7 @@ class StepCountsCuda : public testing::Test {
   }
 };
 
-// ../gpu.md lists the operations.
+// docs/gpu.md states this count.
 TEST_F(StepCountsCuda, ResNet20TakesAtMost120OperationsAtAnySize) {
   const uint64_t operations = count_step({"resnet20", "group", kCifar}, 32).operations;
   fmt::print("{} stream operations\n", operations);

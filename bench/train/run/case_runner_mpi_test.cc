@@ -17,7 +17,7 @@ namespace skewbench::train::case_runner_mpi_test {
 
 using Choices = std::vector<std::pair<const char*, const char*>>;
 
-/// Trains a small network on small images with these options in place of the defaults; returns the verdict.
+/// Trains a small model on small images with these options in place of the defaults; returns the verdict.
 std::string verdict_of(const Choices& choices) {
   const auto& communicator = *exchange::test_communicator();
   Options options;

@@ -1,4 +1,4 @@
-// Three steps of training give the same bits on any number of ranks: vectors, evaluation, training loss, payload.
+// Three steps of training are bit-identical on any number of ranks: vectors, evaluation, training loss, payload.
 // ranks: 1 2 3
 // full ranks: 1 2 3 4 5 6 7
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Counts the stream operations, host waits and graph captures of a round of 16 workers on one rank.
-// The emulator counts them without executing the kernels, so a GPU skips these tests. ../gpu.md lists the counts.
+// The emulator counts them without executing the kernels, so a GPU skips these tests.
 // ranks: 1
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// Trains small networks for three steps on a device. Results must be bit-identical across rank counts and transports.
+// Trains small models for three steps on a device. Results must be bit-identical across rank counts and transports.
 // They must equal the host's with the reference kernels, and be close to the host's with the device kernels.
 // ranks: 1 2 3
 // environment: SKEWBENCH_CUDA_CHECKS=0
@@ -38,7 +38,7 @@ TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
   const exchange::Communicator& world = *exchange::test_communicator();
   for (const std::string& algorithm : algorithms())
     for (const char* options : {"", "/momentum=0.9/running-stats=mixed"}) {
-      if (algorithm.ends_with("splitnn")) continue;  // it needs the network on the device
+      if (algorithm.ends_with("splitnn")) continue;  // it needs the model on the device
       if (algorithm.ends_with("no_communication") && *options) continue;
       if (algorithm.ends_with("local_relaysgd") && *options) continue;  // it rejects mixed statistics
       const std::string model = *options ? "synthetic:12x12x1,3,60,20/lenet/batch" : "synthetic:6x6x1,3,60,20/mlp/none";
@@ -81,7 +81,7 @@ TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {
   const std::string text = case_of("synthetic:6x6x1,3,60,20/logistic/none", "none/n5/iid/no_communication",
                                    "/clip-norm=0.01/device=cuda/momentum=0/weight-decay=0");
   const Outcome got = train(parse_case(text), *exchange::test_communicator(), {.steps = 2, .evaluate = false});
-  // The rates are 0 and 0.05.
+  // The learning rates are 0 and 0.05.
   for (std::size_t k = 0; k < got.x.size(); ++k) EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);
 }
 

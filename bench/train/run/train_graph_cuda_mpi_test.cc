@@ -16,7 +16,7 @@ namespace skewbench::train::train_graph_cuda_mpi_test {
 using network_cases::Case;
 using network_cases::ExampleSamples;
 
-/// A network on its own queue, with the parameters and gradients of two workers.
+/// A model on its own queue, with the parameters and gradients of two workers.
 struct OnDevice {
   OnDevice(const Case& of, const Architecture& architecture, device::Choice choice, bool uses_graphs)
       : c(of), queue(std::move(choice)), network(architecture, transform_of(c), queue) {

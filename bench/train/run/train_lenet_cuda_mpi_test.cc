@@ -1,5 +1,5 @@
 // Trains LeNet on real images on a device, with four workers in a ring and batches of 8. After twenty steps each model
-// must be within 1e-4 of the host's. After two steps, one, two and four ranks must give the same bits.
+// must be within 1e-4 of the host's. After two steps, one, two and four ranks must be bit-identical.
 // ranks: 4
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>

@@ -22,7 +22,7 @@ struct Trained {
   const char* algorithm = "d_psgd";
 };
 
-/// The smallest network in which the operation occurs.
+/// The smallest model in which the operation occurs.
 Trained network_with(const std::string& operation, const std::string& idea) {
   if (operation == "pooling_forward" && idea == "pixels_over_warps") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
   if (operation == "add") return {"synthetic:4x4x1,4,16,4/resnet20/none"};

@@ -1,4 +1,4 @@
-// Small networks, images and parameters for the tests of networks, on every device. Included by tests only.
+// Small models, images and parameters for the tests of models, on every device. Included by tests only.
 #pragma once
 
 #include <cmath>
@@ -161,7 +161,7 @@ inline std::vector<Case> cases_of_every_norm(Shape lenet, Shape resnet, Shape fl
 
 inline const std::vector<Case> kTiny = cases_of_every_norm({12, 13, 2}, {8, 6, 3}, {4, 4, 3});
 
-/// The papers' networks, on nearly the smallest images that they accept.
+/// The papers' models, on nearly the smallest images that they accept.
 inline const Case kPublished[] = {{"vgg11", "none", {17, 17, 3}},           {"vgg11_half", "none", {17, 17, 1}},
                                   {"vgg19", "none", {17, 17, 1}},           {"alexnet", "none", {12, 12, 3}},
                                   {"googlenet", "none", {17, 17, 3}},       {"resnet18", "evo_norm_first", {9, 9, 3}},

@@ -8,5 +8,5 @@ int driver_main(int argc, char** argv);
 /// The seconds are those since the last such line. Each count is the highest of any rank in this phase.
 void end_phase(const char* name);
 
-/// Ends the simulation with the sentence that the bridge lacks `what`.
+/// Ends the simulation with an error saying that the bridge lacks `what`.
 [[noreturn]] void refuse(const char* what);
