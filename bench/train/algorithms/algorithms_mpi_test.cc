@@ -397,13 +397,13 @@ TEST(Algorithms, DiLoCoSpansNesterovSgdAndFedAvg) {
                federated("fedavg:every=5", "").run(20));
 }
 
-TEST(Algorithms, AWholeRoundAtARateOfZeroDoesNoHarm) {
+TEST(Algorithms, AWholeRoundAtALearningRateOfZeroDoesNoHarm) {
   for (const char* algorithm : {"fedavg:every=1,nova=on", "scaffold:every=1", "scaffold:every=1,corrects=step"})
     expect_equal(federated(algorithm, "/lr-schedule=warmup:2").run(9),
                  federated("all_reduce_sgd", "/lr-schedule=warmup:2").run(9));
 }
 
-TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
+TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheLearningRate) {  // so only gradients move the mean model
   for (const std::string& name : variations(find_algorithm(GetParam()).entry)) {
     if (name == "d2:form=difference") continue;  // it rescales an update that has already been applied
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.05/lr-schedule=warmup:2,decay:4:0.1"), 3);
@@ -430,7 +430,7 @@ TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
 }
 
 // W x - x is not exactly 0, and these rules divide it by the rate.
-TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
+TEST(Algorithms, ALearningRateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
   for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
     AlgorithmEntry entry = find_algorithm(name).entry;
     entry.default_topology = "star";
@@ -440,7 +440,7 @@ TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
   }
 }
 
-TEST(Algorithms, MomentumTrackingPaysForOneExactMean) {
+TEST(Algorithms, MomentumTrackingPaysForOneAllReduce) {
   const auto payload = [](const char* name, int steps) {
     int64_t bytes = 0;
     Problem(case_of(find_algorithm(name).entry, name, 8, "0")).run(steps, false, &bytes);

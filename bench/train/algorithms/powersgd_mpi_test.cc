@@ -150,7 +150,7 @@ TEST(PowerSgd, WaitsForTwoMeansInEachStep) {
   EXPECT_NEAR(trainer.context().clock().latest(), 2 * 6 + 6 * 972 / 1000.0, 1e-9);
 }
 
-TEST(PowerSgd, WithoutFactorsItHasTheBitsOfAllReduce) {
+TEST(PowerSgd, WithoutFactorsItIsBitIdenticalToAllReduce) {
   for (const char* statistics : {"", "/running-stats=mixed"})
     expect_same_models(two_steps("12x12x1,4,48,8/lenet5/batch", "powersgd:rank=1000", statistics),
                        two_steps("12x12x1,4,48,8/lenet5/batch", "all_reduce_sgd", statistics));

@@ -9,7 +9,7 @@
 #include <map>
 
 #include "bench/train/settings/settings.h"
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 #include "bench/train/tasks/python_process.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/all_reduce/encoded_all_reduce.h"

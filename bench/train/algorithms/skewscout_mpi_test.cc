@@ -72,7 +72,7 @@ TEST(SkewScout, SendsItsBudget) {
   EXPECT_NEAR(static_cast<double>(after(4, "skewscout:spend=2").payload[0]) / of_all_reduce, 0.44, 0.003);
 }
 
-TEST(SkewScout, RunsBatchNormOnSixteenWorkersWithTheBitsOfOneRank) {
+TEST(SkewScout, RunsBatchNormOnSixteenWorkersBitIdenticallyToOneRank) {
   const exchange::Communicator alone(MPI_COMM_SELF);
   for (const std::string statistics : {"local", "mixed"}) {
     const Settings settings = parse_case(

@@ -184,7 +184,7 @@ TEST(Absence, AnOutageTakesTimeButNoPartOfTheSchedule) {
   }
 }
 
-TEST(Absence, ARunThatCannotEndIsRefused) {
+TEST(Absence, ARunThatCannotEndIsRejected) {
   Problem problem(on_quadratics("d_psgd", 3, "/epochs=10"), 3);
   problem.settings.hyper.absence = AbsenceFile("worker,from,until\n0,2\n1,3\n2,4\n").read(3);
   const exchange::Communicator alone(MPI_COMM_SELF);
@@ -192,7 +192,7 @@ TEST(Absence, ARunThatCannotEndIsRefused) {
             std::string::npos);
 }
 
-TEST(Absence, WhatHasNoRuleIsRefused) {
+TEST(Absence, WhatHasNoRuleIsRejected) {
   for (const auto& [text, reason] :
        {std::pair{on_quadratics("relaysgd", 4, "/absence=random:5:2"), "has no rule for absent workers"},
         {on_quadratics("d_psgd", 8, "/absence=random:5:2", "exponential_one_peer"), "only on undirected graphs"},
@@ -239,7 +239,7 @@ TEST(Asynchrony, AWorkerCountsByItsSpeedAndWavesShareRounds) {
   EXPECT_LT(run.ctx.exchange().rounds(), 500) << "of 660 events";
 }
 
-TEST(Asynchrony, ARateByStepTimeRemovesTheBiasOfUnevenSpeeds) {
+TEST(Asynchrony, ALearningRateByStepTimeRemovesTheBiasOfUnevenSpeeds) {
   const auto error = [](const std::string& algorithm) {
     Problem problem(
         on_quadratics(algorithm, 4, "/momentum=0/weight-decay=0/lr-schedule=inverse:100/sample-time=1,10,1,10",
@@ -274,13 +274,13 @@ TEST(Asynchrony, AStepHasABatchForEachBusyWorker) {
   EXPECT_EQ(sum_of(run.recorded("samples_seen")), 15);
 }
 
-TEST(Asynchrony, BatchesWithoutTimeAreRefused) {
+TEST(Asynchrony, BatchesWithoutTimeAreRejected) {
   const exchange::Communicator alone(MPI_COMM_SELF);
   Problem problem(on_quadratics("ad_psgd", 3, "/sample-time=1,0,1"));
   EXPECT_NE(refusal([&] { problem.make_trainer(alone); }).find("gives worker 1 0 s"), std::string::npos);
 }
 
-TEST(StreamingDiLoCo, OneFragmentWithoutDelayHasTheBitsOfDiLoCo) {
+TEST(StreamingDiLoCo, OneFragmentWithoutDelayIsBitIdenticalToDiLoCo) {
   const auto run = [](const std::string& algorithm) {
     return train(parse_case("train:synthetic:12x12x1,3,60,20/lenet5/batch/complete/n5/label:60/" + algorithm +
                             "/seed2/batch=3/eval-samples=20/optimizer=adamw/lr=0.01/running-stats=mixed"),

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <random>
 
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 
 namespace skewbench::train {
 namespace {

@@ -283,7 +283,7 @@ TEST_F(CheckpointFileTest, ADamagedWorkerLeavesAllStateAsItWas) {
   state.expect(0);
 }
 
-TEST_F(CheckpointFileTest, AnEarlierFormatIsRefusedAndNotTakenForDamage) {
+TEST_F(CheckpointFileTest, AnEarlierFormatIsRejectedAndNotTakenForDamage) {
   if (world_.rank() == 0) {
     std::ofstream earlier(file(1));
     for (const std::string_view text : {"skewbench checkpoint 2\n", "a case", "a program", "data"}) {

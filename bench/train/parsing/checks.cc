@@ -167,8 +167,8 @@ void check_precision(const Settings& settings) {
   REQUIRE(precision == "tf32" || !(settings.task || settings.kernels.vendor),
           "--precision {} is not available in {}; use fp32 or tf32", precision, settings.task ? "PyTorch" : "cuDNN");
   for (const auto& pinned : settings.kernels.names) {
-    const std::vector<std::string>& ideas = device::operations().at(pinned.first).names;
-    REQUIRE(std::find(ideas.begin(), ideas.end(), precision) == ideas.end(),
+    const std::vector<std::string>& variants = device::operations().at(pinned.first).names;
+    REQUIRE(std::find(variants.begin(), variants.end(), precision) == variants.end(),
             "--precision {} and --kernels {} both choose the version of {}", precision, kernels, pinned.first);
   }
 }

@@ -74,7 +74,7 @@ TEST(CaseString, ValuesMayContainColonsAndResembleSegments) {
             std::string::npos);
 }
 
-TEST(CaseString, OneValueHasOneSpelling) {
+TEST(CaseString, OneValueHasOneCanonicalForm) {
   EXPECT_EQ(to_case_string(with({{"seed", "007"},
                                  {"skew", "label:80.0"},
                                  {"lr", "1e-1"},
@@ -84,7 +84,7 @@ TEST(CaseString, OneValueHasOneSpelling) {
   EXPECT_EQ(from_case_string("train:fashion_mnist/lenet/group/ring/n016/iid/d_psgd/seed01/lr=5e-2"), Options());
 }
 
-TEST(CaseString, EachNumberHasOneSpelling) {
+TEST(CaseString, EachNumberHasOneCanonicalForm) {
   for (const auto& [typed, spelled] :
        std::map<std::string, std::string>{{"007", "7"},
                                           {"0.10", "0.1"},

@@ -10,7 +10,7 @@
 #include "bench/train/io/checkpoint_poll.h"
 #include "bench/train/io/progress.h"
 #include "bench/train/settings/settings.h"
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 #include "comm/exchange/mpi_support.h"
 
 namespace skewbench::train {

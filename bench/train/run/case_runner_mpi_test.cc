@@ -55,7 +55,7 @@ TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
   }
 }
 
-TEST(CaseRunner, StatisticsOfOneValueAreRefusedAtTheStart) {  // the last maps of this ResNet have one pixel
+TEST(CaseRunner, StatisticsOfOneValueAreRejectedAtTheStart) {  // the last maps of this ResNet have one pixel
   const auto reason = [](Choices choices) {
     choices.insert(choices.begin(), {{"dataset", "synthetic:8x8x1,2,18,33"},
                                      {"model", "resnet18"},

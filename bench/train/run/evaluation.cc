@@ -7,7 +7,7 @@
 #include <limits>
 #include <numeric>
 
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 #include "comm/gossip/gossip.h"
 #include "kernels/base/random.h"
 #include "partitions/partition.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 #include "kernels/base/partial_file.h"
 #include "kernels/products/dnnl_version.h"
 

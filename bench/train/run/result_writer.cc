@@ -8,7 +8,7 @@
 
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
-#include "bench/train/step/agreed_error.h"
+#include "bench/train/step/collective_error.h"
 
 namespace skewbench::train {
 namespace {

@@ -62,7 +62,7 @@ class RoundCountsCuda : public testing::Test {
   void TearDown() override { cuda_on_cpu::skips_kernels = false; }
 };
 
-TEST_F(RoundCountsCuda, AreThoseOfTheGpuPage) {
+TEST_F(RoundCountsCuda, MatchTheKnownCounts) {
   const auto operations = [](const Method& method) { return count_round("lenet/group", method).operations; };
   EXPECT_EQ(operations({"complete", "all_reduce_sgd"}), 18u);
   EXPECT_EQ(operations({"ring", "d_psgd"}), 32u);

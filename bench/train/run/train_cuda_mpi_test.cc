@@ -112,7 +112,7 @@ TEST(TrainCuda, LowPrecisionMatchesTheHostOnDoubleTreesAndWithStatistics) {
   }
 }
 
-TEST(TrainCuda, TheSameBitsOnAnyNumberOfRanks) {
+TEST(TrainCuda, IsBitIdenticalOnAnyNumberOfRanks) {
   NEEDS_DEVICE();
   const exchange::Communicator alone(MPI_COMM_SELF);
   for (const std::string& algorithm : algorithms()) {
@@ -150,7 +150,7 @@ TEST(TrainCuda, IsCloseToTheHost) {
   }
 }
 
-TEST(TrainCuda, TheSameBitsOverNccl) {
+TEST(TrainCuda, IsBitIdenticalOverNccl) {
   NEEDS_DEVICE();
   const exchange::Communicator& world = *exchange::test_communicator();
   exchange::select_device_of_rank();  // the single-rank runs selected device 0

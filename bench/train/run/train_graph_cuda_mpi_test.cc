@@ -213,7 +213,7 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
   expect_same(run(true), run(false), "parameters and losses");
 }
 
-TEST(StreamsCuda, EveryAlgorithmKeepsItsBits) {
+TEST(StreamsCuda, EveryAlgorithmStaysBitIdentical) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
     expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none",
@@ -225,7 +225,7 @@ TEST(StreamsCuda, WorkspacesAndAugmentedImagesAreNotShared) {
   expect_streams_to_keep_the_bits("12x12x1,3,40,20/lenet5/group", "ring/n4/iid/d_psgd/seed2/augment=mirror+crop:2");
 }
 
-TEST(StreamsCuda, CudnnKeepsItsBits) {
+TEST(StreamsCuda, CudnnStaysBitIdentical) {
   NEEDS_DEVICE();
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) GTEST_SKIP() << reason;
   expect_graphs_to_follow_every_change({.vendor = true});

@@ -60,7 +60,7 @@ std::vector<uint64_t> trained_by(int ranks, const CaseData& data) {
   return all;
 }
 
-TEST(TrainLeNetCuda, TheSameBitsOnOneTwoAndFourRanks) {
+TEST(TrainLeNetCuda, IsBitIdenticalOnOneTwoAndFourRanks) {
   NEEDS_DEVICE();
   const CaseData data = load_case(parse_case(kCase));
   const std::vector<uint64_t> one = trained_by(1, data);

@@ -142,7 +142,7 @@ TEST(NeighbourCollectives, TheOrderOfParallelEdgesChangesNoBit) {
   library = Library::own;
 }
 
-TEST(NeighbourCollectives, ALibraryThatLosesMessagesIsRefused) {
+TEST(NeighbourCollectives, ALibraryThatLosesMessagesIsRejected) {
   library = Library::loses_messages;
   std::string refusal;
   try {

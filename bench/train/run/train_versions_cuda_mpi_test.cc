@@ -23,15 +23,15 @@ struct Trained {
 };
 
 /// The smallest model in which the operation occurs.
-Trained network_with(const std::string& operation, const std::string& idea) {
-  if (operation == "pooling_forward" && idea == "pixels_over_warps") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
+Trained model_with(const std::string& operation, const std::string& variant) {
+  if (operation == "pooling_forward" && variant == "pixels_over_warps") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
   if (operation == "add") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
   if (operation.starts_with("low_rank")) return {"synthetic:4x4x1,4,16,4/mlp/none", "", "complete", "powersgd"};
   if (operation == "dropout") return {"synthetic:12x12x1,4,16,4/alexnet/none"};
   if (operation == "copy_channels") return {"synthetic:2x2x1,4,16,4/googlenet/none"};
   if (operation == "transpose") return {"synthetic:12x12x1,4,16,4/lenet/group", "", "double_binary_trees:pytorch"};
   if (operation.starts_with("renormalise")) return {"synthetic:12x12x1,4,16,4/lenet/batch_renorm"};
-  if (operation == "augment" && idea == "bilinear")
+  if (operation == "augment" && variant == "bilinear")
     return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=resized_crop"};
   if (operation == "augment") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=mirror+crop:1"};
   if (operation.starts_with("local_response_norm") || operation.starts_with("relu"))
@@ -44,7 +44,7 @@ Trained network_with(const std::string& operation, const std::string& idea) {
 }
 
 /// The tf32 versions truncate their factors to 11 bits. All others are accurate to float32.
-bool is_coarse(const std::string& idea) { return idea == "tf32"; }
+bool is_coarse(const std::string& variant) { return variant == "tf32"; }
 
 /// |update on the device - update on the host| / |update on the host| of the two workers together.
 double error_of_update(const Outcome& got, const Outcome& want) {
@@ -65,15 +65,15 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
   const exchange::Communicator alone(MPI_COMM_SELF);
   int number = 0;
   for (const auto& [operation, summary] : device::operations())
-    for (const std::string& idea : summary.names) {
+    for (const std::string& variant : summary.names) {
       if (number++ % world.size() != world.rank()) continue;
-      if (idea.ends_with("tf32") && !device::why_no_tf32().empty()) continue;
-      const std::string name = operation + "=" + idea;
-      const Trained trained = network_with(operation, idea);
+      if (variant.ends_with("tf32") && !device::why_no_tf32().empty()) continue;
+      const std::string name = operation + "=" + variant;
+      const Trained trained = model_with(operation, variant);
       try {
         const double error = error_of_update(one_step(trained, alone, "/device=cuda/kernels=hand:" + name),
                                              one_step(trained, alone, ""));
-        EXPECT_LE(error, is_coarse(idea) ? 3e-2 : 1e-4) << name << " on " << trained.model;
+        EXPECT_LE(error, is_coarse(variant) ? 3e-2 : 1e-4) << name << " on " << trained.model;
       } catch (const Error& refusal) {
         ADD_FAILURE() << name << ": " << refusal.what();
       }

@@ -76,9 +76,9 @@ struct Problem {
               .x = Matrix(static_cast<std::size_t>(settings.workers), kDimension),
               .x0 = {}} {
     for (int k = 0; k < kDimension; ++k) {
-      const Multipliers& of_tensor = k < kFirstTensor ? first : second;
-      world.lr_multiplier.push_back(of_tensor.lr);
-      world.decay_multiplier.push_back(of_tensor.decay);
+      const Multipliers& multipliers = k < kFirstTensor ? first : second;
+      world.lr_multiplier.push_back(multipliers.lr);
+      world.decay_multiplier.push_back(multipliers.decay);
       world.position.push_back(TwoTensors::position(k));
     }
     world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
@@ -93,8 +93,9 @@ struct Problem {
   }
 
   /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty.
-  /// With `of_statistic`, a row holds the running statistic instead of the parameters.
-  Matrix run(int steps, bool of_statistic = false, int64_t* payload_of_first = nullptr, const std::string& name = "x",
+  /// With `returns_statistic`, a row holds the running statistic instead of the parameters.
+  Matrix run(int steps, bool returns_statistic = false, int64_t* payload_of_first = nullptr,
+             const std::string& name = "x",
              const exchange::Communicator& communicator = *exchange::test_communicator()) {
     Trainer<double> trainer = make_trainer(communicator);
     for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
@@ -105,7 +106,7 @@ struct Problem {
     trainer.context().for_each_worker([&](int i) {
       const double* x = Vectors<double>(trainer.context().state(), name)(i);
       Vector& row = rows[static_cast<std::size_t>(i)];
-      if (of_statistic)
+      if (returns_statistic)
         row.push_back(x[task->layout().statistics_begin()]);
       else
         for (int k = 0; k < kDimension; ++k) row.push_back(x[TwoTensors::position(k)]);

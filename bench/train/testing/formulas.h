@@ -104,9 +104,9 @@ inline void dgc(World& all) {
              is_mean = all.parameters().word("updates") == "mean";
   const double last = all.parameters().number("share"), length = all.parameters().number("stage"),
                stage = length > 0 ? std::floor(all.epoch / length) : 9;
-  const double of_stage[] = {0.25, 1 / 16.0, 1 / 64.0, 0.004};
+  const double stage_densities[] = {0.25, 1 / 16.0, 1 / 64.0, 0.004};
   const double share = is_official ? std::pow(last, std::min(stage + 1, 6.0) / 6)
-                       : stage < 4 ? std::max(last, of_stage[static_cast<int>(stage)])
+                       : stage < 4 ? std::max(last, stage_densities[static_cast<int>(stage)])
                                    : last;
   Matrix &v = all.keep("unsent"), &m = all.keep("m");
   if (is_official) {
@@ -200,9 +200,9 @@ inline void scadles(World& all) {
     rest = v - cut;
     int votes = 0;
     for (std::size_t i = 0; i < n; ++i) {
-      const double of_step = is_code ? std::fabs(length(g[i]) - length(cut[i])) / length(g[i])
-                                     : 1 - std::pow(length(cut[i]) / length(v[i]), 2);
-      loss[i][0] = all.step == 0 ? of_step : 0.9 * loss[i][0] + 0.1 * of_step;
+      const double step_error = is_code ? std::fabs(length(g[i]) - length(cut[i])) / length(g[i])
+                                        : 1 - std::pow(length(cut[i]) / length(v[i]), 2);
+      loss[i][0] = all.step == 0 ? step_error : 0.9 * loss[i][0] + 0.1 * step_error;
       votes += loss[i][0] <= p.number("delta");
     }
     if (votes >= all.n() / 2) g = cut;
@@ -307,7 +307,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
                                            : all.sgd(g, used)));
          const Matrix difference = all.x - next, unit = difference.each([&](auto i, auto, double value) {
            double square = 0;
-           for (const double of_worker : difference[i]) square += of_worker * of_worker;
+           for (const double element : difference[i]) square += element * element;
            return value / (std::sqrt(square) + 1e-8);
          });
          if (is_adam) v = 0.999 * v + 0.001 * World::squares(unit);

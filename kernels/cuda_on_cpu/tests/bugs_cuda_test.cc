@@ -92,7 +92,7 @@ TEST(InterBlockOrder, TheBlockSeenFirstMayBeTheLast) {
 }
 
 TEST_P(BugCases, AreCaught) { expect_caught(GetParam()); }
-TEST_P(BugCases, TwinsPass) { expect_passed(GetParam()); }
+TEST_P(BugCases, CorrectedVersionsPass) { expect_passed(GetParam()); }
 
 std::string name_of_case(const ::testing::TestParamInfo<BugCase>& info) { return info.param.name; }
 INSTANTIATE_TEST_SUITE_P(All, BugCases, ::testing::ValuesIn(bug_cases()), name_of_case);
