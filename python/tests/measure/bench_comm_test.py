@@ -30,7 +30,7 @@ class BenchCommTest(FolderTest):
         )
         return [int(code) for code in codes.read_text().split()], done.stdout, done.stderr
 
-    def rejected(self, sentence, *options, **keywords):
+    def rejected(self, expected_message, *options, **keywords):
         codes, output, errors = self.run_on(2, *options, **keywords)
         with self.subTest(options=options):
             self.assertEqual(len(codes), 2)
@@ -38,7 +38,7 @@ class BenchCommTest(FolderTest):
             self.assertEqual(output, "")
             own = [line for line in errors.splitlines() if line.startswith("comm_bench: ")]
             self.assertEqual(len(own), 1, errors)
-            self.assertRegex(own[0], sentence)
+            self.assertRegex(own[0], expected_message)
 
     def test_a_row_runs_again_by_its_name(self):
         out = self.folder / "deeper/rows"

@@ -30,12 +30,12 @@ class Emulated(unittest.TestCase):
             self.assertRegex(done.stdout, f"PASSED logistic/none 28x28x1: not timed\n# +{counts}")
             self.assertNotRegex(done.stdout, r"\bms\b|/s\b")
 
-    def test_errors_are_one_sentence(self):
-        for sentence, done in (
+    def test_errors_are_one_line(self):
+        for expected_message, done in (
             ("there is no CUDA device", self.bench(*SMALL, SKEWBENCH_CUDA_DEVICES="0")),
             ("the CUDA device is emulated", self.bench(*SMALL, "--turns")),
             ("--layers requires --device host", self.bench(*SMALL, "--layers")),
             ("--precision requires --device cuda", self.bench("--precision", "tf32")),
         ):
             self.assertEqual((done.returncode, done.stdout), (1, ""))
-            self.assertRegex(done.stderr, f"^bench_train: {sentence}.*\n$")
+            self.assertRegex(done.stderr, f"^bench_train: {expected_message}.*\n$")

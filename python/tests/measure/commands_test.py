@@ -163,7 +163,7 @@ def test_a_network_is_timed_beside_pytorch(cli):
     assert re.search(r"^lenet5/\w+( +[\d.]+){5}$", output, re.MULTILINE), output
 
 
-def test_a_refused_option_gives_one_sentence_without_the_launchers_report(cli):
+def test_a_refused_option_gives_one_line_without_the_launchers_report(cli):
     errors = cli("bench", "comm", "--sizes", "3B", code=1).stderr
     assert "comm_bench: a vector's size must be" in errors
     assert "non-zero" not in errors

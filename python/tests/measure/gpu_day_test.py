@@ -63,12 +63,12 @@ class GpuDayTest(FolderTest):
         self.assertEqual(
             [row.split()[1] for row in first], ["PASSED", "FAILED", "PASSED", "PASSED", "PASSED", "FAILED", "SKIPPED"]
         )
-        self.program(TEST, "echo mended")
+        self.program(TEST, "echo fixed")
         second = self.day(0, "--phases", "tests").splitlines()[-7:]
         self.assertRegex(second[1], "tests +PASSED .* 2 passed")
         self.assertEqual(first[2:], second[2:])
         self.assertIn("\n".join(second), (self.out / "README.md").read_text())
-        self.assertRegex((self.out / "tests.txt").read_text(), "(?s)no CUDA device.*mended")
+        self.assertRegex((self.out / "tests.txt").read_text(), "(?s)no CUDA device.*fixed")
         self.assertEqual(len(list(self.out.rglob("*"))), 8)
 
     def test_a_hung_command_is_killed_with_its_children_and_the_next_phase_runs(self):

@@ -86,7 +86,7 @@ class HostsTest(RunTest):
         return [process for name in names for process in cluster.processes(name) if rank_of(process) is not None]
 
     def assert_bits_of_one_host(self, out, changes):
-        self.assert_same_bits(contents(out)[0], contents(self.result(1, *changes.items()))[0])
+        self.assert_bit_identical(contents(out)[0], contents(self.result(1, *changes.items()))[0])
 
 
 class SameBits(HostsTest):
@@ -211,7 +211,7 @@ class Benchmark(HostsTest):
         self.assertRegex(output, "(PASSED|NOISY ) gossip")
 
 
-class PlayedNetwork(HostsTest):
+class EmulatedNetwork(HostsTest):
     SEND = """
 import socket
 sender = socket.socket(type=socket.SOCK_DGRAM)
@@ -265,7 +265,7 @@ class Command(HostsTest):
     def command(self, *arguments):
         return [sys.executable, "-m", hosts.__name__, *arguments]
 
-    def test_two_run_side_by_side_and_a_killed_one_leaves_nothing(self):
+    def test_two_run_in_parallel_and_a_killed_one_leaves_nothing(self):
         script = "readlink /proc/self/ns/net; exec sleep 1000"
         first = subprocess.Popen(
             self.command("--hosts", "2", "--", "sh", "-c", script), stdout=subprocess.PIPE, text=True
@@ -284,12 +284,12 @@ class Command(HostsTest):
         first.communicate(timeout=SECONDS)
         wait_for(lambda: not on_hosts & set(launch.processes()))
 
-    def test_a_wrong_rate_gets_one_sentence(self):
+    def test_a_wrong_rate_gets_one_line(self):
         code, output = capture(self.command("--hosts", "1", "--rate", "1gbot", "--", "true"))
         self.assertEqual(code, 1)
         self.assertRegex(output, r"\Ahosts: .*1gbot.*\n\Z")
 
-    def test_a_wrong_network_or_loss_gets_one_sentence(self):
+    def test_a_wrong_network_or_loss_gets_one_line(self):
         for options in ("--network nowhere", "--loss 0.25", "--network gaia --loss 1.5", "--network gaia --rate 1gbit"):
             code, output = capture(self.command("--hosts", "2", *options.split(), "--", "true"))
             self.assertEqual(code, 1)

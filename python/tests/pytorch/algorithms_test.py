@@ -63,7 +63,7 @@ class AgainstBuiltIn(RunTest):
 
 
 class WithATask(RunTest):
-    def test_same_bits_from_the_case_on_other_ranks_after_a_checkpoint(self):
+    def test_bit_identical_results_from_the_case_on_other_ranks_after_a_checkpoint(self):
         task = str(FILE.with_name("serve_fixture.py"))
         options = {"task": task, "workers": "5", "batch": "4", "epochs": "40steps", "eval-every": "20steps"}
         self.run_train({**options, "algorithm": f"{FILE}:rule=everything"}, 1, self.folder / "whole.h5")
@@ -88,7 +88,7 @@ class WithATask(RunTest):
         output, _ = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 42, output)
         self.assertIn("resuming after step", self.run_train(again, 1, out))
-        self.assert_same_bits(contents(out)[0], contents(self.folder / "whole.h5")[0])
+        self.assert_bit_identical(contents(out)[0], contents(self.folder / "whole.h5")[0])
 
 
 class Warnings(RunTest):

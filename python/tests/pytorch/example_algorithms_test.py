@@ -129,7 +129,7 @@ def test_sparseloco_follows_the_rule_entry_by_entry(arguments):
 
 
 @pytest.mark.parametrize(
-    ("example", "arguments", "sentence"),
+    ("example", "arguments", "expected_message"),
     [
         (sparseloco, {"every": 1}, "needs --topology complete, but a worker hears 1 of 3 others"),
         (sparseloco, {"k": 4097}, "k from 1 to 4096, not every=15 and k=4097"),
@@ -137,8 +137,8 @@ def test_sparseloco_follows_the_rule_entry_by_entry(arguments):
         (noloco, {"every": 0}, "every >= 1, not 0"),
     ],
 )
-def test_refusals(example, arguments, sentence):
-    with pytest.raises(Error, match=sentence):
+def test_refusals(example, arguments, expected_message):
+    with pytest.raises(Error, match=expected_message):
         models_after(random_moves(1)[0], functools.partial(example.algorithm, **arguments), partner)
 
 
@@ -158,7 +158,7 @@ class InTheDriver(RunTest):
             out = self.folder / f"{name}{ranks}.h5"
             self.run_train({**options, "algorithm": f"{EXAMPLES / name}.py:every=2", "trajectory": ""}, ranks, out)
             runs.append(contents(out)[0])
-        self.assert_same_bits(*runs)
+        self.assert_bit_identical(*runs)
         self.assertEqual(runs[0]["trajectory"].tobytes(), runs[1]["trajectory"].tobytes())
         self.assertLess(runs[0]["loss_of_average"][-1], runs[0]["loss_of_average"][0])
         return runs[0]["payload_bytes"][-1].sum()

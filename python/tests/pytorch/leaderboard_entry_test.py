@@ -38,7 +38,7 @@ def drive(options):
 
 
 @pytest.mark.parametrize(("option", "source"), [("algorithm", BY_THE_GRADIENT), ("task", TASK)])
-def test_time_on_prints_the_clock_of_a_real_run(tmp_path, option, source):
+def test_time_on_prints_the_simulated_time_of_a_real_run(tmp_path, option, source):
     (tmp_path / "mine.py").write_text(source)
     options = {option: tmp_path / "mine.py"} | ({} if option == "task" else {"model": "logistic"})
     drive(options | {"network": "edge", "out": tmp_path / "real.h5"})

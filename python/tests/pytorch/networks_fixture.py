@@ -1,4 +1,4 @@
-"""The task of networks_test.py: a twin with the initial vector and the dropout masks of the suite's own network."""
+"""The task of networks_test.py: a reference model with the initial vector and dropout masks of a built-in one."""
 
 from pathlib import Path
 
@@ -46,12 +46,12 @@ class SuiteDropout(nn.Module):
 
 def task(data, model, norm, fault=0):
     """Starts from initialSEED.npy in --data. `fault` is a relative error in the gradient of the first filters."""
-    twin = networks.task(data, model, norm)
-    for number, i in enumerate([i for i, layer in enumerate(twin.model) if isinstance(layer, nn.Dropout)]):
-        twin.model[i] = SuiteDropout(number)
-    twin.model.eval()(torch.zeros(1, *data.shape))  # shapes the lazy layers
+    reference = networks.task(data, model, norm)
+    for number, i in enumerate([i for i, layer in enumerate(reference.model) if isinstance(layer, nn.Dropout)]):
+        reference.model[i] = SuiteDropout(number)
+    reference.model.eval()(torch.zeros(1, *data.shape))  # shapes the lazy layers
     parameters, initial = (
-        list(twin.model.parameters()),
+        list(reference.model.parameters()),
         torch.from_numpy(np.load(Path(data.folder) / f"initial{data.seed}.npy")),
     )
     for parameter, values in zip(parameters, initial.split([parameter.numel() for parameter in parameters])):
@@ -65,4 +65,4 @@ def task(data, model, norm, fault=0):
         return plain_gradient(runner, x, batch, out, key)
 
     TaskRunner.gradient = gradient
-    return twin
+    return reference

@@ -1,4 +1,4 @@
-"""Compares the suite's kernels with PyTorch's: the driver trains a network and its twin on the same batches.
+"""Compares the suite's kernels with PyTorch's: the driver trains a model and its reference on the same batches.
 
 The two sides may round a ReLU input, or the gap between two pooled values, to different signs. Such a flip is rare, has
 a large effect and depends on the CPU. A failed comparison is therefore repeated with other seeds, since a fault shows
@@ -16,7 +16,7 @@ from examples import networks
 from skewbench.paths import program
 from tests.fixture import FolderTest, capture
 
-TWIN = Path(__file__).with_name("networks_fixture.py")
+REFERENCE = Path(__file__).with_name("networks_fixture.py")
 SEEDS = range(1, 11)
 FIGURES = ("train_loss", "loss", "consensus_distance")
 BOUNDS = {"gradient": 2e-5, "movement": 5e-5, **dict.fromkeys(FIGURES, 5e-6)}
@@ -58,12 +58,12 @@ class NetworksTest(FolderTest):
                 ours if "initial" in ours else self.train(*network, *GRADIENT.split(), "--workers", "2", "--batch", "2")
             )
             np.save(initial, start.pop("initial").astype(np.float32))
-        theirs = self.train(*common, "--task", f"{TWIN}:model={model},norm={norm},fault={fault}", *options.split())
+        theirs = self.train(*common, "--task", f"{REFERENCE}:model={model},norm={norm},fault={fault}", *options.split())
         if GRADIENT not in options:
             return {name: distance(ours[name], theirs[name]) for name in ours}
-        twin = networks.MODELS[model](3, 10, norm)
-        twin(torch.zeros(2, 3, pixels, pixels))
-        ends = np.cumsum([parameter.numel() for parameter in twin.parameters()])[:-1]
+        reference = networks.MODELS[model](3, 10, norm)
+        reference(torch.zeros(2, 3, pixels, pixels))
+        ends = np.cumsum([parameter.numel() for parameter in reference.parameters()])[:-1]
         tensors = zip(*(np.split(side["movement"], ends, axis=1) for side in (ours, theirs)))
         worst_tensors = np.max([distance(*pair, axis=1) for pair in tensors], axis=0)
         return {"gradient": np.median(worst_tensors)}  # over the workers' batches, of which a few may have a flip

@@ -235,7 +235,7 @@ def test_a_rejected_run_leaves_the_earlier_result_in_place(folder):
     assert (folder / "run.h5").exists()
 
 
-def test_a_callback_hears_a_run_under_way_and_may_end_it(folder, monkeypatch):
+def test_a_callback_observes_a_run_under_way_and_may_end_it(folder, monkeypatch):
     def callback(row):
         assert (row["step"], row["state"]) == (0, "RUNNING")
         raise KeyError("enough")

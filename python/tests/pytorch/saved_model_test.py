@@ -55,7 +55,7 @@ def loss_of(module, state, images, labels):
 
 
 def refusal(*arguments):
-    """Returns the sentence with which the driver ends, on one rank."""
+    """Returns the error message with which the driver ends, on one rank."""
     code, output = capture([program("train"), *arguments])
     assert code == 1
     return output

@@ -193,7 +193,7 @@ class Training(TaskTest):
     def test_the_emulated_device(self):
         self.assert_like_our_network("feed", {"device": "cuda"}, train=BUILD / "cuda_on_cpu/bin/train")
 
-    def test_same_bits_from_the_case_on_other_ranks_after_a_checkpoint(self):
+    def test_bit_identical_results_from_the_case_on_other_ranks_after_a_checkpoint(self):
         facts = "is_shared(weight), is_shared(weight.grad), len(set(addresses[-10:]))"
         facts += ", [n for n in os.environ if n[:3] == 'PMI']"
         want = self.passes(OWN, SKEWBENCH_EVENT=f"print('facts:', {facts})")
@@ -212,7 +212,7 @@ class Training(TaskTest):
         )  # the slow gradient is not a hang
         self.assertEqual(code, 42, output)
         self.fails(r"(task\(\)|ON_LOADING) has changed", again, out=self.out, ON_LOADING="train[0][0].add_(1)")
-        self.assert_same_bits(self.passes(again, out=self.out), want)
+        self.assert_bit_identical(self.passes(again, out=self.out), want)
         self.assertIn("resuming after step", self.output)
 
 
@@ -252,7 +252,7 @@ class Failures(TaskTest):
         self.assertNotIn("Traceback", self.fails("84 samples are too few for 85 workers", {**OWN, "workers": "85"}))
 
     @pytest.mark.full
-    def test_faults_in_setting_up(self):
+    def test_errors_in_setting_up(self):
         self.assertEqual(
             self.fails("raised ZeroDivisionError", OWN, 2, ON_LOADING="1 / (1 - RANK)").count("in task"), 1
         )

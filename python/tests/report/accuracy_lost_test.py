@@ -71,7 +71,7 @@ def test_a_diverged_run_counts_and_is_marked(sweep):
     assert sweep.cell().startswith("35.0 ± ") and sweep.cell().endswith("†")
 
 
-def test_runs_at_another_rate_do_not_count(sweep):
+def test_runs_at_another_learning_rate_do_not_count(sweep):
     sweep.add({1: 0.9, 2: 0.8}, lr=0.2)
     assert sweep.cell() == "-"
 

@@ -213,7 +213,7 @@ def test_options_state_a_run_only_if_the_driver_gives_them_its_case():
         assert [outcome.is_stated_by(options) for options in tables] == [one.case == run.case for one in cases]
 
 
-def test_a_run_at_the_default_rate_does_not_stand_in_for_a_tuned_one():
+def test_a_run_at_the_default_learning_rate_does_not_stand_in_for_a_tuned_one():
     (case,) = driver.resolve([STATED])
     file = sweep_file.SweepFile({"name": "c", "reason": "r", "tune": {"lr": [1, 2]}, "grid": [STATED]})
     own = Outcome(case.config, case.case, "FAILED", run=Mock(state="failed"))

@@ -198,7 +198,7 @@ def test_the_driver_spells_options_as_the_full_sweeps_do(name, count):
         assert [key for key, value in options.items() if not same_value(resolved.config[key], str(value))] == []
 
 
-def test_tuned_rates_add_cases_to_those_at_published_rates(tmp_path, splits_elsewhere):
+def test_tuned_learning_rates_add_cases_to_those_at_published_rates(tmp_path, splits_elsewhere):
     file = sweep_named("quagmire-norms", "quagmire-norms").with_overrides(["dataset=fashion_mnist"])
     file.rates_path = tmp_path / "rates.toml"
     assert len(expand(file, untuned="skip").cases) == 16 * 3
@@ -208,7 +208,7 @@ def test_tuned_rates_add_cases_to_those_at_published_rates(tmp_path, splits_else
     assert (len(rates), rates.count("0.07")) == (17 * 3, 3)
 
 
-def test_an_installed_suite_keeps_new_rates_outside_itself(tmp_path, monkeypatch):
+def test_an_installed_suite_keeps_new_learning_rates_outside_itself(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "IN_CLONE", False)
     monkeypatch.setattr(paths, "WORK", tmp_path)
     assert published.sweep_files("relaysum-table2")[0].rates_path == tmp_path / "relaysum-table2.rates.toml"

@@ -226,7 +226,7 @@ def test_arguments_without_results_are_refused(tmp_path):
         report("a.toml", "b.toml")
 
 
-def test_a_missing_sweep_file_ends_with_one_sentence(cli):
+def test_a_missing_sweep_file_ends_with_one_line(cli):
     assert re.fullmatch(r"skewbench: .*absent.toml.*\n", cli("report", "absent.toml", code=1).stderr)
 
 

@@ -37,7 +37,7 @@ def test_an_untuned_case_is_refused_skipped_or_guessed(half_tuned):
     assert rates(expand(half_tuned, untuned="guess")) == ["0.2", "0.2", "0.01", "0.01", "0.3"]
 
 
-def test_an_overridden_rate_needs_no_tuning(half_tuned):
+def test_an_overridden_learning_rate_needs_no_tuning(half_tuned):
     sweep = expand(half_tuned.with_overrides(["lr=0.5"]))
     assert (rates(sweep), sweep.merged) == (["0.5"] * 4, 1)
     assert list(half_tuned.untuned()) == ["skew=label:100"]
@@ -97,12 +97,12 @@ def test_only_the_file_of_a_published_split_counts_as_that_split():
         ({"tune": TUNED["tune"] | {"borrow": ["epochs"]}}, ["epochs=1", "batch=8"], r"\(batch was not set and is 8\)"),
     ],
 )
-def test_a_rate_of_another_case_is_refused(half_tuned, edit, overrides, named):
+def test_a_learning_rate_of_another_case_is_refused(half_tuned, edit, overrides, named):
     with pytest.raises(Error, match=named):
         expand(sweep_file.SweepFile(TUNED | edit, half_tuned.rates_path, overrides))
 
 
-def test_each_case_keeps_its_own_rate(half_tuned):
+def test_each_case_keeps_its_own_learning_rate(half_tuned):
     with_adam = half_tuned.with_overrides(["optimizer=adam"])
     with_adam.save_rate("skew=iid", 0.01)
     assert with_adam.tuned() == {"skew=iid": 0.01}
@@ -110,7 +110,7 @@ def test_each_case_keeps_its_own_rate(half_tuned):
 
 
 @pytest.mark.parametrize("option", ["task={}:width=2", "topology=file:{}"])
-def test_a_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp_path, option):
+def test_a_learning_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp_path, option):
     mine = tmp_path / "mine.py"
     mine.write_text("1")
     file = half_tuned.with_overrides([option.format(mine)])
@@ -120,13 +120,13 @@ def test_a_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp_path, op
     assert file.tuned() == {}
 
 
-def test_a_rate_without_its_case_is_refused(half_tuned):
+def test_a_learning_rate_without_its_case_is_refused(half_tuned):
     half_tuned.rates_path.write_text('"skew=iid" = 0.2')
     with pytest.raises(Error, match="does not name its case"):
         expand(half_tuned)
 
 
-def test_a_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch):
+def test_a_learning_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch):
     task = user_sources.Source("old", "task", user_sources.TASK, user_sources.TASK)
     half_tuned.save_rate("skew=label:100", 0.5, sources=[task])
     monkeypatch.setattr(current_task.TASKS, "checksum", lambda case: "old")
@@ -137,7 +137,7 @@ def test_a_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch
             expand(half_tuned.with_overrides([]))
 
 
-def test_a_rate_without_the_drivers_defaults_is_refused(half_tuned):
+def test_a_learning_rate_without_the_drivers_defaults_is_refused(half_tuned):
     half_tuned.rates_path.write_text(re.sub(r"\ndefaults = .*", "", half_tuned.rates_path.read_text()))
     with pytest.raises(Error, match="does not name the driver's defaults"):
         expand(half_tuned)
@@ -153,7 +153,7 @@ def test_a_rate_without_the_drivers_defaults_is_refused(half_tuned):
         ("skewscout", "dgc:form"),
     ],
 )
-def test_a_rate_ends_with_a_change_of_the_drivers_defaults(tmp_path, algorithm, name):
+def test_a_learning_rate_ends_with_a_change_of_the_drivers_defaults(tmp_path, algorithm, name):
     content = TUNED | {"grid": [{"algorithm": algorithm, "dataset": "quadratics", "topology": "complete", "seed": 1}]}
     file = sweep_file.SweepFile(content, tmp_path / "s.rates.toml")
     (key,) = file.rate_keys()
@@ -165,7 +165,7 @@ def test_a_rate_ends_with_a_change_of_the_drivers_defaults(tmp_path, algorithm, 
         expand(sweep_file.SweepFile(content, file.rates_path))
 
 
-def test_the_committed_rates_have_the_drivers_defaults():
+def test_the_committed_learning_rates_have_the_drivers_defaults():
     files = [file for name in published.table_names() for file in published.sweep_files(name)]
     sweeps = [str(path).replace(".rates", "") for path in paths.ROOT.glob("jobs/[cs]*/*.rates.toml")]
     for file in files + list(map(sweep_file.load, sweeps)):

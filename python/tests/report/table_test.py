@@ -59,7 +59,7 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
     assert "k seeds reached the target" in runs.text()
 
 
-def test_time_is_virtual_on_request_or_if_a_case_sets_that_clock(runs):
+def test_time_is_simulated_on_request_or_if_a_case_sets_that_clock(runs):
     runs.write(RISING)  # by the simulated time, the slower worker takes 2 s for an epoch
     assert re.search(r"training time:\n.*\nD-PSGD +16\.0 s", runs.text())
     assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
@@ -289,7 +289,7 @@ def test_a_brief_table_keeps_the_order_of_a_numeric_axis(runs, option, values):
     assert [row[brief.labels] for row in brief.rows] == ["80.0", "70.0", "90.0", "60.0", "85.0", "30.0"]
 
 
-def test_rates_that_follow_the_workers_do_not_shuffle_them(runs):
+def test_learning_rates_that_follow_the_workers_do_not_shuffle_them(runs):
     for workers, rate in (("4", "0.2"), ("8", "0.05"), ("16", "0.1")):
         runs.write(options={"workers": workers, "lr": rate})
     assert [row.options["workers"] for row in runs.grid().rows] == ["4", "8", "16"]

@@ -28,7 +28,7 @@ def texts(cell, numbers, **more):
 
 
 @pytest.fixture(scope="module")
-def empty_board():
+def empty_status():
     return ReproductionStatus({})
 
 
@@ -155,30 +155,30 @@ def test_off_names_the_failed_runs():
     assert "is lower, and 7 of 40 runs fail" in status.explain(score)
 
 
-def test_a_repeat_counts_only_if_all_its_runs_have_the_same_bits():
+def test_a_repeat_counts_only_if_all_its_runs_have_bit_identical_results():
     a, b, c = stored.runs("distilbert")[:3]
     other_b = stored.StoredRun(b.row | {"digest": "0"}, b.path)
     note = status.repeats_note([a, b, c, a, b, other_b])
     assert note.startswith("2 stored cases") and note.endswith(": 1 were bit-identical")
 
 
-def test_without_runs_nothing_has_a_verdict(empty_board):
-    _, *judged, not_run, no_verdict = empty_board.brief().rows[-1]
-    assert (judged, not_run + no_verdict) == ([0, 0, 0], len(empty_board.scores))
-    block = empty_board.by_table()
+def test_without_runs_nothing_has_a_verdict(empty_status):
+    _, *judged, not_run, no_verdict = empty_status.brief().rows[-1]
+    assert (judged, not_run + no_verdict) == ([0, 0, 0], len(empty_status.scores))
+    block = empty_status.by_table()
     rows = {row[0]: row[4:] for row in block.rows}
     assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]] == [[12, 2], [12, 4], [0, 5]]
     assert max(map(len, layout.as_text(block).splitlines())) <= 80
 
 
-def test_cells_without_a_verdict_cost_nothing(empty_board):
-    runs = {row[0]: row[1] for row in empty_board.missing().rows}
+def test_cells_without_a_verdict_cost_nothing(empty_status):
+    runs = {row[0]: row[1] for row in empty_status.missing().rows}
     assert runs["quagmire-norms"] == 12 * 3
     assert "qgm-introduction" not in runs
 
 
-def test_every_cost_is_known_and_names_its_processor(empty_board):
-    for name, _, hours, processors in empty_board.missing().rows:
+def test_every_cost_is_known_and_names_its_processor(empty_status):
+    for name, _, hours, processors in empty_status.missing().rows:
         assert hours != "-" and processors, f"training_costs.toml lacks a network of {name}"
 
 

@@ -96,7 +96,7 @@ def stem(skew):
     return f"{skew}-{zlib.crc32(f'train:fashion_mnist/lenet/group/ring/n16/{skew}/d_psgd/seed1'.encode()):08x}"
 
 
-class Workplace:
+class Workspace:
     """A folder with the fake driver in build/bin, the sweep file `file`, and the results of the sweep "trial"."""
 
     def __init__(self, root: Path):

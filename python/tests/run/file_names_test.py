@@ -11,7 +11,7 @@ from skewbench.cases import case_state
 from skewbench.cases.case import Case
 from skewbench.cases.expansion import expand
 from skewbench.sweeps import file_names, sweep_file
-from tests.run.fake_driver import Workplace, stem
+from tests.run.fake_driver import Workspace, stem
 from tests.train.helpers import TrainTest, small
 
 CASE = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1"
@@ -34,7 +34,7 @@ def test_any_values_give_a_short_name_that_needs_no_quotes():
 
 
 def test_an_added_axis_keeps_the_results_under_their_names(tmp_path):
-    work = Workplace(tmp_path)
+    work = Workspace(tmp_path)
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     work.sweep("run")
     work.write('[[grid]]\nskew = ["iid", "label"]\nseed = [1, 2]\n')
@@ -55,7 +55,7 @@ def test_a_queued_case_keeps_its_name(tmp_path, monkeypatch):
 
 
 def test_cases_with_the_same_id_are_kept_apart(tmp_path, monkeypatch):
-    work = Workplace(tmp_path)
+    work = Workspace(tmp_path)
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     (tmp_path / "iid-00000000.h5").touch()
     monkeypatch.setattr(paths, "BUILD", tmp_path / "build")

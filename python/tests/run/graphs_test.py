@@ -44,7 +44,7 @@ def test_the_published_times_on_gaia_are_met(tmp_path, bits, compute, star, tree
     assert step_milliseconds(table, "by hub:0") == pytest.approx(star, rel=0.03)
 
 
-def test_links_that_are_narrower_than_the_uplink_carry_messages_side_by_side(tmp_path):
+def test_links_that_are_narrower_than_the_uplink_carry_messages_in_parallel(tmp_path):
     (tmp_path / "site.csv").write_text("from,to,latency,bandwidth\na,a,1ms,1Gbit/s\na,*,,100Gbit/s\n*,a,,100Gbit/s\n")
     table = programs.output("topology", *f"--compare --workers 16 --network {tmp_path}/site.csv --model 40MB".split())
     assert step_milliseconds(table, "ring") == step_milliseconds(table, "complete") == 321

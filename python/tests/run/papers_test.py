@@ -88,7 +88,7 @@ def test_a_table_for_gpus_says_how_to_go_on_without_one(cli):
     assert "--smoke" in advice and "--set device=cpu" in advice
 
 
-def test_published_rates_need_no_tuning(cli, tmp_path):
+def test_published_learning_rates_need_no_tuning(cli, tmp_path):
     command = ["paper", "run", "quagmire-norms", "--dry-run", "--only", "/group/.*/iid/fedavg/seed1/"]
     assert re.findall(r"--out results/(\w+)/", cli(*command).stdout) == ["runs"]
     with_tuning = cli(*command, "--tune").stdout

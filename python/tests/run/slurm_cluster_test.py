@@ -13,7 +13,7 @@ import pytest
 from skewbench.comm import comm_results
 from skewbench.run import launch
 from tests.fixture import write_file
-from tests.run.fake_driver import Workplace, stem
+from tests.run.fake_driver import Workspace, stem
 from tests.run.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from tests.train.helpers import BITS, ENDLESS, TRAIN, contents, words
 from tools.slurm_on_host import LocalSlurm
@@ -183,7 +183,7 @@ def test_train_saves_a_checkpoint_in_a_users_own_job_script(folder, uses_srun):
     assert any(folder.glob("*.checkpoint")), (folder / "slurm-1.out").read_text()
 
 
-def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(folder):
+def test_cases_in_parallel_have_their_own_cores_and_the_bits_of_local_runs(folder):
     write_file(folder / "sweep.toml", "ranks = 2\n" + SWEEP.replace("400", "4").replace("2, 3, 4, 5", "2"))
     write_file(folder / "cluster.toml", 'time = "10:00"\nranks-per-node = 4\nsbatch = ["--exclusive"]\n')
     with LocalSlurm(folder, nodes=1, cpus=max(4, os.cpu_count())) as cluster:
@@ -199,7 +199,7 @@ def test_cases_side_by_side_have_their_own_cores_and_the_bits_of_local_runs(fold
 
 
 def test_cases_of_one_job_end_fail_and_stop_independently(folder):
-    work = Workplace(folder)
+    work = Workspace(folder)
     work.write('ranks = 1\n[[grid]]\nskew = ["iid", "fail", "hang"]\n')
     settings = 'time = "10:00"\nranks-per-node = 3\nlauncher = "srun"\nsbatch = ["--exclusive"]\n'
     submit = ("submit", "--cluster", str(write_file(folder / "cluster.toml", settings)))

@@ -12,7 +12,7 @@ from skewbench import Error, paths
 from skewbench.run import slurm
 from tests.fixture import TIMEOUT, wait_for, write_file
 from tests.report.example_results import write_example
-from tests.run.fake_driver import Workplace
+from tests.run.fake_driver import Workspace
 
 RECORDS_ITS_CALL = '#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >"$0.seen"\n'
 # A site that takes $JOB_LIMIT jobs. They are in a hidden partition, and visible only on the cluster that has them.
@@ -38,8 +38,8 @@ exit 0
 
 @pytest.fixture
 def work(tmp_path):
-    """A workplace whose sbatch accepts every job, and whose squeue knows none."""
-    work = Workplace(tmp_path)
+    """A workspace whose sbatch accepts every job, and whose squeue knows none."""
+    work = Workspace(tmp_path)
     for name in ("sbatch", "squeue", "scontrol"):
         write_file(work.bin / name, RECORDS_ITS_CALL, executable=True)
     work.environment["PATH"] = f"{work.bin}:{os.environ['PATH']}"
@@ -48,7 +48,7 @@ def work(tmp_path):
 
 @pytest.fixture
 def site(work):
-    """A workplace with a queue, and a sweep of nine cases."""
+    """A workspace with a queue, and a sweep of nine cases."""
     write_file(work.bin / "sbatch", SITE_SBATCH, executable=True)
     write_file(work.bin / "squeue", SITE_SQUEUE, executable=True)
     work.write(f"[[grid]]\nseed = {list(range(9))}\n")
@@ -233,7 +233,7 @@ def test_an_example_takes_the_users_build(work, example):
 
 
 @pytest.mark.parametrize("command", ["sweep submit jobs/sweeps/first.toml", "bench comm"])
-def test_without_slurm_one_sentence_says_so(cli, tmp_path, command):
+def test_without_slurm_one_line_says_so(cli, tmp_path, command):
     done = cli(*command.split(), "--cluster", "jobs/clusters/cpu.toml", code=1, PATH=str(tmp_path))
     assert done.stderr.endswith("skewbench: this machine has no Slurm (no sbatch); --dry-run prints the job\n")
     assert os.listdir(tmp_path) == []

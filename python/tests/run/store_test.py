@@ -31,7 +31,7 @@ epochs = 20
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
 
 
-class Workplace:
+class Workspace:
     """A folder with a sweep, and a driver of a known revision."""
 
     def __init__(self, root):
@@ -74,7 +74,7 @@ class Workplace:
 
 @pytest.fixture
 def work(tmp_path):
-    return Workplace(tmp_path)
+    return Workspace(tmp_path)
 
 
 def test_runs_follow_the_sweep_and_are_stored_once(work):
@@ -95,7 +95,7 @@ def test_failures_and_missing_data_do_not_stop_it(work):
     assert len(work.stored()) == 2
 
 
-def test_runs_are_stored_at_their_tuned_rate(work):
+def test_runs_are_stored_at_their_tuned_learning_rate(work):
     work.write("seed = [1, 2]\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
     work.sweep("tune")
     work.store()
@@ -164,7 +164,7 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
 
 def test_a_run_of_a_stale_driver_is_not_stored(tmp_path):
     """It names the revision that the clone had then, but not the one that it was built from."""
-    work = fake_driver.Workplace(tmp_path)
+    work = fake_driver.Workspace(tmp_path)
     work.write('[[grid]]\nskew = "iid"\n')
     write_file(work.bin / "revision", f"{REVISION} no\n")
     write_file(work.results / f"{fake_driver.stem('iid')}.cost", "5000")  # of an earlier attempt with --store

@@ -16,7 +16,7 @@ from skewbench.run.runner import Runner, Settings, Task
 from skewbench.sweeps import sweep_file
 from tests.fixture import TIMEOUT, wait_for
 from tests.report.example_results import write_example
-from tests.run.fake_driver import TRAIN, Workplace, stem
+from tests.run.fake_driver import TRAIN, Workspace, stem
 
 MPI_AXES = """
 [mpi.shared]
@@ -33,7 +33,7 @@ mpi = ["shared", "tcp"]
 @pytest.fixture
 def work(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
-    return Workplace(tmp_path)
+    return Workspace(tmp_path)
 
 
 def test_a_list_is_an_axis_and_equal_cases_are_merged(work):

@@ -13,14 +13,14 @@ from skewbench.run import tune
 from skewbench.sweeps import sweep_file
 from tests.fixture import write_file
 from tests.report.example_results import write_example
-from tests.run.fake_driver import TRAIN, Workplace
+from tests.run.fake_driver import TRAIN, Workspace
 
 TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n"
 
 
 @pytest.fixture
 def work(tmp_path):
-    return Workplace(tmp_path)
+    return Workspace(tmp_path)
 
 
 def rates(work):
@@ -50,13 +50,13 @@ def test_a_single_peak_is_found_from_any_start(distance_to_cliff):
         assert len(tried) <= abs(start) + 4
 
 
-def test_a_second_peak_at_unstable_rates_is_avoided():
+def test_a_second_peak_at_unstable_learning_rates_is_avoided():
     accuracy = dict(enumerate([60, 66, 72, 68, 66, 43.5, 43.7, 45.8, 46.3, 35]))  # relaysgd_grad with momentum
     for start in accuracy:
         assert tune.climb(lambda index: accuracy.get(index, 0), start) == 2
 
 
-def test_ties_go_to_the_smaller_rate():
+def test_ties_go_to_the_smaller_learning_rate():
     assert tune.climb(lambda index: -max(abs(index - 3), 1), 4) == 2
 
 
@@ -70,7 +70,7 @@ def test_the_grid_extends_at_both_ends():
     assert extended == [0.025, 0.05, 0.1, 0.6, 1.8, 5.4]
 
 
-def test_a_sweep_takes_the_rates_that_were_chosen_for_it(work):
+def test_a_sweep_takes_the_learning_rates_that_were_chosen_for_it(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')
     assert re.search("no learning rate has been chosen for skew=iid; .*tune", work.sweep("run", code=1))
     assert "2 of 2 learning rates" in work.sweep("tune", "--jobs", "2")
@@ -96,7 +96,7 @@ def test_an_interrupted_search_reuses_its_trials(work):
     assert len(work.starts()) == 10, "the trials are still there"
 
 
-def test_searches_that_start_from_known_rates_run_side_by_side(work):
+def test_searches_that_start_from_known_learning_rates_run_in_parallel(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\nworkers = [4, 8]\nepochs = 2\n')
     for key in ("epochs=2 skew=iid workers=4", "epochs=2 skew=hang workers=8"):
         file = sweep_file.load(work.file, ["skew=hang"])
@@ -107,7 +107,7 @@ def test_searches_that_start_from_known_rates_run_side_by_side(work):
     assert work.interrupt(process, signal.SIGINT).count("] interrupted") == 2
 
 
-def test_a_failed_trial_affects_only_its_own_rate(work):
+def test_a_failed_trial_affects_only_its_own_learning_rate(work):
     work.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
     assert "the data ran away" in work.sweep("tune", code=1)
     assert list(rates(work)) == ["skew=iid"]
@@ -123,7 +123,7 @@ def test_a_search_continues_after_a_failed_trial(work):
     assert len(work.starts()) == 5 + 1, "only the failed trial runs twice"
 
 
-def test_a_rate_names_the_overrides_that_it_was_tuned_with(work):
+def test_a_learning_rate_names_the_overrides_that_it_was_tuned_with(work):
     work.write(TUNE + '[[grid]]\nskew = "iid"\n')
     work.sweep("tune", "--set", "workers=4")
     assert "workers was 4 and is not set" in work.sweep("run", code=1)

@@ -45,8 +45,8 @@ def test_the_problem_tells_different_settings_apart(committed):
     for one, other in itertools.combinations(methods, 2):
         if methods[one] != methods[other] and np.abs(committed[one] - committed[other]).max() < 1e-4:
             alike.add(tuple(sorted([methods[one]["algorithm"], methods[other]["algorithm"]])))
-    exact_means = itertools.combinations(["all_reduce_sgd", "central_sgd", "powersgd"], 2)
-    identities = {*exact_means, ("decentlam", "qg_gutm")}  # answers.md explains them
+    all_reduces = itertools.combinations(["all_reduce_sgd", "central_sgd", "powersgd"], 2)
+    identities = {*all_reduces, ("decentlam", "qg_gutm")}  # answers.md explains them
     assert alike == identities, "two methods have the same answers; give one other settings in CASES of answers.py"
 
 

@@ -129,7 +129,7 @@ class RunTest(unittest.TestCase):
         cls.run_train({**SMALL, **dict(changes)}, ranks, path)
         return path
 
-    def assert_same_bits(self, got, want):
+    def assert_bit_identical(self, got, want):
         for name in BITS:
             self.assertEqual(got[name].shape, want[name].shape, name)
             self.assertEqual(got[name].tobytes(), want[name].tobytes(), f"{name}: {got[name]} instead of {want[name]}")
@@ -216,8 +216,8 @@ class TrainTest(unittest.TestCase):
         code = [int(text) for text in codes.read_text().split()] if ranks else process.returncode
         return code, unwrapped(output), errors
 
-    def assert_refused(self, sentence, *options, ranks=None, environment=(), out="x.h5"):
-        """Expects exactly one error line, which matches the regular expression `sentence`."""
+    def assert_refused(self, expected_message, *options, ranks=None, environment=(), out="x.h5"):
+        """Expects exactly one error line, which matches the regular expression `expected_message`."""
         line = [*options, "--out", str(self.out / out)] if out else list(options)
         before = {path: path.read_bytes() for path in self.out.iterdir()}
         code, output, errors = self.run_train(*line, ranks=ranks, environment=environment)
@@ -230,7 +230,7 @@ class TrainTest(unittest.TestCase):
             own = [line for line in errors.splitlines() if line.startswith("train: ")]  # libraries may print lines too
             self.assertEqual(len(own), 1, errors)
             self.assertNotIn("MPI_ABORT", errors)
-            self.assertRegex(own[0], sentence)
+            self.assertRegex(own[0], expected_message)
             self.assertEqual({path: path.read_bytes() for path in self.out.iterdir()}, before)
 
 

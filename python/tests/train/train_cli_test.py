@@ -15,8 +15,8 @@ from tests.train.helpers import TRAIN, TrainTest, idx, small, write_images
 class NamesAndSizes(TrainTest):
     def refuse_all(self, table):
         """Uses --show-case, which validates the options without starting MPI."""
-        for sentence, options in table:
-            self.assert_refused(sentence, *options.split(), "--show-case", out=None)
+        for expected_message, options in table:
+            self.assert_refused(expected_message, *options.split(), "--show-case", out=None)
 
     def test_unknown_names_suggest_the_nearest(self):
         self.refuse_all(
@@ -107,7 +107,7 @@ class NamesAndSizes(TrainTest):
         )
 
     def test_impossible_splits_and_algorithms(self):
-        for sentence, changes in [
+        for expected_message, changes in [
             ("dirichlet.* not 0", {"skew": "dirichlet:0"}),
             ("dirichlet.* ALPHA", {"skew": "dirichlet"}),
             ("label.* not 101", {"skew": "label:101"}),
@@ -120,7 +120,7 @@ class NamesAndSizes(TrainTest):
             ("mlp", {"norm": "batch"}),
             ("every of fedavg .* not 1000000001", {"algorithm": "fedavg:every=1000000001", "topology": "complete"}),
         ]:
-            self.assert_refused(sentence, *small(**changes))
+            self.assert_refused(expected_message, *small(**changes))
 
     def test_zero_negative_and_malformed_numbers(self):
         self.refuse_all(
@@ -217,7 +217,7 @@ class NamesAndSizes(TrainTest):
         self.assertIn("/base/", self.run_train("--topology", "base:2", "--show-case")[1])
         self.assertIn("/chain/", self.run_train("--algorithm", "relaysgd", "--topology", "ring", "--show-case")[1])
 
-    def test_the_list_has_a_sentence_for_every_name(self):
+    def test_the_list_has_a_description_for_every_name(self):
         code, output, _ = self.run_train("--list")
         self.assertEqual(code, 0)
         lines = [line.split("\t") for line in output.splitlines()]
@@ -278,7 +278,7 @@ class Launches(TrainTest):
 
 
 class Preflight(TrainTest):
-    def assert_refused_as(self, script, sentence, *options, ranks=None):
+    def assert_refused_as(self, script, expected_message, *options, ranks=None):
         """Wraps the program in a shell script, in which $RANK is the rank and "$@" the program's command line."""
         stand_in = self.folder / "train"
         stand_in.write_text(
@@ -286,7 +286,7 @@ class Preflight(TrainTest):
         )
         stand_in.chmod(0o755)
         with mock.patch.object(self, "program", stand_in):
-            self.assert_refused(sentence, *options, "--preflight", ranks=ranks)
+            self.assert_refused(expected_message, *options, "--preflight", ranks=ranks)
 
     def test_a_rank_with_other_data(self):
         images = gzip.compress(idx([60000, 28, 28], bytes(range(256)) * (60000 * 28 * 28 // 256)), 1)
@@ -390,9 +390,9 @@ class Files(TrainTest):
         ]
         options = ["--workers", "4", "--epochs", "1", "--data", str(self.folder / "data")]
         (self.folder / "data").mkdir()
-        for sentence, changes in cases:
+        for expected_message, changes in cases:
             for path in (self.folder / "data").iterdir():
                 path.unlink()
             write_images(self.folder / "data", **changes)
-            self.assert_refused(sentence, *options)
+            self.assert_refused(expected_message, *options)
         self.assert_refused("(missing|directory|folder)", "--data", str(self.folder / "nowhere"))

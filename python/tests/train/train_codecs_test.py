@@ -53,4 +53,4 @@ class BatchNorm(RunTest):
             options = shared | {"algorithm": algorithm, "topology": topology, "running-stats": statistics}
             with self.subTest(algorithm=algorithm, statistics=statistics):
                 on_one, on_three = (contents(self.result(ranks, *options.items()))[0] for ranks in (1, 3))
-                self.assert_same_bits(on_three, on_one)
+                self.assert_bit_identical(on_three, on_one)

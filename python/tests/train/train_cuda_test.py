@@ -36,10 +36,13 @@ BITS = (
 class CudaTest(TrainTest):
     program, seconds = BUILD / "cuda_on_cpu/bin/train", 60
 
-    def refuse(self, sentence, options, ranks=2, **environment):
+    def refuse(self, expected_message, options, ranks=2, **environment):
         """A single rank runs without the launcher, which takes a second to exit."""
         self.assert_refused(
-            sentence, *words(SMALL | options), ranks=ranks if ranks > 1 else None, environment=UNCHECKED | environment
+            expected_message,
+            *words(SMALL | options),
+            ranks=ranks if ranks > 1 else None,
+            environment=UNCHECKED | environment,
         )
 
     def result(self, options, ranks, **variables):
@@ -60,7 +63,7 @@ class CudaTest(TrainTest):
 
 @pytest.mark.cuda
 class Runs(CudaTest):
-    def test_the_same_bits_on_any_number_of_ranks_and_over_any_transport(self):
+    def test_bit_identical_results_on_any_number_of_ranks_and_over_any_transport(self):
         bits, environment = self.result({}, 1)
         self.assertIn("on the CPU", environment["device"])
         for ranks, exchange, name in (
@@ -167,7 +170,7 @@ class Refusals(CudaTest):
         self.refuse("--kernels vendor: .*", {"kernels": "vendor"}, ranks=1)
 
     def test_versions_and_names(self):
-        for sentence, kernels in (
+        for expected_message, kernels in (
             ("'conv2d_forwrd'; did you mean 'conv2d_forward'", "hand:conv2d_forwrd=direct"),
             ("version of linear_forward .dircet.; did you mean .direct.", "hand:linear_forward=dircet"),
             ("'linear' .* OPERATION=VERSION", "hand:linear"),
@@ -176,7 +179,7 @@ class Refusals(CudaTest):
             ("only hand takes versions", "vendor:mix=strided"),
             ("'hnad'", "hnad"),
         ):
-            self.refuse(sentence, {"kernels": kernels}, ranks=1)
+            self.refuse(expected_message, {"kernels": kernels}, ranks=1)
 
     def test_doubles_stay_on_the_host(self):
         self.refuse("quadratics are in double", {"dataset": "quadratics", "model": "quadratics"}, ranks=1)

@@ -84,7 +84,7 @@ class UserImages(FilesTest):
         options = small(**OWN, dataset=f"file:{path}")
         good = arrays("train", 24)
         images, labels = good["train/images"], good["train/labels"]
-        for sentence, changes in [
+        for expected_message, changes in [
             ("no dataset train/images", {"train_images": None}),
             ("no dataset test/labels", {"test_labels": None}),
             (
@@ -111,7 +111,7 @@ class UserImages(FilesTest):
             ("label .* at item 0", {"train_labels": np.full(24, 2**64 - 1, np.uint64)}),
         ]:
             write(path, **changes)
-            self.assert_refused(sentence, *options)
+            self.assert_refused(expected_message, *options)
         write(path)
         whole = path.read_bytes()
         path.write_bytes(whole[:-100])
@@ -133,7 +133,7 @@ class UserImages(FilesTest):
         images, labels = arrays("train", 24).values()
         write(path)
         self.assertNotIn("WARNING", self.partition("--dataset", f"file:{path}"))
-        for sentence, changes in [
+        for expected_message, changes in [
             ("all training labels are 0", {"train_labels": 0 * labels}),
             ("all test labels are 0", {"test_labels": 0 * labels[:8]}),
             ("has its own label", {"train_labels": np.arange(24)}),
@@ -144,11 +144,11 @@ class UserImages(FilesTest):
             ("no training image has label 0", {"train_labels": labels + 1}),
         ]:
             write(path, **changes)
-            self.assertRegex(self.partition("--dataset", f"file:{path}"), f"WARNING: .*{sentence}")
+            self.assertRegex(self.partition("--dataset", f"file:{path}"), f"WARNING: .*{expected_message}")
         _, output, errors = self.run_train(*small(**OWN, dataset=f"file:{path}"), "--out", str(self.out / "x.h5"))
-        self.assertIn(f"WARNING: {sentence}", output, errors)
+        self.assertIn(f"WARNING: {expected_message}", output, errors)
         with h5py.File(self.out / "x.h5") as file:
-            self.assertIn(sentence, file["environment"].attrs["warning"])
+            self.assertIn(expected_message, file["environment"].attrs["warning"])
 
     @unittest.skipIf(
         os.environ.get("HDF5_USE_FILE_LOCKING") in ("FALSE", "0"), "HDF5_USE_FILE_LOCKING switches locks off"

@@ -50,11 +50,11 @@ class OneCopy(RunTest):
         self.assertEqual((has_begun.result(), len(in_training)), (True, RANKS))
         self.assertLess(max(peak, sum(in_training)), 1.75 * CIFAR_BYTES)
 
-    def test_ranks_that_cannot_share_load_their_own_with_the_same_bits(self):
+    def test_ranks_that_cannot_share_load_their_own_with_bit_identical_results(self):
         options = SMALL | self.cifar | {"holdout": "100", "epochs": "4steps", "exchange": "neighbours"}
         self.run_train(options, 2, self.folder / "shared.h5")
         small_files = ["bash", "-c", 'ulimit -f 140000; exec "$@"', "bash", str(TRAIN)]  # kB; the images take 150,000
         process = self.start(options, 2, self.folder / "own.h5", train=small_files)
         output, _ = process.communicate(timeout=200)
         self.assertEqual(process.returncode, 0, output)
-        self.assert_same_bits(contents(self.folder / "own.h5")[0], contents(self.folder / "shared.h5")[0])
+        self.assert_bit_identical(contents(self.folder / "own.h5")[0], contents(self.folder / "shared.h5")[0])

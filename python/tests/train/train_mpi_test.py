@@ -17,7 +17,7 @@ LONG = {**SMALL, "eval-every": "0.25", "epochs": "200", "eval-samples": "8"}
 
 
 class Libraries(RunTest):
-    def test_a_run_resumes_under_another_library_with_the_same_bits(self):
+    def test_a_run_resumes_under_another_library_with_bit_identical_results(self):
         if not os.environ.get("SKEWBENCH_TEST_FULL") or not OTHER.exists():
             self.skipTest(
                 "needs a second build: run make test-full with both mpicxx.openmpi and mpicxx.mpich installed"
@@ -38,7 +38,7 @@ class Libraries(RunTest):
             self.assertFalse(out.exists())
             self.assertRegex(output, r"(?m)^stopped on request after step \d+")
         self.run_train(LONG, 2, out)
-        self.assert_same_bits(contents(out)[0], contents(undisturbed)[0])
+        self.assert_bit_identical(contents(out)[0], contents(undisturbed)[0])
 
     def test_the_launcher_of_another_library_is_refused(self):
         foreign = "mpirun.openmpi" if self.launcher.kind == launch.MPICH else "mpirun.mpich"

@@ -48,7 +48,7 @@ class Times(RunTest):
         chosen = self.result(1, *ALL_REDUCE, EDGE, ("mean-route", "hub:6"))
         direct = self.result(1, *ALL_REDUCE, EDGE, ("mean-route", "direct"))
         for path in (fastest, chosen, direct):
-            self.assert_same_bits(contents(path)[0], contents(plain)[0])
+            self.assert_bit_identical(contents(path)[0], contents(plain)[0])
         self.assertLess(clocks(plain).max(), clocks(fastest).max())
         self.assertLess(clocks(fastest).max(), clocks(chosen).max())
         self.assertEqual((route(plain), route(chosen), route(direct)), ("tree", "hub:6", "direct"))
@@ -58,7 +58,7 @@ class Times(RunTest):
             on_one, on_three = (clocks(self.result(ranks, *method, EDGE)) for ranks in (1, 3))
             self.assertEqual(on_one.tolist(), on_three.tolist(), method)
 
-    def test_time_on_prints_the_clock_of_a_real_run(self):
+    def test_time_on_prints_the_simulated_time_of_a_real_run(self):
         for method in (ALL_REDUCE, RELAY, SAMPLED, DELAYED, SHARED_SCALE, (*ALL_REDUCE, INT8), (*SAMPLED, INT8)):
             printed = launch.output(
                 TRAIN, *words(SMALL | dict(method)), "--time-on", "gaia,edge", env=launch.environment()
@@ -104,7 +104,7 @@ class Refusals(TrainTest):
         line = small(algorithm="gaia", topology="complete")
         self.assert_refused("fixed sizes, which gaia does not have", *line, "--time-on", "edge", out=None)
 
-    def test_a_missing_pair_gets_one_sentence_on_two_ranks(self):
+    def test_a_missing_pair_gets_one_line_on_two_ranks(self):
         links = self.folder / "links.csv"
         links.write_text("from,to,latency,bandwidth\na,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s\n")
         self.assert_refused("links.csv has no row for a,c", *small(network=str(links), workers="3"), ranks=2)

@@ -235,7 +235,7 @@ class Formulas(RunTest):
 
 
 class WholeRuns(RunTest):
-    def test_same_bits_on_other_ranks_and_after_a_checkpoint(self):
+    def test_bit_identical_results_on_other_ranks_and_after_a_checkpoint(self):
         fedavg = {
             "algorithm": "fedavg:epochs=7,momentum=reset,mu=0.1,nova=on",
             "topology": "complete",
@@ -255,7 +255,7 @@ class WholeRuns(RunTest):
                 process.communicate(timeout=SECONDS)
                 self.assertIn("resuming after step", self.run_train(options, 3, out))
                 got, want = read(out), read(self.result(1, *options.items()))
-                self.assert_same_bits(got, want)
+                self.assert_bit_identical(got, want)
                 np.testing.assert_array_equal(got.get("accuracy_after_gossip"), want.get("accuracy_after_gossip"))
 
     def test_fedavg_with_batch_norm_and_a_last_batch_of_one(self):

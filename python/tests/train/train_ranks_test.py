@@ -96,20 +96,20 @@ class Start(RunTest):
     def test_another_instruction_set_is_recorded_and_fails_the_preflight(self):
         if os.uname().machine != "x86_64":
             self.skipTest("the test knows x86-64 processors only")
-        sentence = r"the ranks differ in instruction_set \(AVX.*: 0 2, SSE4.1: 1\)"
+        expected_message = r"the ranks differ in instruction_set \(AVX.*: 0 2, SSE4.1: 1\)"
         code, output, out = self.run_with("ONEDNN_MAX_CPU_ISA=SSE41")
         self.assertEqual(code, 0, output)
-        self.assertRegex(output, f"WARNING: {sentence}")
+        self.assertRegex(output, f"WARNING: {expected_message}")
         with h5py.File(out, "r") as file:
             self.assertRegex(file["environment"].attrs["instruction_set"], r"^AVX.*: 0 2, SSE4.1: 1$")
-            self.assertRegex(file["environment"].attrs["warning"], sentence)
+            self.assertRegex(file["environment"].attrs["warning"], expected_message)
 
         code, output, out = self.run_with("ONEDNN_MAX_CPU_ISA=SSE41", SMALL | {"preflight": ""})
         self.assertNotEqual(code, 0)
-        self.assertRegex(output, f"(?m)^train: {sentence}")
+        self.assertRegex(output, f"(?m)^train: {expected_message}")
         self.assertFalse(out.exists())
 
-    def test_a_wrong_switch_for_heartbeats_gets_one_sentence(self):
+    def test_a_wrong_switch_for_heartbeats_gets_one_line(self):
         code, output, _ = self.run_with("SKEWBENCH_HEARTBEATS=no")
         self.assertNotEqual(code, 0)
         self.assertEqual(output.count("train: SKEWBENCH_HEARTBEATS must be on or off, not no\n"), 1, output)

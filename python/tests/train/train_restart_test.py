@@ -74,7 +74,7 @@ class Restart(RunTest):
         run = read_run(self.out.with_suffix(".running.txt"))
         self.assertEqual((run.state, run.verdict, run.ended), ("interrupted", "NOT_VERIFIED", ""))
         rows = run.rows | {"full": run.rows["full"].astype("uint8"), "accuracy_by_class": run.accuracy_by_class}
-        self.assert_same_bits(rows, rows_of(self.want, run.evaluations))
+        self.assert_bit_identical(rows, rows_of(self.want, run.evaluations))
         return run.evaluations
 
     def restart(self, options=ON_REQUEST, left=()):
@@ -82,7 +82,7 @@ class Restart(RunTest):
         output = self.run_train(options, 1, self.out)
         arrays, texts = contents(self.out)
         self.assertEqual((texts["status"], texts["verdict"]), ("complete", "PASSED"))
-        self.assert_same_bits(arrays, self.want)
+        self.assert_bit_identical(arrays, self.want)
         self.assertEqual(sorted(path.name for path in self.out.parent.iterdir()), sorted(["run.h5", *left]))
         place = re.search(r"^resuming after step [1-9]\d*", output, re.MULTILINE)
         self.assertEqual(place is None, bool(left), output)
@@ -138,7 +138,7 @@ class Restart(RunTest):
             time.sleep(moments.random() * (0.02 if lines else 0.5))
             self.kill(process, victim)
             if self.out.exists():
-                self.assert_same_bits(contents(self.out)[0], self.want)
+                self.assert_bit_identical(contents(self.out)[0], self.want)
                 shutil.rmtree(self.out.parent)
                 self.out.parent.mkdir()
                 self.stop()
@@ -250,7 +250,7 @@ class Restart(RunTest):
             loser,
             r"(?m)^train: \S* (is being written by process \d+ on this host|exists already|was deleted or replaced)",
         )
-        self.assert_same_bits(contents(self.out)[0], self.want)
+        self.assert_bit_identical(contents(self.out)[0], self.want)
         self.assertEqual([path.name for path in self.out.parent.iterdir()], ["run.h5"])
 
     def test_data_that_changed(self):

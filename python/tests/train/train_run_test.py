@@ -1,6 +1,6 @@
 """The driver's output, end to end. For restarts, see train_restart_test.py.
 
-Covers the result schema, the same bits on any number of ranks and from --case, byte counts, a user's quadratics
+Covers the result schema, bit-identity on any number of ranks and from --case, byte counts, a user's quadratics
 against NumPy, divergence, a full disk and a deleted file.
 """
 
@@ -272,7 +272,7 @@ class SameBits(RunTest):
         for changes in ((), ALL_REDUCE, (("algorithm", "relaysgd"), ("topology", "binary_tree"))):
             want, _ = contents(self.result(1, *changes))
             for ranks in (2, 3):
-                self.assert_same_bits(contents(self.result(ranks, *changes))[0], want)
+                self.assert_bit_identical(contents(self.result(ranks, *changes))[0], want)
 
     def test_the_librarys_all_reduce_only_comes_close_and_says_so(self):
         want, _ = contents(self.result(3, *ALL_REDUCE))
@@ -288,7 +288,7 @@ class SameBits(RunTest):
     def test_on_any_number_of_threads(self):
         batches = ("workers", "2"), ("batch", "40")  # 32 samples are taken at a time
         want, _ = contents(self.result(1, *batches))
-        self.assert_same_bits(contents(self.result(1, *batches, ("threads", "2")))[0], want)
+        self.assert_bit_identical(contents(self.result(1, *batches, ("threads", "2")))[0], want)
 
     def test_from_the_case_string_in_the_file(self):
         first = self.result(2)
@@ -296,7 +296,7 @@ class SameBits(RunTest):
         again = self.folder / "again.h5"
         self.run_train({"case": case}, 3, again)
         arrays, texts = contents(again)
-        self.assert_same_bits(arrays, contents(first)[0])
+        self.assert_bit_identical(arrays, contents(first)[0])
         self.assertEqual(texts["case"], case)
         with h5py.File(again, "r") as file, h5py.File(first, "r") as other:
             self.assertEqual(dict(file["config"].attrs), dict(other["config"].attrs))
@@ -360,7 +360,7 @@ class Quadratics(RunTest):
                 {**QUADRATICS, "dataset": "quadratics:zeta2=0.5,distance=2,dimension=3,noise=0.1"}, ranks, path
             )
             runs.append(contents(path)[0])
-        self.assert_same_bits(*runs)
+        self.assert_bit_identical(*runs)
         self.assertEqual(runs[0]["trajectory"].shape, (41, 5, 3))
         with h5py.File(path, "r") as file:
             lowest = float(file["model"].attrs["lowest_loss"])
@@ -370,7 +370,7 @@ class Quadratics(RunTest):
         )  # singular values from 1/2 to 1: (2/2)^2/2 to 2^2/2 at the start
         self.assertGreater(above[0], 0.5)
 
-    def test_too_large_a_rate_ends_as_diverged(self):
+    def test_too_large_a_learning_rate_ends_as_diverged(self):
         path = self.folder / "diverged.h5"
         output = self.run_train({**QUADRATICS, "lr": "1e6", "epochs": "500"}, 2, path)
         arrays, texts = contents(path)
@@ -411,7 +411,7 @@ class Preflight(RunTest):
             self.assertEqual(file["environment"].attrs["preflight"], seen)
         arrays, _ = contents(path)
         want, _ = contents(self.result(2))
-        self.assert_same_bits(arrays, want)
+        self.assert_bit_identical(arrays, want)
         for name in ("wire_bytes", "edge_bytes"):
             self.assertEqual(arrays[name].tolist(), want[name].tolist())
 

@@ -47,7 +47,7 @@ class SimGridTest(RunTest):
                 real = self.folder / f"{method}_real.h5"
                 self.run_train({**dict(zip(words[::2], words[1::2])), "workers": "64"}, 1, real)
                 _, simulated = self.simulated(method, MLP, 16, 4)
-                self.assert_same_bits(contents(simulated)[0], contents(real)[0])
+                self.assert_bit_identical(contents(simulated)[0], contents(real)[0])
 
     def test_gossip_sends_the_same_on_any_number_of_ranks(self):
         for hosts in (2, 16, 256):

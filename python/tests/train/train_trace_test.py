@@ -84,7 +84,7 @@ class TraceTest(FolderTest):
 
     def test_a_file_is_never_replaced(self):
         (self.folder / "taken.json").write_text("mine")
-        for name, sentence in (
+        for name, expected_message in (
             ("taken.json", "exists"),
             ("taken.json/a.json", "cannot be created"),
             ("./a.h5", "different files"),
@@ -92,7 +92,7 @@ class TraceTest(FolderTest):
             done = self.train(*SMALL, "--out", "a.h5", "--trace", name)
             self.assertNotEqual(done.returncode, 0)
             self.assertEqual(
-                len(re.findall(f"^train: --trace .*{sentence}", done.stderr, re.MULTILINE)), 1, done.stderr
+                len(re.findall(f"^train: --trace .*{expected_message}", done.stderr, re.MULTILINE)), 1, done.stderr
             )
         self.assertEqual([path.name for path in self.folder.iterdir()], ["taken.json"])
         self.assertEqual((self.folder / "taken.json").read_text(), "mine")

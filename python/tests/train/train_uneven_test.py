@@ -38,15 +38,15 @@ class Counts(RunTest):
         path = self.result(2, ("absence", str(file)), ("epochs", "6steps"))
         self.assertEqual(recorded(path, "samples_seen")[-1].tolist(), [18, 6, 18, 18, 18, 18, 6])
 
-    def test_evaluations_follow_virtual_time_on_any_number_of_ranks(self):
+    def test_evaluations_follow_simulated_time_on_any_number_of_ranks(self):
         one, three = (self.result(ranks, *SLOW, ("epochs", "20"), ("eval-every", "10s")) for ranks in (1, 3))
-        self.assert_same_bits(contents(three)[0], contents(one)[0])
+        self.assert_bit_identical(contents(three)[0], contents(one)[0])
         seconds = recorded(three, "virtual_seconds").max(axis=1)
         self.assertEqual((seconds[:-1] // 10).tolist(), [0, 1, 2, 3])
         self.assertLess((seconds[:-1] % 10).max(), 0.7, "a step lasts at most two batches of the fast workers")
         self.assertEqual(contents(three)[0]["full"].tolist(), [0, 0, 0, 0, 1])
 
-    def test_time_on_prints_the_clock_of_sampled_and_delayed_means(self):
+    def test_time_on_prints_the_simulated_time_of_sampled_and_delayed_means(self):
         for method in (SAMPLED, STREAMING):
             line = words(SMALL | dict(method))
             printed = launch.output(TRAIN, *line, "--time-on", "edge", env=launch.environment())
