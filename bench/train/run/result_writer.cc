@@ -9,6 +9,7 @@
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
 #include "bench/train/step/collective_error.h"
+#include "bench/train/tasks/python_task.h"
 
 namespace skewbench::train {
 namespace {
