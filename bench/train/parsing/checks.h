@@ -4,6 +4,7 @@
 #include <string>
 
 #include "bench/train/settings/settings.h"
+#include "kernels/base/layout.h"
 
 namespace skewbench::train {
 
