@@ -99,8 +99,11 @@ class LinkRows {
         const Link* link = find_link(from, to);
         const bool is_needed = from != to || is_shared;
         REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
-                from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all)
-                           : "; `skewbench convert network --shortest-paths` derives missing latencies");
+                from == to
+                    ? fmt::format(
+                          ", which joins two of the {0} workers that share its {1} sites; add it, or try --workers {1}",
+                          workers, all)
+                    : "; `skewbench convert network --shortest-paths` derives missing latencies");
         network.links.push_back(link ? *link : Link{});
       }
       site.uplink = own_bandwidth(from, /*is_uplink=*/true);

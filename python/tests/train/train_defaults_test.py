@@ -60,6 +60,12 @@ class SpellingsAndDefaults(TrainTest):
         self.assertNotRegex(self.run_train("--help-all")[1], "patience|timetable|refuse")
         self.assertLessEqual({"patience", "timetable"}, driver.option_names())
 
+    def test_a_network_without_links_inside_its_sites_gets_advice(self):
+        path = self.folder / "links.csv"
+        path.write_text("from,to,latency,bandwidth\na,b,1ms,1GB/s\n")
+        self.assert_refused("no row for a,a.*try --workers 2", "--network", str(path), "--show-case", out=None)
+        self.assertIn("/n2/", self.case(f"--network {path} --workers 2"))
+
     def test_every_rank_gets_a_worker(self):
         options = "--dataset quadratics --epochs 1steps --out".split()
         _, output, errors = self.run_train(*options, f"{self.out}/", ranks=17)
