@@ -191,7 +191,9 @@ void expect_encoded_bits(low_precision::NumberType type, int workers, const std:
     }
     std::vector uploads = {x[1], x[6]};
     for (std::vector<float>& upload : uploads) round_ref(with_slices(encoding, workers), upload.data());
-    expect(all_reduce.combine_among({1, 6}, {0.3, 0.7}, by_worker(x)), all_reduce_ref({0.3, 0.7}, uploads));
+    std::vector<float> sum = all_reduce_ref({0.3, 0.7}, uploads);
+    round_ref(with_slices(encoding, workers), sum.data());
+    expect(all_reduce.combine_among({1, 6}, {0.3, 0.7}, by_worker(x)), sum);
   }
 }
 

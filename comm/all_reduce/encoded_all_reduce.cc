@@ -25,20 +25,20 @@ EncodedAllReduce<T>::EncodedAllReduce(exchange::Transport& transport, const exch
       gathered_(transport.memory()), result_(transport.memory(), encoding.count()) {
   for (int i = 0; i < placement.workers(); ++i) {
     all_workers_.push_back(i);
-    max_slice_bytes_ = std::max(max_slice_bytes_, worker_slices(encoding_, i, i + 1).bytes());
+    max_slice_bytes_ = std::max(max_slice_bytes_, worker_slices(i, i + 1).bytes());
   }
 }
 
 template <class T>
-auto EncodedAllReduce<T>::worker_slices(const Encoding& whole, int first, int last) const -> Slices {
-  const int64_t begin = slice_begin(first, placement_.workers(), whole.count());
-  const int64_t end = slice_begin(last, placement_.workers(), whole.count());
-  return {whole.part(begin, end), begin, whole.words_before(begin)};
+auto EncodedAllReduce<T>::worker_slices(int first, int last) const -> Slices {
+  const int64_t begin = slice_begin(first, placement_.workers(), encoding_.count());
+  const int64_t end = slice_begin(last, placement_.workers(), encoding_.count());
+  return {encoding_.part(begin, end), begin, encoding_.words_before(begin)};
 }
 
 template <class T>
-auto EncodedAllReduce<T>::rank_slices(const Encoding& whole, int rank) const -> Slices {
-  return worker_slices(whole, placement_.first_of(rank), placement_.first_of(rank + 1));
+auto EncodedAllReduce<T>::rank_slices(int rank) const -> Slices {
+  return worker_slices(placement_.first_of(rank), placement_.first_of(rank + 1));
 }
 
 template <class T>
@@ -53,12 +53,12 @@ void EncodedAllReduce<T>::list_scattered(const std::vector<int>& members) {
   const std::span local(std::ranges::lower_bound(members, placement_.first()),
                         std::ranges::lower_bound(members, placement_.last()));
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
-    const Slices peer_slice = rank_slices(encoding_, rank);
+    const Slices peer_slice = rank_slices(rank);
     if (rank == placement_.rank() || peer_slice.bytes() == 0) continue;
     for (const int i : local)
       round_.sends.push_back({rank, message(i) + peer_slice.word, peer_slice.bytes(), {i, placement_.first_of(rank)}});
   }
-  const int64_t words = rank_slices(encoding_, placement_.rank()).encoding.words();
+  const int64_t words = rank_slices(placement_.rank()).encoding.words();
   if (words == 0) return;
   uint32_t* arrival = arrived_.at_least(words * (std::ssize(members) - std::ssize(local)));
   for (const int i : members) {
@@ -78,7 +78,7 @@ void EncodedAllReduce<T>::reduce_scatter(const std::vector<int>& members, const 
     if (placement_.hosts(i)) encode(encoding_, source(i), message(i));
   list_scattered(members);
   round_.begin();
-  if (const Slices own = rank_slices(encoding_, placement_.rank()); own.bytes() > 0) {
+  if (const Slices own = rank_slices(placement_.rank()); own.bytes() > 0) {
     const exchange::PhaseTimer timer(meter_, exchange::Phase::decode);
     std::vector<low_precision::WeightedMessage<T>> slices;
     std::size_t remote = 0;
@@ -95,13 +95,13 @@ void EncodedAllReduce<T>::reduce_scatter(const std::vector<int>& members, const 
 
 /// Completes result_. A rank decodes its own slices too, so that all have the same values.
 template <class T>
-void EncodedAllReduce<T>::all_gather(const Encoding& encoding) {
-  uint32_t* const words = gathered_.at_least(encoding.words());
-  const Slices own = rank_slices(encoding, placement_.rank());
+void EncodedAllReduce<T>::all_gather() {
+  uint32_t* const words = gathered_.at_least(encoding_.words());
+  const Slices own = rank_slices(placement_.rank());
   encode(own.encoding, result_.data() + own.begin, words + own.word);
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
     if (rank == placement_.rank()) continue;
-    const Slices peer_slice = rank_slices(encoding, rank);
+    const Slices peer_slice = rank_slices(rank);
     const int here = placement_.first(), there = placement_.first_of(rank);
     if (own.bytes() > 0) round_.sends.push_back({rank, words + own.word, own.bytes(), {here, there}});
     if (peer_slice.bytes() > 0)
@@ -110,7 +110,7 @@ void EncodedAllReduce<T>::all_gather(const Encoding& encoding) {
   round_.transfer();
   const exchange::PhaseTimer timer(meter_, exchange::Phase::decode);
   const low_precision::WeightedMessage<T> whole{words, 1};
-  device::run(transport_.memory(), low_precision::BasicDecodeSum<T>{encoding, {&whole, 1}, nullptr, result_.data()});
+  device::run(transport_.memory(), low_precision::BasicDecodeSum<T>{encoding_, {&whole, 1}, nullptr, result_.data()});
 }
 
 template <class T>
@@ -118,10 +118,10 @@ const T* EncodedAllReduce<T>::combine(const std::vector<double>& weight, const e
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   meter_.clock.announce_times();
   reduce_scatter(all_workers_, weight, source);
-  all_gather(encoding_);
+  all_gather();
   const int workers = placement_.workers();
   for (int i = placement_.first(); i < placement_.last(); ++i) {
-    const int64_t own = worker_slices(encoding_, i, i + 1).bytes();
+    const int64_t own = worker_slices(i, i + 1).bytes();
     meter_.ledger.to_all(i).payload += 4 * encoding_.words() - own + (workers - 1) * own;
   }
   meter_.clock.run_collective(topology::Collective::encoded_mean, static_cast<double>(workers * max_slice_bytes_));
@@ -132,11 +132,11 @@ template <class T>
 const T* EncodedAllReduce<T>::combine_among(const std::vector<int>& members, const std::vector<double>& weight,
                                             const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
-  const Encoding in_float32(encoding_.type(), encoding_.count(), /*rounded=*/0);
+  const Encoding download(encoding_.type(), encoding_.count(), encoding_.rounded());
   meter_.clock.announce_times();
   reduce_scatter(members, weight, source);
-  all_gather(in_float32);
-  const int64_t up = 4 * encoding_.words(), down = 4 * in_float32.words();
+  all_gather();
+  const int64_t up = 4 * encoding_.words(), down = 4 * download.words();
   for (const int i : members)
     if (placement_.hosts(i)) meter_.ledger.to_all(i).payload += up + down;
   meter_.clock.run_mean_among(members, static_cast<double>(up), static_cast<double>(down));

@@ -32,8 +32,8 @@ class EncodedAllReduce {
   /// Collective. As AllReduce::combine(). The simulated time is that of the direct route with the longest slice.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
 
-  /// Collective. As AllReduce::combine_among(). Only the uploads are encoded, and the server answers in float32:
-  /// a worker that has missed rounds needs the whole model, not a rounded change.
+  /// Collective. As AllReduce::combine_among(). It rounds as combine() does.
+  /// Payload and simulated time count an upload and a download per member. The download has no slices.
   const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight,
                          const exchange::VectorOf<const T>& source);
 
@@ -43,15 +43,15 @@ class EncodedAllReduce {
     int64_t begin, word;  // offsets in the vector and in its message
     int64_t bytes() const { return 4 * encoding.words(); }
   };
-  Slices worker_slices(const low_precision::Encoding& whole, int first, int last) const;
-  Slices rank_slices(const low_precision::Encoding& whole, int rank) const;
+  Slices worker_slices(int first, int last) const;
+  Slices rank_slices(int rank) const;
   uint32_t* message(int worker) { return messages_.data() + (worker - placement_.first()) * encoding_.words(); }
 
   void encode(const low_precision::Encoding& encoding, const T* x, uint32_t* words);
   void list_scattered(const std::vector<int>& members);
   void reduce_scatter(const std::vector<int>& members, const std::vector<double>& weight,
                       const exchange::VectorOf<const T>& source);
-  void all_gather(const low_precision::Encoding& encoding);
+  void all_gather();
 
   exchange::Transport& transport_;
   const exchange::Placement& placement_;

@@ -24,7 +24,7 @@ struct FedAvg : LocalRounds<T> {
   using LocalRounds<T>::LocalRounds, LocalRounds<T>::ctx;
   const double mu = ctx.parameters().number("mu");
   const bool is_nova = ctx.parameters().word("nova") == "on";
-  const T* const start = mu > 0 || is_nova ? this->remember_start() : nullptr;
+  const T* const start = mu > 0 || is_nova ? this->local_start() : nullptr;
   const int reaches = is_nova ? ctx.state().declare_worker("reach", ScalarType::f64, 2, Location::host) : -1;
   double& reach(int i) { return ctx.state().template worker<double>(reaches, i)[0]; }
   double& reach_momentum(int i) { return ctx.state().template worker<double>(reaches, i)[1]; }

@@ -13,11 +13,15 @@
 // With fraction < 1 or --absence, a round has only some workers as members (participation.h),
 // and the mean weighs them by p_i / sum p_j. The others neither compute nor send, and keep their moments.
 // They are evaluated with the common model. A round without members only advances the simulated time.
+// With a codec, a member that has missed rounds could not apply a change, so all members download the rounded model.
+// Their change from that is added to the unrounded common model, so the downloads' errors do not accumulate.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 #include "bench/train/algorithms/participation.h"
+#include "comm/exchange/phase_timer.h"
+#include "kernels/device/queue.h"
 
 namespace skewbench::train {
 
@@ -90,7 +94,7 @@ class LocalRounds : public Algorithm {
   void step() override {
     move_to(ctx.step(), round_);
     if (round_.members.empty()) ctx.idle_step();
-    if (is_partial && since_average_ == 0) for_each_member([&](int i) { join_round(i); });
+    if (is_partial && since_average_ == 0) begin_partial_round();
     if (epochs_ > 0)
       for_each_member([&](int i) { train_by_epochs(i); });
     else
@@ -144,7 +148,7 @@ class LocalRounds : public Algorithm {
   /// than a model and so has less rounding error. That overwrites their x_i.
   const T* mean_model() {
     if (ctx.hyper().codec.is_none()) return mean(ctx.x);
-    for_each_member([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, start_}}, ctx.x(i)); });
+    for_each_member([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, local_start()}}, ctx.x(i)); });
     T* const model = mean_model_.at_least(ctx.exchanged());
     ctx.copy(mean(ctx.x), model, ctx.exchanged());
     ctx.combine_parameters({{1, model}, {1, start_}}, model);
@@ -174,6 +178,8 @@ class LocalRounds : public Algorithm {
     ctx.copy(ctx.initial(), start_);
     return start_;
   }
+  /// Like remember_start(), but the vector holds that model as the members received it.
+  const T* local_start() { return rounded_start_ ? rounded_start_ : remember_start(); }
 
   Context<T>& ctx;
   const bool resets = ctx.parameters().word("momentum") == "reset";
@@ -184,6 +190,7 @@ class LocalRounds : public Algorithm {
 
   void prepare_partial_rounds() {
     remember_start();
+    if (!ctx.hyper().codec.is_none()) rounded_start_ = ctx.shared_vector("rounded_start");
     rounds_taken_ = ctx.state().declare_worker("rounds_taken", ScalarType::i64, 1, Location::host);
     ctx.record("rounds", "rounds in which a worker has taken part",
                [this](int i) { return static_cast<double>(rounds_taken(i)); });
@@ -201,9 +208,22 @@ class LocalRounds : public Algorithm {
   }
   int64_t& rounds_taken(int i) { return ctx.state().template worker<int64_t>(rounds_taken_, i)[0]; }
 
-  void join_round(int i) {
-    ctx.copy(start_, ctx.x(i), ctx.exchanged());
-    ++rounds_taken(i);
+  void begin_partial_round() {
+    if (rounded_start_) quantise_start();
+    for_each_member([&](int i) {
+      ctx.copy(local_start(), ctx.x(i), ctx.exchanged());
+      ++rounds_taken(i);
+    });
+  }
+
+  /// Every rank has the common model, so nothing is sent. mean() counts the download's bytes and time.
+  void quantise_start() {
+    const exchange::PhaseTimer timer(ctx.meter(), exchange::Phase::encode);
+    const low_precision::Encoding encoding = ctx.encoding();
+    uint32_t* const words = download_.at_least(encoding.words());
+    device::run(ctx.memory(), low_precision::BasicEncode<T>{encoding, start_, words});
+    const low_precision::WeightedMessage<T> message{words, 1};
+    device::run(ctx.memory(), low_precision::BasicDecodeSum<T>{encoding, {&message, 1}, nullptr, rounded_start_});
   }
 
   /// Makes `round` the one that contains the step.
@@ -279,6 +299,8 @@ class LocalRounds : public Algorithm {
   int64_t& since_average_ = ctx.template shared_record<int64_t>("steps_since_average")[0];
   Round round_;  // of the current step; it follows from the step, so it is not checkpointed
   T* start_ = nullptr;
+  T* rounded_start_ = nullptr;  // only with a codec and partial participation
+  Buffer<uint32_t> download_{ctx.memory()};
   int rounds_taken_ = -1;  // state handle
 };
 

@@ -39,9 +39,7 @@ const std::vector<OptionGroup>& case_options() {
          kCommon},
         {"weights", "metropolis",
          "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
-        {"codec", "none",
-         "Message compression. Most algorithms support bf16 and int8. With client sampling or --absence, federated "
-         "algorithms compress only the uploads."},
+        {"codec", "none", "Message compression. Most algorithms support bf16 and int8."},
         {"as-published", "false",
          "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0",

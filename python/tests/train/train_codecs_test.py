@@ -1,5 +1,7 @@
 """Bytes, simulated time and reproducibility of --codec bf16 and int8, and the warning of large messages."""
 
+import numpy as np
+
 from skewbench.results.results_file import read_run
 from tests.train.helpers import ALL_REDUCE, SMALL, RunTest, contents
 
@@ -26,10 +28,15 @@ class Costs(RunTest):
         self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 * (1 + 63 * slice_bytes / 1000))
         self.assertEqual(run.mean_route, "direct")
 
-    def test_a_sampled_worker_downloads_float32(self):
+    def test_a_sampled_worker_uploads_and_downloads_one_encoded_vector(self):
         run = self.one_step("fedavg:every=1,fraction=0.01", "complete", "bf16")
-        self.assertEqual(run.rows["payload_bytes"][-1].sum(), (2 + 4) * LENGTH)
-        self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 + (2 + 4) * LENGTH / 1000)
+        self.assertEqual(run.rows["payload_bytes"][-1].sum(), (2 + 2) * LENGTH)
+        self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 + (2 + 2) * LENGTH / 1000)
+
+    def test_sampled_workers_send_a_quarter(self):
+        float32, int8 = (self.one_step("diloco:every=1,fraction=0.25", "complete", codec) for codec in ("none", "int8"))
+        ratio = int8.rows["payload_bytes"][-1].sum() / float32.rows["payload_bytes"][-1].sum()
+        self.assertTrue(0.25 < ratio < 0.27, ratio)
 
     def test_a_run_warns_if_its_codec_sends_more_than_float32(self):
         for method, codec in ((ALL_REDUCE, "top_k:share=0.2"), ([("algorithm", "choco")], "top_k:share=0.6")):
@@ -38,6 +45,17 @@ class Costs(RunTest):
             self.assertIn(f"sends {ratio:.2f} times the bytes of float32", large.environment["warning"])
         log = self.run_train(SMALL | dict(ALL_REDUCE) | {"codec": "top_k:share=0.1"}, 1, self.folder / "small.h5")
         self.assertNotIn("bytes of float32", log)
+
+
+class ClientSampling(RunTest):
+    def test_clients_start_from_the_rounded_model_and_the_server_keeps_the_exact_one(self):
+        options = {"algorithm": "fedavg:every=2,fraction=0.4", "codec": "bf16", "lr": "1e-30", "trajectory": ""}
+        models = contents(self.result(1, ("epochs", "4steps"), *options.items()))[0]["trajectory"].astype(np.float32)
+        models = models[:, :, models[0, 0] != 0]  # steps this small change only zeros
+        is_bf16 = (models.view(np.uint32) & 0xFFFF == 0).all(axis=2)
+        self.assertEqual(is_bf16[1].sum(), 3)
+        np.testing.assert_allclose(models[1], models[0], rtol=2**-8)
+        np.testing.assert_array_equal(models[-1], models[0])
 
 
 class BatchNorm(RunTest):
