@@ -41,10 +41,10 @@ def sweep_named(table, name):
     return next(file for file in published.sweep_files(table) if file.name == name)
 
 
-def test_row_counts_are_those_of_the_readme():
+def test_the_readme_states_the_trust_of_every_file():
     readme = (published.PUBLISHED / "README.md").read_text(encoding="utf-8")
-    stated = {name: int(count) for name, count in re.findall(r"(?m)^\| `(\w+\.csv)` \| (\d+) \|", readme)}
-    assert stated == {path.name: len(published.read_csv(path)) for path in published.PUBLISHED.glob("*.csv")}
+    stated = set(re.findall(r"(?m)^\| `(\w+\.csv)` \| [ABC]\b", readme))
+    assert stated == {path.name for path in published.PUBLISHED.glob("*.csv")}
 
 
 def test_the_only_value_that_is_no_number_is_diverged():
