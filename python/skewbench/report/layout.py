@@ -244,13 +244,14 @@ def as_latex(block: Block) -> str:
     lines += [_latex_row(block, row) for row in range(len(block.rows))]
     lines += [r"\bottomrule", r"\end{tabular}}"]
     if block.best:
-        lines.append(r"\par{\footnotesize bold: the best mean for a task and worker count; no significance test\par}")
+        lines.append(r"\par{\footnotesize bold: the best value for a task and worker count; no significance test\par}")
     lines += [rf"\par{{\footnotesize {_escape_latex(note)}\par}}" for note in block.notes]
     return "\n".join([*lines, r"\end{table}"])
 
 
 def _escape_latex(text: object) -> str:
-    return "".join(LATEX.get(character, character) for character in str(text))
+    escaped = "".join(LATEX.get(character, character) for character in str(text))
+    return escaped.replace("--", "-{}-")  # LaTeX would join an option's hyphens into a dash
 
 
 def _latex_heading(name: str) -> str:

@@ -100,7 +100,7 @@ class EntryResult:
 
 @dataclass
 class WorkloadResult:
-    """All entries on one workload, simulate on some networks."""
+    """All entries on one workload, simulated on some networks."""
 
     workload: Workload
     networks: list[str]
@@ -184,12 +184,17 @@ def _score_table(names: list[str], results: list[WorkloadResult], title: str) ->
         workload_scores = [f"{score(name, [result]):.2f}" if result.entry(name) else "-" for result in results]
         rows.append([name, f"{score(name, results):.2f}", f"{low:.2f}-{high:.2f}", rank, *workload_scores])
     header = ["entry", "score", "paired range", "rank", *(result.workload.name for result in results)]
-    return layout.Block(title, header, rows)
+    block = layout.Block(title, header, rows)
+    for column in (1, *range(4, len(header))):
+        scores = {index: float(row[column]) for index, row in enumerate(rows) if row[column] != "-"}
+        block.best |= {(index, column) for index in scores if scores[index] == max(scores.values())}
+    return block
 
 
 def times(result: WorkloadResult) -> layout.Block:
     """Returns each entry's median seconds on each network. The notes name the fastest settings."""
-    rows = []
+    rows: list[list] = []
+    best = set()
     notes = [
         "→: the fastest in this table, overall and in the communication division",
         f"own: the accuracy of the workers' own models at the target, from {result.workload.options['eval-workers']} "
@@ -204,12 +209,14 @@ def times(result: WorkloadResult) -> layout.Block:
         for network in result.networks:
             is_winner = entry is winners[network, entry.division]
             cells.append(("→ " if is_winner else "") + _seconds_text(entry.seconds(network)))
+            if entry is winners[network, OPEN]:
+                best.add((len(rows), len(cells)))
             if is_winner:
                 networks_won.setdefault(setting_text(entry.median_run(network).setting), []).append(network)
         rows.append([entry.name, *cells, _own_text(entry, result)])
         notes += [f"{entry.name} on {', '.join(networks)}: {setting}" for setting, networks in networks_won.items()]
     title = f"{result.workload.name}: simulated seconds to {result.workload.target}"
-    return layout.Block(title, ["entry", *result.networks, "own"], rows, notes=notes)
+    return layout.Block(title, ["entry", *result.networks, "own"], rows, notes=notes, best=best)
 
 
 def listing(results: list[WorkloadResult]) -> layout.Block:

@@ -47,6 +47,10 @@ def test_markdown_escapes_bars():
     assert "|---|--:|--:|\n| [b]x\\|y, <i> | 1.0±0.1 | 7 |\n\n- *: a & b" in layout.render(AWKWARD, "markdown")
 
 
+def test_latex_keeps_both_hyphens_of_an_option():
+    assert "-{}-lr 0.1" in layout.as_latex(layout.Block("", ["a"], [[1]], notes=["--lr 0.1"]))
+
+
 def test_latex_is_ascii_with_booktabs_rules():
     text = layout.render(AWKWARD, "latex")
     assert text.isascii()

@@ -113,6 +113,15 @@ def test_the_times_mark_the_winner_and_say_how_close_a_miss_came():
     assert block.notes[2:] == ["quick on a: --lr 1", "All-reduce on b: --lr 0"]
 
 
+def test_the_best_scores_and_times_are_marked_for_latex():
+    first = make_result(make_entry("quick", *[[(0.5, 9)]] * 3))
+    (scores,) = leaderboard.score_tables([first, make_result()], "")
+    assert scores.rows[1] == ["quick", "0.97", "0.97-0.97", "2", "3.77", "-"]
+    assert scores.best == {(0, 1), (1, 4), (0, 5)}
+    times = leaderboard.times(first)
+    assert {times.rows[row][column] for row, column in times.best} == {"→ 0.5", "→ 8"}
+
+
 def test_a_target_is_the_median_settings_best_score_within_three_eighths_of_the_budget():
     runs = [make_run([10, 50, 71.26, 60, 99]), make_run([10, 20, 30, 40, 99]), make_run([10, 90, 90, 90, 99])]
     assert leaderboard.target_from(runs, WORKLOAD) == Target(71.3)
