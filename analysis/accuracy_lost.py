@@ -186,7 +186,7 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
         figure, axes, _ = figure_style.panels(4, "skew (α: Dirichlet)", width=3.1, height=2.2, sharey=True)
         axes[0].set_yscale("symlog", linthresh=1, linscale=0.5)
         figure_style.fixed_ticks(axes[0].yaxis, [-10, -1, 0, 1, 2, 5, 10, 20, 50])
-        for (left, right), graphs, sparse in ((axes[:2], "Ring or chain", True), (axes[2:], "Other graphs", False)):
+        for (left, right), graphs, sparse in ((axes[:2], "Ring or chain", True), (axes[2:], "Other topologies", False)):
             _draw_panel(left, by_steps, sparse, metric)
             left.set(title=f"{graphs}, equal steps ({steps:,})", ylabel="points lost (log scale above 1)")
             figure_style.name_lines(right, _draw_panel(right, by_bytes, sparse, metric))
