@@ -31,9 +31,9 @@ MAX_LINES = 80  # of tables in the terminal
 @click.option(
     "--table",
     "table_name",
-    type=click.Choice(["accuracy", "loss", "cost", "traffic", "speed-up", "codecs", "links", "rows"]),
+    type=click.Choice(["accuracy", "loss", "own", "cost", "traffic", "speed-up", "codecs", "links", "rows"]),
     metavar="NAME",
-    help="Print only this table, and write nothing: accuracy, loss, cost, traffic or speed-up. "
+    help="Print only this table, and write nothing: accuracy, loss, own, cost, traffic or speed-up. "
     "Of `bench comm`: codecs, links or rows.",
 )
 @click.option(

@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench import Error, cli, paths
+from skewbench.cases import expansion
 from skewbench.run import progress
 from skewbench.sweeps.sweep_file import SweepFile
 
@@ -41,6 +42,19 @@ def test_graph_is_a_hidden_alias_of_topology():
 def test_networks_is_a_hidden_alias_of_models():
     for part in ("networks", "models"):
         assert skewbench(f"bench train --only {part} --dry-run").endswith("/bench_train\n")
+
+
+def test_a_sweep_with_former_option_names_has_the_same_case():
+    def case_name(options):
+        file = SweepFile({"name": "a", "defaults": {"dataset": "quadratics"}, "grid": [options]})
+        (case,) = expansion.expand(file).cases
+        return case.name
+
+    assert case_name({"patience": 5, "timetable": True}) == case_name({"timeout": 5, "comm-trace": True})
+
+
+def test_the_table_of_local_accuracy_can_be_printed_alone():
+    assert "90.7±0.4" in skewbench("report results/stored/personalization.csv --table own --format markdown")
 
 
 def test_the_keys_of_a_sweep_work_in_any_letter_case():
