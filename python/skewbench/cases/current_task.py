@@ -37,10 +37,8 @@ class TaskChecksums:
         recorded = user_code.task_checksums(run)
         if not recorded or run.state != "complete":
             return False
-        if (
-            liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._start_time
-        ):  # this command made it
-            return False
+        if liveness.file_age(run.path) + _MTIME_RESOLUTION < time.monotonic() - self._start_time:
+            return False  # this command made it
         return self.checksum(case) not in recorded
 
     def checksum(self, case: Case) -> str:

@@ -15,7 +15,7 @@ TIMEOUT = 300  # seconds
 HIDDEN_ALIASES = {"patience", "timetable"}  # former option names, which the driver accepts but does not list
 # Lines of the log (bench/train/io/progress.cc). The driver prints a row after it has written it to the result.
 EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<minutes>\d+):(?P<seconds>\d+)")
-# A row, or the step that a long silence has reached.
+# A row, or the step that a long silence has reached. NAME.running.txt has neither that step nor the total.
 PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
 KEPT_LINES = 10_000  # the end of a run's output, in which the cause of a failure is searched
 # Output of a rank after another one has ended: its position (comm/exchange/watchdog.cc), or a failed MPI call.

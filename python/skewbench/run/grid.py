@@ -45,7 +45,7 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
     combinations = [combination for grid in grids for combination in sweep_file.combinations(grid)]
     files: dict[tuple[str, int], str] = {}
     choices = [_driver_options(combination, scratch, files) for combination in combinations]
-    file = sweep_file.SweepFile({"name": "skewbench.train", "reason": "a call from Python", "grid": [{}]})
+    file = sweep_file.SweepFile({"name": "skewbench.train", "grid": [{}]})
     try:
         resolved = expansion.cases_of(file, choices)
     except Error as error:

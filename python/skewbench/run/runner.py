@@ -353,9 +353,8 @@ class Runner:
                 job.is_announced = True
                 say(f"running: {job.task.case.label}; log: {job.task.file('log')}")
         now = time.monotonic()
-        if now - self._last_line > max(
-            LOG_INTERVAL_SECONDS, (now - self._began) / 10
-        ):  # a run of hours must not flood its log
+        interval = max(LOG_INTERVAL_SECONDS, (now - self._began) / 10)  # a run of hours must not flood its log
+        if now - self._last_line > interval:
             self._last_line = now
             _, text = self._progress()[-1]
             with contextlib.suppress(OSError):
