@@ -114,10 +114,10 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
         again = (folder / "submitted/results/runs/small/slurm/2.txt").read_text().splitlines()
         assert len(again) == 1, "what has a result, runs or waits was submitted again"
 
-        skewbench(cluster, "sweep", "run", "sweep.toml", work="local")
         cluster.wait("the warning before the time limit", first.is_warned)
         launch.send_signal(signal.SIGCONT, first.ranks())
         cluster.wait("an empty queue", lambda: not queue(cluster), seconds=100)
+        skewbench(cluster, "sweep", "run", "sweep.toml", work="local")
 
     assert [len(case.starts()) for case in cases] == [2, 2, 1, 1, 1]
     for text in ("\npreflight: 2 ranks on 2 hosts, ", "\nresuming after step ", "; 2 ranks of 2 threads"):
