@@ -10,7 +10,7 @@ import pytest
 
 from skewbench import Error, repository
 from skewbench import cli as command_line
-from skewbench.paths import BUILD, ROOT, program
+from skewbench.paths import ROOT, program
 from tests.fixture import write_file
 from tools import docs
 
@@ -140,8 +140,6 @@ def test_the_tutorial_runs(cli, tmp_path):
         if file:
             write_file(tmp_path / file[1], block)
         for arguments in commands_in(block, "skewbench"):
-            if "--task" in arguments and not (BUILD / "bin/python").exists():
-                pytest.skip("the rest of the tutorial needs PyTorch; `make python` installs it")
             output = cli(*arguments).stdout
             assert "submit" not in arguments or "#SBATCH" in output
             commands += 1
