@@ -2,7 +2,7 @@
 
 import re
 import subprocess
-from urllib.parse import unquote
+from urllib.parse import unquote, urlsplit
 
 import pytest
 
@@ -21,8 +21,13 @@ SAMPLES = ["samples/leaderboard.html", "samples/training/report.html", "samples/
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("site")
-    build_site(ROOT, folder)
+    """Builds the site without the packages of `make python`, as in a fresh clone."""
+    folder, stubs = tmp_path_factory.mktemp("site"), tmp_path_factory.mktemp("stubs")
+    for package in ("cloudpickle", "pandas", "torch"):
+        write_file(stubs / f"{package}.py", f"raise ModuleNotFoundError('{package}')")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(stubs), prepend=":")
+        build_site(ROOT, folder)
     return folder
 
 
@@ -49,11 +54,13 @@ def test_navigation_formulas_and_source_links(tmp_path, browser_page):
     site = build_small_site(tmp_path, {"docs/guide.md": guide, "comm/ring.cc": "int ring;\n"})
     browser_page.goto((site / "index.html").as_uri())
     browser_page.locator(".sidebar-tree").get_by_text("The guide").click()
+    browser_page.wait_for_url("**/guide.html")
     numerator, denominator = (browser_page.locator("mfrac").get_by_text(name).bounding_box() for name in "ab")
     assert numerator["y"] + numerator["height"] < denominator["y"]
     assert browser_page.locator("math msub").count() == 1
     browser_page.get_by_text("the code").click()
     browser_page.get_by_text("ring.cc").click()
+    browser_page.wait_for_url("**/ring.cc.html")
     assert browser_page.locator("pre").inner_text().strip() == "int ring;"
 
 
@@ -73,8 +80,9 @@ def test_the_references_follow_the_code(site):
     def text(name):
         return re.sub("<[^>]*>", "", (site / f"docs/reference/{name}.html").read_text(encoding="utf-8"))
 
-    options = re.findall(r"--[\w-]+", subprocess.check_output([program("train"), "--help-all"], text=True))
-    assert set(options) <= set(re.findall(r"--[\w-]+", text("cli")))
+    for command in ([program("train"), "--help-all"], [program("partition"), "--help"]):
+        options = re.findall(r"--[\w-]+", subprocess.check_output(command, text=True))
+        assert set(options) <= set(re.findall(r"--[\w-]+", text("cli")))
     assert set(COMMANDS) <= set(re.findall(r"Usage: skewbench (\w+)", text("cli")))
     assert set(skewbench.__all__) <= set(re.findall(r"skewbench\.(\w+)", text("python")))
     assert "Worker.state()" in text("python")
@@ -82,7 +90,9 @@ def test_the_references_follow_the_code(site):
 
 
 def test_search_finds_a_page(site, browser_page):
-    browser_page.goto((site / "index.html").as_uri())
+    """Uses HTTP, because the browser cannot fetch the results' excerpts from file: URLs."""
+    browser_page.route("**", lambda route: route.fulfill(path=f"{site}{urlsplit(route.request.url).path}"))
+    browser_page.goto("http://127.0.0.1:8000/index.html")
     browser_page.get_by_placeholder("Search").fill("slurm")
     browser_page.keyboard.press("Enter")
     browser_page.locator("ul.search a[href^='docs/slurm.html']").first.click()
@@ -94,3 +104,9 @@ def test_a_page_fits_a_phone_and_loads_nothing_from_other_hosts(site, browser_pa
     browser_page.set_viewport_size({"width": 390, "height": 800})
     browser_page.goto((site / path).as_uri())
     assert browser_page.evaluate("document.documentElement.scrollWidth") <= 390
+
+
+def test_a_phone_shows_all_columns_of_the_first_table(site, browser_page):
+    browser_page.set_viewport_size({"width": 390, "height": 800})
+    browser_page.goto((site / "index.html").as_uri())
+    assert browser_page.locator("table").first.bounding_box()["width"] <= 390

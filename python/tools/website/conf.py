@@ -23,7 +23,7 @@ smartquotes = False  # would turn the -- of an option into a dash
 highlight_language = "none"
 suppress_warnings = ["misc.highlighting_failure"]
 
-autodoc_mock_imports = ["torch"]
+autodoc_mock_imports = ["pandas", "torch"]  # only `make python` installs them
 autodoc_default_options = {"members": True, "member-order": "bysource"}
 autoclass_content = "both"
 default_role = "literal"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
+import sys
 import textwrap
 
 import click
@@ -36,7 +37,11 @@ def _escape(text: str) -> str:
 
 def _command_sections(context: click.Context, level: int) -> str:
     """Returns the help of a command and of its subcommands, without the hidden aliases."""
-    text = f"{'#' * max(level, 2)} {context.command_path}\n\n{code_block(context.get_help())}"
+    if context.command.add_help_option:
+        help_text = context.get_help()
+    else:  # the command passes --help on to a program
+        help_text = launch.output(sys.executable, "-m", *context.command_path.split(), "--help")
+    text = f"{'#' * max(level, 2)} {context.command_path}\n\n{code_block(help_text)}"
     if isinstance(context.command, click.Group):
         for name in context.command.list_commands(context):
             command = context.command.get_command(context, name)
