@@ -2,7 +2,7 @@
 
 The two sides may round a ReLU input, or the gap between two pooled values, to different signs. Such a flip is rare, has
 a large effect and depends on the CPU. A failed comparison is therefore repeated with other seeds, since a fault shows
-in all of them. docs/tasks.md explains the bounds.
+in all of them.
 """
 
 from pathlib import Path
