@@ -198,7 +198,7 @@ TEST(Absence, WhatHasNoRuleIsRefused) {
         {on_quadratics("d_psgd", 8, "/absence=random:5:2", "exponential_one_peer"), "only on undirected graphs"},
         {on_quadratics("d_psgd", 4, "/absence=random:5:0"), "both means"},
         {on_quadratics("skewscout:over=fedavg,fraction=0.5", 4), "omit fraction"},
-        {on_quadratics("fedavg:fraction=0.5", 4, "/mean-route=ring"), "go through a hub"},
+        {on_quadratics("fedavg:fraction=0.5", 4, "/mean-route=ring"), "uses a hub"},
         {on_quadratics("fedavg:fraction=0.5", 4, "/all-reduce=library"), "needs all workers"},
         {on_quadratics("ad_psgd", 8, "", "exponential"), "both directions"}})
     EXPECT_NE(refusal([&text = text] { parse_case(text); }).find(reason), std::string::npos) << text;
