@@ -3,7 +3,9 @@
 import concurrent.futures
 import csv
 import dataclasses
+import re
 import shutil
+import zlib
 
 import numpy as np
 import pytest
@@ -35,6 +37,18 @@ def make_run(tmp_path):
         return results_file.read_run(path)
 
     return make
+
+
+def test_the_examples_have_the_checksums_that_stored_runs_name():
+    """After any edit of such a file, its runs could no longer be repeated."""
+    named = set()
+    for path in (paths.ROOT / "results/stored").glob("*.csv"):
+        named.update(re.findall(r"/(\w+\.py)@([0-9a-f]{8})", path.read_text(encoding="utf-8")))
+    examples = {path.name: path.read_bytes() for path in (paths.ROOT / "python/examples").glob("*.py")}
+    expected = {(name, checksum) for name, checksum in named if name in examples}
+    assert {name for name, _ in expected} >= {"distilbert.py", "gpt.py", "muon.py", "noloco.py", "sparseloco.py"}
+    for name, checksum in expected:
+        assert f"{zlib.crc32(examples[name]):08x}" == checksum, name
 
 
 def test_the_first_run_of_a_case_counts_and_keeps_its_numbers(make_run):
