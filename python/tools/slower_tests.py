@@ -17,6 +17,7 @@ PATTERNS = (
     "python/tests/measure/gpu_day_test.py",
     "python/tests/measure/hosts_test.py",
     "python/tests/measure/reframe_test.py",
+    "python/tests/report/data_frame_test.py",
     "python/tests/run/slurm_cluster_test.py",
     "python/tests/train/train_cuda_test.py",
     "python/tests/train/train_trees_test.py",

@@ -1,11 +1,10 @@
-"""Tests what reports, `sweep status` and data frames show for runs of the user's code."""
+"""Tests what reports and `sweep status` show for runs of the user's code."""
 
 import zlib
 
 import h5py
 import pytest
 
-import skewbench
 from skewbench.cases import current_task, sweep_cases
 from skewbench.cases.case import Case
 from skewbench.cases.expansion import Sweep
@@ -63,14 +62,3 @@ def test_a_report_builds_no_task_and_repeats_the_note_on_the_test_loss(runs, mon
     text = runs.text(options(1, 1))
     assert "not checked" in text and "mine.py: the test loss is a mean over batches" in text
     assert "dropped input" not in text
-
-
-@pytest.mark.parametrize("by", [None, "worker", "class"])
-def test_every_column_works_as_an_attribute(runs, by):
-    pandas = pytest.importorskip("pandas")
-    names = ("count", "name", "metric_median", "metric_median_of_average")
-    runs.write(recorded=dict.fromkeys(names, ("", [[1, 1], [1, 1]])), by_class=[[0.5] * 10] * 2)
-    frame = skewbench.read(runs.folder, by=by)
-    assert set(frame.columns).isdisjoint(dir(pandas.DataFrame) + dir(pandas.Series))
-    if by is None:
-        assert (frame.data_skew[0], frame.median_[0]) == ("iid", 1)

@@ -5,11 +5,13 @@ import re
 import signal
 import subprocess
 import sys
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
 
 from skewbench.paths import BUILD, ROOT
+from skewbench.run import launch
 from tests.fixture import capture, wait_for, write_file
 from tools import gtest_programs, run_tests, slower_tests
 from tools.counts import count_gtest
@@ -297,10 +299,20 @@ def test_a_long_test_is_named_while_it_runs(tmp_path, monkeypatch, capsys):
 
 def test_make_test_has_no_file_that_needs_what_only_test_more_sets_up():
     """Such a file would skip its tests in CI, or try an old program."""
-    needs_more = re.compile(r"mark\.cuda|cuda_on_cpu/bin|bin/python|import torch|[rR]e[fF]rame")
+    needs_more = re.compile(r"mark\.cuda|cuda_on_cpu/bin|bin/python|import torch|pandas|browser_page|[rR]e[fF]rame")
     for each in run_tests.pytest_invocations(ROOT, re.compile("")):
         if needs_more.search((ROOT / each.name).read_text(encoding="utf-8")):
             assert slower_tests.includes(each.name), each.name
+
+
+def test_every_pattern_of_the_slower_tests_matches_a_test(monkeypatch):
+    """Otherwise a renamed test would move into `make test`."""
+    monkeypatch.setattr(launch, "find_launcher", lambda _: launch.Launcher(["mpirun"], launch.OPENMPI))
+    everything = re.compile("")
+    invocations = list(run_tests.pytest_invocations(ROOT, everything))
+    invocations += run_tests.gtest_invocations(ROOT, everything, full=False, cuda="on_cpu")
+    for pattern in slower_tests.PATTERNS:
+        assert any(fnmatchcase(each.name, pattern) for each in invocations), pattern
 
 
 def test_the_files_of_a_shared_program_have_each_of_its_tests_once():
