@@ -153,7 +153,7 @@ bundle: bundle-setup ## pack programs, tests and libraries for a bare machine
 	$(if $(CAN_BUNDLE),,$(error make bundle needs x86-64, no SANITIZE and Open MPI; name its compiler with MPICXX=mpicxx.openmpi))
 	+$(PARALLEL_MAKE) BUILD=$(BUNDLE_BUILD) MARCH=$(BUNDLE_MARCH) $(BUNDLED)
 	CXX='$(CXX)' SKEWBENCH_BUILD=$(BUNDLE_BUILD) $(HEARTBEAT) $(PYTHON) -m tools.bundle.pack \
-	  --out $(BUILD)/skewbench.tar.xz --toolkit '$(CUDA_HOME)' $(BUNDLED)
+	  --out $(BUILD)/skewbench.tar.xz --toolkit '$(if $(NVCC),$(CUDA_HOME))' $(BUNDLED)
 
 ## Develop
 format: tools ## format the C++, CUDA and Python sources

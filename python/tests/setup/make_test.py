@@ -62,6 +62,10 @@ def test_nvcc_need_not_be_on_the_path(call):
     assert re.search(r"NVCC='/\S*/nvcc'", call("env", "-u", "NVCC", *make, PATH="/usr/bin:/bin"))
 
 
+def test_a_bundle_without_cuda_ignores_the_toolkit_of_the_environment(call):
+    assert "--toolkit ''" in call("make", "-n", "bundle", "CAN_BUNDLE=yes", "PARALLEL_MAKE=true", CUDA_HOME="/cuda")
+
+
 def test_run_ends_with_commands_that_can_be_pasted(plan):
     ending = "printf '%s" + plan("run").rpartition("printf '%s")[2]
     printed = subprocess.run(ending, shell=True, capture_output=True, text=True).stdout.splitlines()
