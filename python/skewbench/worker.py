@@ -158,7 +158,8 @@ class Worker:
                 initial = torch.zeros_like(self._model)
             elif type(initial) in (int, float):  # an integer tensor would truncate what is copied into it
                 initial = torch.tensor(initial, dtype=self._model.dtype)
-            state = self._state[name] = torch.as_tensor(initial).detach().clone()
+            with torch.inference_mode(False):  # _end_step() needs a version counter
+                state = self._state[name] = torch.as_tensor(initial).detach().clone()
             if state.layout == torch.strided and state.numel() > 0:
                 self._unchanged[name] = state.flatten()[0].item()
         return self._state[name]

@@ -14,7 +14,6 @@ import fcntl
 import io
 import logging
 import os
-import pickle
 import shutil
 import signal
 import sys
@@ -57,9 +56,12 @@ class Replica:
 
     def call(self, method: str, *arguments: object) -> Any:
         """Returns server.method(*arguments). Raises Error if that raises an exception, or if the replica has died."""
-        request = pickle.dumps((method, arguments))  # send() would move tensors to shared memory
+        import torch
+
+        request = io.BytesIO()
+        torch.save((method, arguments), request)  # plain pickle cannot load float8 or uint16 tensors
         try:
-            self._pipe.send_bytes(request)
+            self._pipe.send_bytes(request.getbuffer())
             result, failure = self._pipe.recv()
         except (EOFError, OSError):
             code = self.close()
@@ -82,10 +84,12 @@ class Replica:
 
 
 def _serve(server: object, pipe: Connection) -> None:
+    import torch
+
     while True:
         request = pipe.recv_bytes()
         try:
-            method, arguments = pickle.loads(request)
+            method, arguments = torch.load(io.BytesIO(request), weights_only=False)
             reply = getattr(server, method)(*arguments), ""
         except BaseException as error:  # includes a sys.exit() in the user's code
             frame = traceback.extract_tb(error.__traceback__)[-1]

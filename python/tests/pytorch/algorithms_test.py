@@ -316,6 +316,19 @@ def test_a_failure_of_the_replica_is_an_error(line, message):
         take_steps(f"def algorithm(w):\n if skewbench.is_replica: {line}")
 
 
+@pytest.mark.parametrize("dtype", ["float8_e4m3fn", "uint16"])
+def test_types_that_pickle_cannot_load_reach_the_replica(dtype):
+    if not hasattr(torch, dtype):
+        pytest.skip(f"this PyTorch has no {dtype}")
+    runner = take_steps(f"def algorithm(w): w.x += w.state('s', torch.ones(16).to(torch.{dtype})).float()", 2)
+    assert runner._workers[0]._model.tolist() == [2] * 16
+
+
+def test_a_state_can_be_declared_in_inference_mode():
+    runner = take_steps("@torch.inference_mode()\ndef algorithm(w): w.x += w.state('s').add_(1)", 2)
+    assert runner._workers[0]._model.tolist() == [3] * 16
+
+
 def test_a_state_that_has_a_graph_can_be_repeated():
     take_steps("def algorithm(w): w.state('s').add_(torch.ones(16, requires_grad=True))", 2)
 
