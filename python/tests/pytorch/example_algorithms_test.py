@@ -14,6 +14,7 @@ import torch
 
 from examples import noloco, sparseloco
 from skewbench import Error
+from skewbench.paths import ROOT
 from skewbench.pytorch import algorithm_runner
 from skewbench.worker import Run, Worker
 from tests.train.helpers import SMALL, RunTest, contents
@@ -143,7 +144,7 @@ def test_refusals(example, arguments, sentence):
 
 
 def test_the_guide_quotes_noloco():
-    guide = (EXAMPLES.parent / "algorithms.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/own_algorithm.md").read_text(encoding="utf-8")
     (quote,) = re.findall(r"# the step of noloco.py\n(.*?)```", guide, re.S)
     assert textwrap.indent(quote, "    ") in (EXAMPLES / "noloco.py").read_text(encoding="utf-8")
 
