@@ -84,50 +84,52 @@ class Message:
 
 
 class ReplicaCheck:
-    """Selects the steps that the replica repeats, and compares the results.
+    """Selects the steps to repeat, and compares the results.
 
-    The replica must not see a worker's steps completely and in order, or it would build up the same hidden state.
+    `replica` repeats a sample of the steps. With --replica-check all, `full_replica` also repeats every step, in
+    another order. It cannot replace the first: by seeing all steps, it may build up the same hidden state.
     Steps that communicate are counted separately, because they may be rare.
     """
 
-    def __init__(self, replica: Replica, run: Run, check_all: bool) -> None:
-        self._replica, self._run, self._check_all = replica, run, check_all
+    def __init__(self, run: Run, replica: Replica, full_replica: Replica | None = None) -> None:
+        self._run, self._replica, self._full_replica = run, replica, full_replica
         # Both are indexed by whether a step has communicated.
         self._step_counts = {False: 0, True: 0}
         self._deferred: dict[bool, list[StepRecord]] = {False: [], True: []}
 
     def begin_step(self, workers: list[Worker]) -> None:
         """Starts recording the workers whose step may be repeated."""
-        if not self._check_all:
-            if not any(map(_is_sampled, self._step_counts.values())):
-                return
-            workers = [random.Random(f"step {self._run.step}").choice(workers)]
-        self._run.records = {worker.id: StepRecord(worker) for worker in workers}
+        self._sampled_worker = random.Random(f"step {self._run.step}").choice(workers)
+        if self._full_replica:
+            self._run.records = {worker.id: StepRecord(worker) for worker in workers}
+        elif any(map(_is_sampled, self._step_counts.values())):
+            self._run.records = {self._sampled_worker.id: StepRecord(self._sampled_worker)}
 
     def end_step(self, has_communicated: bool) -> None:
-        """Repeats the recorded steps in reverse worker order. With `check_all`, it defers those of the first worker."""
-        records = list(self._run.records.values())
-        self._run.records = {}
-        if self._check_all:
-            deferred = self._deferred[has_communicated]
-            deferred.append(records.pop(0))
-            self._repeat_in_reverse(records)
-            if len(deferred) == MAX_DEFERRED_STEPS:
-                self._repeat_in_reverse(deferred)
-        elif _is_sampled(self._step_counts[has_communicated]):
-            self._repeat_in_reverse(records)
+        """Repeats the recorded steps. The full replica takes the workers in reverse order, and defers the first."""
+        records, self._run.records = self._run.records, {}
+        if _is_sampled(self._step_counts[has_communicated]):
+            self._repeat_in_reverse(self._replica, [records[self._sampled_worker.id]])
         self._step_counts[has_communicated] += 1
+        if self._full_replica:
+            first, *others = records.values()
+            self._repeat_in_reverse(self._full_replica, others)
+            deferred = self._deferred[has_communicated]
+            deferred.append(first)
+            if len(deferred) == MAX_DEFERRED_STEPS:
+                self._repeat_in_reverse(self._full_replica, deferred)
 
     def flush(self) -> None:
         """Repeats the deferred steps."""
-        for records in self._deferred.values():
-            self._repeat_in_reverse(records)
+        if self._full_replica:
+            for records in self._deferred.values():
+                self._repeat_in_reverse(self._full_replica, records)
 
-    def _repeat_in_reverse(self, records: list[StepRecord]) -> None:
+    def _repeat_in_reverse(self, replica: Replica, records: list[StepRecord]) -> None:
         """Empties the list. Raises Error at the first mismatch."""
         while records:
             record = records.pop()
-            if self._replica.call("repeat", record, self._run.tensors) != record.checksums:
+            if replica.call("repeat", record, self._run.tensors) != record.checksums:
                 raise Error(
                     f"step {record.step} of worker {record.id} gives a different result in the replica process, so "
                     "the algorithm depends on hidden state, such as a global variable, a file or its own random "

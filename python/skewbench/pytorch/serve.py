@@ -281,11 +281,12 @@ class AlgorithmServer:
 
         argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
         self._run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
-        self._replica = Replica(self)
-        self._check = ReplicaCheck(self._replica, self._run, self._check_all)
+        replicas = [Replica(self) for _ in range(2 if self._check_all else 1)]
+        self._check = ReplicaCheck(self._run, *replicas)
         replica_error = None
         try:
-            self._replica.call("_build_replica", int(threads))  # first, as the user's file may truncate its logs
+            for replica in replicas:  # first, as the user's file may truncate its logs
+                replica.call("_build_replica", int(threads))
         except Error as error:
             replica_error = error  # if this process fails too, it has the traceback
         self._build(self._check)

@@ -172,9 +172,12 @@ class SourceServer:
 def take_steps(source, steps=1, workers=1, check_all=True):
     """Runs the source's algorithm(w) in this process and a replica. The workers have no neighbours."""
     server = SourceServer(source, workers)
-    with contextlib.closing(replica.Replica(server)) as process:
-        process.call("build")
-        check = algorithm_runner.ReplicaCheck(process, server.run, check_all)
+    with contextlib.ExitStack() as stack:
+        replicas = [replica.Replica(server) for _ in range(2 if check_all else 1)]
+        for process in replicas:
+            stack.callback(process.close)
+            process.call("build")
+        check = algorithm_runner.ReplicaCheck(server.run, *replicas)
         server.build(check)
         runner = server.runner
         for number in range(workers):
@@ -270,6 +273,8 @@ def installed(tmp_path, monkeypatch):
         ("class K: n = 0", "K.n += 1; w.x += K.n > 35"),
         ("e = torch.zeros(16)", "if w.step % 7 == 6: w.x += e.add_(w.x)"),
         ("e = torch.zeros(16)", "if w.id in (1, 2): w.x += e.add_(0.1 * w.x)"),
+        ("e = torch.zeros(16)", "if w.id == 3: w.x += e.add_(0.1 * w.x)"),
+        ("e = {}", "if w.step == 0: e[w.id] = w.x + 1\n if w.step > 20: w.x += e.get(w.id, 0)"),
         ("", "w.x += installed.compress(w.x)"),
         ("", "os.environ['KEPT'] += '1'; w.x += len(os.environ['KEPT'])"),
         ("torch.save(0, 'e.pt')", "w.x += 0.1 * torch.load('e.pt'); torch.save(w.x, 'e.pt')"),
@@ -345,7 +350,7 @@ def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, mon
     torch.save(0, "e.pt")
     recorder = user_sources.Recorder()
     recorder._role = "algorithm"
-    recorder._hear_open("e.pt", 0)
+    recorder._on_open("e.pt", 0)
     assert any(word.endswith("/e.pt") for word in recorder.words())
 
 
