@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import sys
+from unittest import mock
 
 import pytest
 
@@ -114,7 +115,7 @@ def test_a_job_rejects_only_a_changed_module_that_it_reads(project):
     assert code == 0, output
 
 
-@pytest.mark.parametrize("edited", ["library/outside.py", "skewbench/rank.py", "library/unused.py"])
+@pytest.mark.parametrize("edited", ["library/outside.py", "skewbench/pytorch/rank.py", "library/unused.py"])
 def test_a_job_notices_changes_outside_the_folder_of_its_task(tmp_path, edited):
     shutil.copytree(os.path.dirname(user_sources.__file__), tmp_path / "skewbench")
     os.utime(write_file(tmp_path / "library/outside.py", ""), (0, 0))
@@ -301,7 +302,7 @@ def task(data):
     return skewbench.TorchTask(torch.nn.Linear(4, 2), lambda y, t: torch.nn.functional.cross_entropy(
         y, t, label_smoothing=smoothing), samples, samples)
 """
-    server = serve.TaskServer(None, str(write_file(tmp_path / "mine.py", source)), "", "")
+    server = serve.TaskServer(mock.Mock(), str(write_file(tmp_path / "mine.py", source)), "", "")
     monkeypatch.setattr(serve, "configure_pytorch", lambda *options: None)
     monkeypatch.setattr(sys, "path", list(sys.path))
     monkeypatch.setattr(sys, "argv", [])
