@@ -172,9 +172,12 @@ class SourceServer:
 def take_steps(source, steps=1, workers=1, check_all=True):
     """Runs the source's algorithm(w) in this process and a replica. The workers have no neighbours."""
     server = SourceServer(source, workers)
-    with contextlib.closing(replica.Replica(server)) as process:
-        process.call("build")
-        check = algorithm_runner.ReplicaCheck(process, server.run, check_all)
+    with contextlib.ExitStack() as stack:
+        replicas = [replica.Replica(server) for _ in range(2 if check_all else 1)]
+        for process in replicas:
+            stack.callback(process.close)
+            process.call("build")
+        check = algorithm_runner.ReplicaCheck(server.run, *replicas)
         server.build(check)
         runner = server.runner
         for number in range(workers):
@@ -270,6 +273,8 @@ def installed(tmp_path, monkeypatch):
         ("class K: n = 0", "K.n += 1; w.x += K.n > 35"),
         ("e = torch.zeros(16)", "if w.step % 7 == 6: w.x += e.add_(w.x)"),
         ("e = torch.zeros(16)", "if w.id in (1, 2): w.x += e.add_(0.1 * w.x)"),
+        ("e = torch.zeros(16)", "if w.id == 3: w.x += e.add_(0.1 * w.x)"),
+        ("e = {}", "if w.step == 0: e[w.id] = w.x + 1\n if w.step > 20: w.x += e.get(w.id, 0)"),
         ("", "w.x += installed.compress(w.x)"),
         ("", "os.environ['KEPT'] += '1'; w.x += len(os.environ['KEPT'])"),
         ("torch.save(0, 'e.pt')", "w.x += 0.1 * torch.load('e.pt'); torch.save(w.x, 'e.pt')"),
@@ -314,6 +319,19 @@ def test_every_output_of_a_step_is_compared(use):
 def test_a_failure_of_the_replica_is_an_error(line, message):
     with pytest.raises(Error, match=message):
         take_steps(f"def algorithm(w):\n if skewbench.is_replica: {line}")
+
+
+@pytest.mark.parametrize("dtype", ["float8_e4m3fn", "uint16"])
+def test_types_that_pickle_cannot_load_reach_the_replica(dtype):
+    if not hasattr(torch, dtype):
+        pytest.skip(f"this PyTorch has no {dtype}")
+    runner = take_steps(f"def algorithm(w): w.x += w.state('s', torch.ones(16).to(torch.{dtype})).float()", 2)
+    assert runner._workers[0]._model.tolist() == [2] * 16
+
+
+def test_a_state_can_be_declared_in_inference_mode():
+    runner = take_steps("@torch.inference_mode()\ndef algorithm(w): w.x += w.state('s').add_(1)", 2)
+    assert runner._workers[0]._model.tolist() == [3] * 16
 
 
 def test_a_state_that_has_a_graph_can_be_repeated():
