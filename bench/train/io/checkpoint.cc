@@ -160,9 +160,12 @@ std::string Checkpoints::what_changed(const std::string& program, const std::str
   const std::string data = data_and_sources.substr(0, data_and_sources.find(' '));
   const std::string sources = data_and_sources.substr(data.size());
   const std::string edited = first_changed_source(sources, identity_.sources(sources));
-  if (program != identity_.program) return data != data_ ? "the program and the data have" : "the program has";
+  const auto build = [](const std::string& text) { return text.substr(0, text.find('+')); };
+  if (build(program) != build(identity_.program))
+    return data != data_ ? "the program and the data have" : "the program has";
   if (!edited.empty()) return edited + " has";
-  return data != data_ ? "the data have" : "";
+  if (data != data_) return "the data have";
+  return program != identity_.program ? "--replica-check has" : "";
 }
 
 std::optional<RunHistory> Checkpoints::read_unless_damaged(const std::string& path, const StateTable& state) {

@@ -32,8 +32,10 @@ bool continues_case(const LoadedCase<T>& run, const std::string& other_case, int
 
 template <class T>
 Checkpoints::Identity checkpoint_identity(const LoadedCase<T>& run) {
+  // A result that records a full replica check must have had it in every attempt.
+  const std::string check = run.settings.replica_check == "all" ? "+replica-check=all" : "";
   return {.case_string = run.settings.case_string,
-          .program = run.build,
+          .program = run.build + check,
           .data = [&run] { return data_checksum(run.data); },
           .sources = [&run](const std::string& earlier) { return run.user_sources(earlier); },
           .continues = [&run](const std::string& other, int64_t done) { return continues_case(run, other, done); }};

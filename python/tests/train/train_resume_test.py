@@ -133,3 +133,11 @@ def test_a_run_waits_to_see_whether_a_job_on_another_host_is_alive(tmp_path, is_
         os.utime(lock, (0, heartbeat + 1 if is_alive else 0))
         wait_for(lambda: process.poll() is not None)
     assert process.returncode == (1 if is_alive else 0)
+
+
+def test_a_sampled_replica_check_does_not_resume_as_a_full_one(tmp_path):
+    full = {"replica-check": "all"}
+    train(tmp_path / "sampled.h5", {}, code=42)
+    assert "--replica-check has changed since" in train(tmp_path / "sampled.h5", full, code=1)
+    train(tmp_path / "full.h5", full, code=42)
+    assert_resumes_bit_identically(tmp_path / "full.h5", full)
