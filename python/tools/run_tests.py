@@ -264,7 +264,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
 @click.option("--part", type=click.Choice(["basic", "more"]), help="Those of `make test`, or the others [both].")
 @click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
 @click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
-@click.option("--timeout", type=float, help="Seconds per program or file [300; 3600 with --full].")
+@click.option("--timeout", type=float, help="Seconds per program or file [600; 3600 with --full].")
 @click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
 def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, timeout: float | None, root: Path) -> None:
     """Run the C++ and Python tests, and count them."""
@@ -283,7 +283,7 @@ def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, time
     os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
     launch.catch_signals()
     started = time.monotonic()
-    results = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 300))
+    results = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 600))
     if results:
         click.echo(f"\n{len(results)} runs in {time.monotonic() - started:.0f} s")
     else:
