@@ -78,9 +78,9 @@ TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
   const char* own = "synthetic:4x4x1,5,101,10";
   EXPECT_EQ(split(101, 7, own), file.partition);
   EXPECT_EQ(refusal([&] { split(101, 7, "cifar10"); }),
-            path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
+            path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10; try --dataset " + own);
   EXPECT_EQ(refusal([&] { split(101, 8, own); }),
-            path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
+            path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8; try --workers 7");
   EXPECT_EQ(refusal([&] { split(100, 7, own); }),
             path + " has the sample index 100, but synthetic:4x4x1,5,101,10 has 100 samples");
 }

@@ -335,9 +335,10 @@ TEST(BadInput, IsRejectedWithAMessage) {
       message("dirichlet").starts_with("skew 'dirichlet' requires ALPHA, as in dirichlet:ALPHA (class proportions of"));
   EXPECT_EQ(message("iid:3"), "skew 'iid' takes no argument, but '3' was given");
   EXPECT_EQ(message("iid", 0), "the number of workers must be at least 1, not 0");
-  EXPECT_EQ(message("iid", 101), "100 samples are too few for 101 workers");
-  EXPECT_EQ(message("label-mod", 11),
-            "label-mod gives every worker a class of its own, so 10 classes are too few for 11 workers");
+  EXPECT_EQ(message("iid", 101), "100 samples are too few for 101 workers; lower --workers");
+  EXPECT_EQ(
+      message("label-mod", 11),
+      "label-mod gives every worker a class of its own, so 10 classes are too few for 11 workers; try --workers 10");
   EXPECT_NE(message("dirichle:0.1").find("did you mean 'dirichlet'"), std::string::npos);
   for (const char* bad : {"dirichlet:",
                           "dirichlet:-1",

@@ -47,7 +47,8 @@ TEST(SpreadValues, DrawsHaveTheirDistributionWithinTheLimits) {
 
 TEST(SpreadValues, ErrorsNameTheOptionAndTheValue) {
   EXPECT_EQ(refusal("0.1"), "--latency must be from 0.5 to 100, not 0.1");
-  EXPECT_EQ(refusal("1,2"), "--latency has 2 values for 3 workers; give one value, or one per worker");
+  EXPECT_EQ(refusal("1,2"),
+            "--latency has 2 values for 3 workers; give one value, or one per worker, or change --workers");
   for (const char* text : {"", "1,,2", "nan", "gamma:1:2", "uniform", "uniform:3", "uniform:3:1", "uniform:1:2:3",
                            "normal:3:-1", "normal:x:1"})
     EXPECT_THROW(read(text), Error) << text;

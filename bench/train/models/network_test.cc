@@ -344,7 +344,7 @@ TEST(Network, RejectsInvalidOptions) {
   EXPECT_THROW(case_architecture({"lenet", "group", {0, 28, 1}}), Error);
   EXPECT_THROW(case_architecture({"lenet", "group", {6, 6, 1}}), Error);  // nothing is left for the last pooling
   EXPECT_EQ(refusal([] { case_architecture({"vgg11", "none", {16, 40, 3}}); }),
-            "images of 16x40 are too small for this model: pool5 gets 1x3 pixels but needs 2x2");
+            "images of 16x40 are too small for this model: pool5 gets 1x3 pixels but needs 2x2; try --model mlp");
   EXPECT_THROW(case_architecture({"alexnet", "none", {11, 11, 3}}), Error);
   for (const char* norm : {"evo_norm_first", "batch_renorm"})
     EXPECT_THROW(case_architecture({"resnet18", norm, {8, 8, 3}, true}), Error);
