@@ -165,7 +165,8 @@ std::string Checkpoints::what_changed(const std::string& program, const std::str
     return data != data_ ? "the program and the data have" : "the program has";
   if (!edited.empty()) return edited + " has";
   if (data != data_) return "the data have";
-  return program != identity_.program ? "--replica-check has" : "";
+  const bool was_checked_enough = program.starts_with(identity_.program);  // a full check includes a sampled one
+  return was_checked_enough ? "" : "--replica-check has";
 }
 
 std::optional<RunHistory> Checkpoints::read_unless_damaged(const std::string& path, const StateTable& state) {

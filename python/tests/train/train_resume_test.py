@@ -141,3 +141,8 @@ def test_a_sampled_replica_check_does_not_resume_as_a_full_one(tmp_path):
     assert "--replica-check has changed since" in train(tmp_path / "sampled.h5", full, code=1)
     train(tmp_path / "full.h5", full, code=42)
     assert_resumes_bit_identically(tmp_path / "full.h5", full)
+
+
+def test_a_full_replica_check_resumes_as_a_sampled_one(tmp_path):
+    train(tmp_path / "full.h5", {"replica-check": "all"}, code=42)
+    assert_resumes_bit_identically(tmp_path / "full.h5", {})
