@@ -28,6 +28,8 @@ from skewbench import Error
 PR_SET_PDEATHSIG = 1  # from sys/prctl.h
 MAX_PRIVATE_COPY_BYTES = 64 << 20  # a larger file in read-write mode is assumed to be a dataset
 
+_rewritten: dict[str, int] = {}  # by path, the descriptors of the private copies that the current call can read back
+
 
 class Replica:
     """Forks, and calls methods of `server` in the child. The child prints nothing, and is killed with its parent.
@@ -96,6 +98,8 @@ def _serve(server: object, pipe: Connection) -> None:
             message = str(error).strip().partition("\n")[0]
             reply = None, f"{type(error).__name__} at {frame.filename}:{frame.lineno} ({message})"
         pipe.send(reply)
+        while _rewritten:
+            os.close(_rewritten.popitem()[1])
 
 
 def _disable_console() -> None:
@@ -158,11 +162,16 @@ def _redirect_open() -> None:
 
     def opener(file, flags):
         path = os.path.abspath(os.fsdecode(file))
+        if path in _rewritten:
+            return os.open(f"/proc/self/fd/{_rewritten[path]}", flags)
         if flags & os.O_CREAT and not flags & os.O_APPEND and not os.path.exists(path):
             created.add(path)
         if path in created or not _needs_private_copy(path, flags):
             return os.open(file, flags, 0o666)
-        return _open_private_copy(path, flags)
+        descriptor = _open_private_copy(path, flags)
+        if flags & os.O_TRUNC:
+            _rewritten[path] = os.dup(descriptor)
+        return descriptor
 
     def redirected_open(file, *arguments, **options):
         options["opener"] = options.get("opener") or opener

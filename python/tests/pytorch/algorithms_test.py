@@ -395,6 +395,17 @@ def algorithm(w):
     assert capfd.readouterr().out == "0\n1\n2\n3\n"
 
 
+@pytest.mark.parametrize("check_all", [False, True])
+def test_a_step_can_rewrite_and_reread_a_scratch_file(installed, check_all):
+    source = """
+def algorithm(w):
+    for _ in range(2):
+        torch.save(w.x + 1, 'scratch.pt')
+        w.x = torch.load('scratch.pt')
+"""
+    assert take_steps(source, 4, 2, check_all)._workers[0]._model.tolist() == [8] * 16
+
+
 def test_a_repetition_does_not_empty_a_log_that_its_step_has_begun(installed):
     source = """
 def algorithm(w):
