@@ -2,9 +2,11 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <cmath>
 #include <numeric>
 #include <span>
+#include <sstream>
 
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
@@ -32,8 +34,6 @@ TextPairs run_environment(const LoadedCase<T>& run, const std::string& command_l
   if (!run.warning.empty()) environment.emplace_back("warning", run.warning);
   if (!sources.empty()) environment.emplace_back("user_sources", sources);
   if (!settings.variant.empty()) environment.emplace_back("variant", settings.variant);
-  if (run.data.python && !run.data.python->notes().empty())
-    environment.emplace_back("task_notes", fmt::to_string(fmt::join(run.data.python->notes(), "\n")));
   return environment;
 }
 
@@ -92,6 +92,17 @@ std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::
   return edges;
 }
 
+/// Collective. Returns the distinct notes of all ranks, one per line.
+std::string gather_notes(const PythonTask& task, const exchange::Communicator& communicator) {
+  const exchange::PropertiesByRank gathered = exchange::gather_properties(
+      communicator, [&] { return exchange::Properties{{"notes", fmt::to_string(fmt::join(task.notes(), "\n"))}}; });
+  std::istringstream lines(fmt::to_string(fmt::join(gathered.at("notes"), "\n")));
+  std::vector<std::string> notes;
+  for (std::string note; std::getline(lines >> std::ws, note);)
+    if (std::ranges::count(notes, note) == 0) notes.push_back(note);
+  return fmt::to_string(fmt::join(notes, "\n"));
+}
+
 }  // namespace
 
 template <class T>
@@ -138,7 +149,10 @@ template <class T>
 void ResultWriter<T>::finish(const std::string& verdict, const std::string& reason, const std::string& warning) {
   const std::vector<EdgeRow> edges = gather_edges(run_.ctx.meter(), run_.communicator);
   const std::string sources = agreed([&] { return run_.user_sources(); });  // with what was imported during the run
+  std::string notes;
+  if (run_.data.python) notes = agreed([&] { return gather_notes(*run_.data.python, run_.communicator); });
   write([&](ResultFile& file) {
+    if (!notes.empty()) file.set_environment("task_notes", notes);
     if (!sources.empty()) file.set_environment("user_sources", sources);
     if (run_.trainer.comm_trace()) file.set_environment("timetable", run_.trainer.comm_trace()->text());
     file.finish(verdict, reason, edges, warning);

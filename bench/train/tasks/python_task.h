@@ -30,8 +30,8 @@ class PythonTask : public Task<float> {
   const std::string& digits() const { return fingerprint_; }
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
-  /// Log messages about what the task's numbers mean, or why one is missing.
-  const std::vector<std::string>& notes() const { return notes_; }
+  /// Log messages about what the task's numbers mean, or why one is missing. An evaluation can add one.
+  std::vector<std::string> notes() const;
 
   const Layout& layout() const override { return layout_; }
   double flops_per_sample() const override { return 0; }
@@ -77,7 +77,7 @@ class PythonTask : public Task<float> {
   std::string fingerprint_;
   std::string single_sample_train_error_, single_sample_test_error_;  // empty if the model takes a batch of one sample
   mutable uint64_t initial_checksum_ = 0;
-  std::vector<std::string> metric_names_, notes_;
+  std::vector<std::string> metric_names_;
   bool evaluations_add_up_ = true, has_accuracy_ = false, takes_images_ = false;
   int64_t evaluation_batch_ = 1, sample_bytes_ = 0;
 };

@@ -132,6 +132,22 @@ def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
     assert "mean over batches" in rows.attrs["notes"][0]
 
 
+def test_the_result_says_that_a_loss_has_stopped_being_the_cross_entropy(folder):
+    source = """
+import skewbench, torch
+def task(data):
+    model = torch.nn.Linear(1, 2, bias=False)
+    torch.nn.init.zeros_(model.weight)
+    def loss(scores, target):
+        return torch.nn.functional.cross_entropy(scores + model.weight.T, target)
+    samples = [(torch.ones(1), int(i % 8 == 0)) for i in range(64)]
+    return skewbench.TorchTask(model, loss, samples, samples)
+"""
+    rows = skewbench.train(write_file(folder / "late.py", source), workers=2, ranks=2, batch=8, progress=False)
+    assert list(rows.accuracy.isna().iloc[[0, -1]]) == [False, True]
+    assert "mean over batches" in rows.attrs["notes"][0]
+
+
 def test_a_failing_torch_task_shows_its_traceback(capsys):
     samples = [(torch.ones(1), 0)] * 64
     task = skewbench.TorchTask(torch.nn.Linear(1, 2), task_of("task = lambda *_: 1 / 0"), samples, samples)

@@ -184,8 +184,10 @@ class Scorer:
             self._label_weight += predictions.weight
         elif self._is_verified:
             self._is_verified = False
-            if math.isfinite(batch.loss):
-                warnings.warn(f"{BATCH_MEAN_NOTE} in every batch; {ACCURACY_ADVICE}", stacklevel=1)
+            note = f"{BATCH_MEAN_NOTE} in every batch"
+            if math.isfinite(batch.loss) and note not in self.notes:
+                self.notes = [other for other in self.notes if other != SUM_NOTE] + [note]
+                warnings.warn(f"{note}; {ACCURACY_ADVICE}", stacklevel=1)
         target = batch.metric_arguments["target"]
         if predictions and self._counts_hits:
             self._class_hits.update(predictions.hits(1).tolist())

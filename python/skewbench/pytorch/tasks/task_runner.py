@@ -161,7 +161,6 @@ class TaskRunner(ModelRunner):
     Attributes:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
         has_accuracy, metric_names, evaluations_add_up: see Scorer.
-        notes: log messages.
         first_results: see FlatModule.
         samples_repeat: whether samples are the same when they are loaded again.
         eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
@@ -175,11 +174,11 @@ class TaskRunner(ModelRunner):
         self._check_all = check_all
         self._batch_count = 0
         self._has_unchecked_batches = False
-        self.notes = list(self._modes.notes)
+        self._notes = list(self._modes.notes)
         self._share_module(reference)
         self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
         if self.why_not_one_sample["test"]:
-            self.notes.append(
+            self._notes.append(
                 "evaluation merges a last batch of one sample into the batch before it, "
                 f"because {self.why_not_one_sample['test']}"
             )
@@ -187,18 +186,22 @@ class TaskRunner(ModelRunner):
         self.first_results = self._flat.first_results
         self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
         self._flat.release()
-        self.notes += self._scorer.notes
         self.has_accuracy = self._scorer.has_accuracy
         self.metric_names = self._scorer.metric_names
         self.evaluations_add_up = self._scorer.adds_up
         self.eval_batch = task.eval_batch
+
+    @property
+    def notes(self) -> list[str]:
+        """Messages for the log and the result file. An evaluation can add one."""
+        return self._notes + self._scorer.notes
 
     def _share_module(self, reference: Reference | None) -> None:
         """Prepares the module to serve many workers, and notes the input that it does not use."""
         task = self._task
         probes = self._probes()
         self._flat = FlatModule(self._modules, self._modes, probes, task.find_unused_parameters, reference)
-        self.notes += self._flat.notes
+        self._notes += self._flat.notes
         self._first_batch = probes[0].load()
 
         def compute(batch):
@@ -206,10 +209,10 @@ class TaskRunner(ModelRunner):
                 self._forward(batch, is_training)
                 self._flat.release()
 
-        self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
+        self._notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
         self.samples_repeat = batches.have_equal_values(self._first_batch, self._make_probe(PROBE_SAMPLES).load())
         if not self.samples_repeat:
-            self.notes.append(
+            self._notes.append(
                 "the same samples differ when they are loaded again, so results depend on the number of ranks "
                 "and may count as outdated "
                 "(let transforms and collate= draw from the global generators of torch, random or numpy)"
