@@ -128,7 +128,7 @@ def command(**options: Any) -> None:
         skewbench leaderboard --html page.html       explore networks with sliders
 
     Each run is trained once, and its time is simulated. The network `regions:100x` has 100x larger messages.
-    Your entries and custom workloads are trained after a time estimate. Rules: results/summaries/leaderboard.md.
+    Your entries and custom workloads are trained after a time estimate. Rules: docs/own_algorithm.md.
     """
     request = Request(**options)
     with Spinner("Preparing the leaderboard"):
