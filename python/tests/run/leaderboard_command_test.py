@@ -104,7 +104,7 @@ def test_each_stored_trace_gives_the_simulated_time_of_its_run(name):
     workload = RULES.workloads[name]
     group = leaderboard.LeaderboardRuns.for_entries(workload, ENTRIES, RULES)
     leaderboard.drop_incomplete_entries([group], RULES)
-    assert {trial.entry.name for trial in group.trials} >= set(RULES.exempt_from_trials)
+    assert {trial.entry.name for trial in group.trials} == {entry.name for entry in ENTRIES}
     runs = group.runs()
     assert not {run.config["algorithm"].partition(":")[0] for run in runs} & set(RULES.barred)
     request = "".join(f"{run.comm_trace}{run.rows['step'][-1]:.0f}\n" for run in runs)
