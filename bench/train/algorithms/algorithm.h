@@ -100,6 +100,7 @@ struct AlgorithmEntry {
   bool tolerates_absence = false;        ///< allows --absence
   bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on simulated time
   bool has_own_weights = false;          ///< ignores the topology's mixing weights, so --weights is rejected
+  bool sparsifies_statistics = false;    ///< allows --running-stats sparse
   bool uses_all_reduce = false;          ///< uses all-reduce throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected
   const char* shares_samples = nullptr;  ///< a parameter that makes it send samples unless it is 0

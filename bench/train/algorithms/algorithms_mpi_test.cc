@@ -317,6 +317,61 @@ TEST(Algorithms, GossipMixesStatisticsWithTheMixingWeights) {
   expect_equal(mixed.run(9, true), statistics(mixed, mixed.world.w(), 9));
 }
 
+// The reference has the form of the authors' code: a sum S <- 0.999 S + batch value, whose count has reached 1000.
+// The learning rate is so small that no parameter is significant.
+TEST(Algorithms, GaiaSendsSparseStatisticsAboveItsThreshold) {
+  Problem problem(case_of(find_algorithm("gaia").entry, "gaia:threshold=0.01", 5, "0/lr=1e-9/running-stats=sparse"), 3);
+  for (std::size_t i = 0; i < 5; ++i) problem.data.b[i * kDimension] = 3.0 * static_cast<double>(i);
+  Matrix sums(5, 1, 1000 * kFirstStatistic);
+  Vector unsent(5);
+  int messages_of_first = 0;
+  for (int step = 0; step < 40; ++step) {
+    Vector sent(5);
+    for (std::size_t i = 0; i < 5; ++i) {
+      const double change = problem.data.b[i * kDimension] - 0.001 * sums[i][0];
+      sums[i][0] += change;
+      unsent[i] += change;
+      if (std::fabs(unsent[i] / sums[i][0]) > 0.01) std::swap(sent[i], unsent[i]);
+    }
+    for (std::size_t i = 0; i < 5; ++i)
+      for (std::size_t j = 0; j < 5; ++j)
+        if (j != i) sums[i][0] += sent[j];
+    messages_of_first += sent[0] != 0;
+  }
+  int64_t payload = 0;
+  expect_equal(problem.run(40, true, &payload, "x", exchange::Communicator(MPI_COMM_SELF)),
+               sums.each([](auto, auto, double sum) { return sum / 1000; }));
+  EXPECT_GT(messages_of_first, 0);
+  EXPECT_EQ(payload, messages_of_first * 4 * 16) << "a value and an index for 4 receivers";
+}
+
+TEST(Algorithms, DgcSumsSparseStatistics) {  // the top-k of a single number always takes it
+  Problem problem(case_of(find_algorithm("dgc").entry, "dgc", 5, "0/running-stats=sparse"), 3);
+  double sum = 1000 * kFirstStatistic, batch_values = 0;
+  for (std::size_t i = 0; i < 5; ++i) batch_values += problem.data.b[i * kDimension];
+  for (int step = 0; step < 9; ++step) sum += batch_values - 5 * 0.001 * sum;
+  expect_equal(problem.run(9, true), Matrix(5, 1, sum / 1000));
+}
+
+TEST(Algorithms, DgcSendsOnlyTheTopOfSparseStatistics) {
+  const Settings settings = parse_case(
+      "train:synthetic:12x12x1,3,60,20/lenet5/batch/complete/n2/iid/dgc:stage=0/seed1/batch=3/running-stats=sparse");
+  const CaseData data = load_case(settings);
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  Trainer<float> trainer(settings, data.dataset, data.partition, alone);
+  trainer.step(0);
+  Context<float>& ctx = trainer.context();
+  int64_t coordinates = 0;
+  for (const Tensor& tensor : ctx.layout().tensors()) {
+    coordinates += std::max<int64_t>(1, tensor.length / 1000);
+    if (tensor.kind != TensorKind::running_statistic) continue;
+    int changed = 0;
+    for (int64_t k = tensor.offset; k < tensor.offset + tensor.length; ++k) changed += ctx.x(0)[k] != ctx.initial()[k];
+    EXPECT_TRUE(changed == 1 || changed == 2) << "each worker sends one value of " << tensor.name;
+  }
+  EXPECT_EQ(ctx.meter().ledger.sent_by(0).payload, 8 * coordinates);
+}
+
 // One step with tensors of 7 and 3 doubles and 7 receivers.
 // An index has 4 bytes, and messages are padded to whole doubles.
 TEST(Algorithms, SparseMessagesHaveTheExpectedSize) {

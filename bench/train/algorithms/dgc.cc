@@ -88,14 +88,14 @@ struct Dgc : Algorithm {
     const bool has_one_top = ctx.parameters().word("top") == "model";
     if (has_one_top) {
       const auto k = static_cast<int64_t>(density() * static_cast<double>(ctx.layout().parameters()));
-      parts.push_back({0, ctx.layout().statistics_begin(), std::max<int64_t>(1, k)});
+      parts.push_back({0, updates.sparse_end(), std::max<int64_t>(1, k)});
     }
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
-      if (has_one_top && tensor.kind != TensorKind::running_statistic) continue;
+      const bool is_mixed_statistic = tensor.offset >= updates.sparse_end();
+      if (has_one_top && !is_mixed_statistic) continue;
       const double wanted = density() * static_cast<double>(tensor.length);
-      const bool is_whole =
-          tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
+      const bool is_whole = is_mixed_statistic || (is_official && tensor.kind != TensorKind::weight);
       const int64_t k = is_whole ? tensor.length
                                  : std::max<int64_t>(1, static_cast<int64_t>(is_official ? std::ceil(wanted) : wanted));
       parts.push_back({tensor.offset, tensor.length, k, is_whole});
@@ -119,8 +119,10 @@ const Registered<Dgc> dgc{
                      "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"},
                     {"top", "tensor", "tensor | model",
                      "choose the largest coordinates of each tensor (published), or of the whole model"}},
-     .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"}},
+     .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"},
+                 {"running-stats=sparse", "its messages hold gradients only", "form=official"}},
      .has_own_weights = true,
+     .sparsifies_statistics = true,
      .tunable = {"share",
                  {"0.1", "0.04", "0.02", "0.01", "0.004", "0.002", "0.001"},
                  {{"stage", "0"}, {"masking", "off"}, {"updates", "mean"}, {"top", "model"}}}}};

@@ -3,7 +3,7 @@
 //   S_i = coordinates where |v_i / h_i| > T                          always where h_i is 0
 //   x_i = h_i + sum over j != i of v_j on S_j,  v_i = 0 on S_i
 // `updates=mean` scales every h - x by 1/n. Mixed running statistics are averaged in every step:
-// n decreases that were each held back until they reached T would make a variance negative.
+// n decreases that were each held back until they reached T can make a variance negative, as with sparse ones.
 //
 // Hsieh et al., NSDI 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp).
 // That code sums the updates, so n workers move n times as far as all_reduce_sgd, and its configurations divide the
@@ -38,7 +38,7 @@ struct Gaia : Algorithm {
       T *x = ctx.x(i), *v = unsent(i);
       local.take(i, half(i));
       updates.accumulate(update_weight, x, half(i), v);
-      ctx.combine_parameters({{update_weight, half(i)}, {-update_weight, x}, {1, x}}, x);
+      ctx.combine_range({{update_weight, half(i)}, {-update_weight, x}, {1, x}}, x, 0, updates.sparse_end());
       ctx.copy_unexchanged(half(i), x);
     });
     ctx.for_each_worker([&](int i) { updates.take_significant(i, threshold(), ctx.x(i), unsent(i)); });
@@ -60,6 +60,7 @@ const Registered<Gaia> gaia{
                     {"updates", "published", "published | mean",
                      "sum the updates (n times all_reduce_sgd's step), or average them"}},
      .has_own_weights = true,
+     .sparsifies_statistics = true,
      .tunable = {"threshold", {"0.02", "0.05", "0.1", "0.2", "0.3", "0.4", "0.5"}}}};  // SkewScout's list, from memory
 
 }  // namespace skewbench::train

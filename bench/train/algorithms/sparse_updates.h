@@ -3,6 +3,10 @@
 // A message holds the values of all parts, then their int32 indices within each part: 64 bits per float coordinate.
 // A part that is sent whole has no indices. The receiver either knows the parts or infers them from the message length.
 // All workers select with the same scratch memory, so only accumulate() may run in parallel.
+//
+// Mixed running statistics are sent whole and averaged. Sparse ones are selected and summed like parameters, and take
+// each batch with weight 0.001, as in kevinhsieh/non_iid_dml (batch_norm_layer.cu). That code starts them at 0 and
+// divides by a running count, which tends to a constant. We start at mean 0 and variance 1, and keep no count.
 #pragma once
 
 #include <algorithm>
@@ -39,10 +43,15 @@ class SparseUpdates {
         {.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
-  /// sum += share (to - from) over the exchanged elements. Running statistics always get the weight 1/n,
+  /// Returns the end of the elements that are subject to selection. Mixed running statistics follow.
+  int64_t sparse_end() const {
+    return ctx_.hyper().sparse_statistics ? ctx_.exchanged() : ctx_.layout().statistics_begin();
+  }
+
+  /// sum += share (to - from) over the exchanged elements. Mixed running statistics get the weight 1/n,
   /// because a sum over workers could make a variance negative.
   void accumulate(double share, const T* from, const T* to, T* sum) {
-    const int64_t begin = ctx_.layout().statistics_begin();
+    const int64_t begin = sparse_end();
     // This order keeps the difference of close vectors exact.
     const auto add_to = [&](int64_t at, int64_t count, T weight) {
       mix({{to + at, 1, weight}, {from + at, 1, -weight}, {sum + at, 1, 1}}, count, sum + at);
@@ -71,7 +80,7 @@ class SparseUpdates {
   /// If at least half of the parameters qualify, it takes the whole vector, which needs no more bytes.
   /// Mixed running statistics are always taken.
   void take_significant(int worker, double threshold, const T* w, T* v) {
-    const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count;
+    const int64_t count = sparse_end(), statistics = ctx_.exchanged() - count;
     // Growing it later would free device memory, after which all CUDA graphs are captured again.
     if (memory_.on_device()) outgoing(worker).data.at_least(ctx_.exchanged());
     int64_t found = 0;
@@ -83,7 +92,7 @@ class SparseUpdates {
 
   /// Infers the parts from the length of a take_significant() message.
   std::vector<SparsePart> significant_parts(int64_t length) const {
-    const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count, size = sizeof(T);
+    const int64_t count = sparse_end(), statistics = ctx_.exchanged() - count, size = sizeof(T);
     length -= statistics;
     return {{0, count, length == count ? count : length * size / (size + 4), length == count},
             {count, statistics, statistics, true}};
@@ -102,7 +111,7 @@ class SparseUpdates {
     ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
   }
 
-  /// Adds all workers' messages to `out` in worker order, skipping the parameters of `to` unless `with_own`.
+  /// Adds all workers' messages to `out` in worker order, skipping what `to` selected unless `with_own`.
   /// message_parts(length) returns a message's parts.
   template <class MessageParts>
   void add(int to, bool with_own, MessageParts message_parts, T* out) {
@@ -111,7 +120,7 @@ class SparseUpdates {
                                                : ctx_.exchange().received(channel_, from, to);
       REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
               ctx_.parameters().canonical_name(), to, from);
-      arrange(message_parts(slice.count), from == to && !with_own ? ctx_.layout().statistics_begin() : 0);
+      arrange(message_parts(slice.count), from == to && !with_own ? sparse_end() : 0);
       const T* const values = slice.as<T>();
       whole_.transfer(quantize::TransferKind::add, values, out);
       for (const quantize::Segment& s : sparse_.calls()) {

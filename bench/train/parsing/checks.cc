@@ -46,7 +46,7 @@ void check_names(const Options& options) {
   if (!options.text("init").starts_with("file:"))
     check_choice(options, "init", {"published", "fan-in", "pytorch", "file:PATH"});
   check_choice(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
-  check_choice(options, "running-stats", {"local", "mixed", "frozen"});
+  check_choice(options, "running-stats", {"local", "mixed", "sparse", "frozen"});
   check_choice(options, "eval-point", {"after_mixing", "before_mixing"});
   check_choice(options, "all-reduce", {"fixed_order", "library"});
 }
@@ -84,6 +84,7 @@ void check_task(const PythonFile& task, const Options& options) {
           "which initialises its own parameters");
   require(options.is_default("kernels"), "kernels", "which uses PyTorch's kernels");
   require(options.text("running-stats") != "frozen", "running-stats", "whose module decides how it normalises");
+  require(options.text("running-stats") != "sparse", "running-stats", "whose module sets the weight of a batch");
   require(options.is_default("pixels") || dataset != kOwn, "pixels", "which has no --dataset");
   require(dataset != "quadratics" && dataset != "pca" && dataset != "collaboration", "dataset",
           "which can only be given images");
@@ -122,6 +123,9 @@ void check_model_and_dataset(const Settings& settings) {
 
 /// Throws if an option has a value that the algorithm's registration rejects.
 void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) {
+  REQUIRE(options.text("running-stats") != "sparse" || algorithm.entry.sparsifies_statistics,
+          "--running-stats sparse needs one of {}, not {}", algorithms_with(&AlgorithmEntry::sparsifies_statistics),
+          algorithm.entry.name);
   for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.wrapped}) {
     if (!entry) continue;
     for (const Rejection& rejection : entry->rejects) {

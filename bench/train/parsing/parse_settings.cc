@@ -94,7 +94,8 @@ void copy_model(Settings& settings) {
   if (!settings.task) settings.norm = parse_norm_option(options.text("norm"), settings.groups);
   if (options.text("init").starts_with("file:"))
     settings.initial_model = split_argument(settings.located.at("init")).argument;
-  settings.hyper.mix_statistics = options.text("running-stats") == "mixed";
+  settings.hyper.sparse_statistics = options.text("running-stats") == "sparse";
+  settings.hyper.mix_statistics = options.text("running-stats") == "mixed" || settings.hyper.sparse_statistics;
   settings.hyper.freeze_statistics = options.text("running-stats") == "frozen";
 }
 

@@ -81,6 +81,11 @@ TEST(TrainBits, BatchNormWithLocalStatistics) { expect_same_bits_of("synthetic:1
 TEST(TrainBits, BatchNormWithMixedStatistics) {
   expect_same_bits_of("synthetic:12x12x2,3,84,40/lenet/batch", "/running-stats=mixed");
 }
+TEST(TrainBits, BatchNormWithSparseStatistics) {
+  for (const std::string algorithm : {"gaia", "dgc"})
+    expect_same_bits("train:synthetic:12x12x2,3,84,40/lenet/batch/complete/n7/label:60/" + algorithm +
+                     "/seed2/batch=3/eval-samples=20/running-stats=sparse");
+}
 TEST(TrainBits, BatchNormWithFrozenStatistics) {
   expect_same_bits_of("synthetic:12x12x2,3,84,40/lenet/batch", "/running-stats=frozen");
 }

@@ -112,6 +112,17 @@ TEST(TrainCuda, LowPrecisionMatchesTheHostOnDoubleTreesAndWithStatistics) {
   }
 }
 
+TEST(TrainCuda, SparseStatisticsMatchTheHost) {
+  NEEDS_DEVICE();
+  for (const char* algorithm : {"complete/n3/iid/gaia", "complete/n3/iid/dgc"}) {
+    SCOPED_TRACE(algorithm);
+    const std::string host =
+        case_of("synthetic:12x12x1,3,60,20/lenet5/batch", algorithm, "/kernels=ref/running-stats=sparse");
+    expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
+                        run(host, *exchange::test_communicator()));
+  }
+}
+
 TEST(TrainCuda, IsBitIdenticalOnAnyNumberOfRanks) {
   NEEDS_DEVICE();
   const exchange::Communicator alone(MPI_COMM_SELF);

@@ -20,6 +20,7 @@ struct Hyperparameters {
   int64_t batch = 32;
   std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
   bool mix_statistics = false;        ///< running statistics are exchanged like parameters
+  bool sparse_statistics = false;     ///< and pass through the threshold or top-k; implies mix_statistics
   bool freeze_statistics = false;
   bool reference_kernels = false;   ///< --kernels ref, which includes the optimiser
   bool reduces_by_library = false;  ///< --all-reduce library

@@ -27,7 +27,8 @@ const std::vector<OptionGroup>& case_options() {
          "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the "
          "image, and mirrors). Determined by seed, worker, sample and pass."},
         {"running-stats", "local",
-         "Batch norm's running statistics: local | mixed (exchanged like parameters) | frozen."}}},
+         "Batch norm's running statistics: local | mixed (exchanged like parameters) | sparse (through the threshold "
+         "of gaia or the top-k of dgc) | frozen."}}},
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},

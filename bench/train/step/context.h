@@ -134,7 +134,7 @@ class Context {
   double lr_ratio() const { return learning_rates_[1] > 0 ? learning_rates_[0] / learning_rates_[1] : 0; }
 
   /// Returns the length of the exchanged prefix of the flat vector.
-  /// It includes the running statistics only if they are mixed.
+  /// It includes the running statistics only if they are mixed or sparse.
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
 
   /// Returns the format of that prefix with --codec bf16 or int8. Running statistics stay float32.
@@ -210,6 +210,7 @@ class Context {
                          .nesterov = hyper_.is_nesterov,
                          .frozen_statistics = hyper_.freeze_statistics,
                          .decoupled_decay = hyper_.is_adamw};
+    if (hyper_.sparse_statistics) options.statistic_momentum = 0.001;  // see algorithms/sparse_updates.h
     options.correct_moments(step_);
     return options;
   }

@@ -18,6 +18,14 @@ class NamesAndSizes(TrainTest):
         for expected_message, options in table:
             self.assert_refused(expected_message, *options.split(), "--show-case", out=None)
 
+    def test_sparse_statistics_need_an_algorithm_that_selects_them(self):
+        self.refuse_all(
+            [
+                ("sparse needs one of dgc, gaia", "--running-stats sparse --algorithm fedavg"),
+                ("its messages hold gradients only", "--running-stats sparse --algorithm dgc:form=official"),
+            ]
+        )
+
     def test_unknown_names_suggest_the_nearest(self):
         self.refuse_all(
             [

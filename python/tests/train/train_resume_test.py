@@ -66,6 +66,14 @@ def test_int8_with_batch_norm_resumes_bit_identically(tmp_path, algorithm, stati
     assert_resumes_bit_identically(tmp_path / "x.h5", changes)
 
 
+@pytest.mark.parametrize("algorithm", ["gaia", "dgc"])
+def test_sparse_statistics_resume_bit_identically(tmp_path, algorithm):
+    changes = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch"}
+    changes |= {"algorithm": algorithm, "running-stats": "sparse"}
+    train(tmp_path / "x.h5", changes, code=42)
+    assert_resumes_bit_identically(tmp_path / "x.h5", changes)
+
+
 @pytest.mark.parametrize(("second", "third"), [({}, LONGER), (LONGER, {})])
 def test_later_evaluations_of_another_length_are_not_reused(tmp_path, second, third):
     out, changes = tmp_path / "x.h5", {"eval-full": "5"}
