@@ -18,6 +18,7 @@ from skewbench.papers import (
     published,
     steps_figure,
     summary,
+    table_figure,
     tables,
     verdict,
 )
@@ -160,7 +161,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
             if table.is_exact:
                 steps_figure.draw(table, results, figure)
             else:
-                agreement.draw(agreement.accuracy_points(table, results), figure)
+                table_figure.draw(table, results, figure)
 
 
 @command.command()

@@ -30,7 +30,7 @@ def block(table: PublishedTable, results: list[CellResult]) -> Block:
         row = [cell.row, cell.column, cell.published["value"]]
         if cell in shown:
             texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
-            row += [(texts["ours"] or "-") + _marks(shown[cell]), texts[compared] or "-"]
+            row += [(texts["ours"] or "-") + marks(shown[cell]), texts[compared] or "-"]
         elif shown:
             row += ["-", "-"]
         rows.append(row)
@@ -48,15 +48,22 @@ def equal_counts(results: list[CellResult]) -> str:
     return f"{equal} of {runs} step counts equal the published ones"
 
 
-def _marks(result: CellResult) -> str:
-    marks = ""
+def marks(result: CellResult) -> str:
+    """Returns the keys of MARKS that apply to a result."""
+    text = ""
     if result.departures or result.cell.no_verdict:
-        marks += "*"
+        text += "*"
     if result.rate == comparison.TUNED:
-        marks += "†"
+        text += "†"
     if result.judgement.failed:
-        marks += "‡"
-    return marks
+        text += "‡"
+    return text
+
+
+def explain_marks(results: list[CellResult]) -> list[str]:
+    """Returns a note for each mark that these results have."""
+    used = "".join(map(marks, results))
+    return [f"({mark}) {meaning}" for mark, meaning in MARKS.items() if mark in used]
 
 
 def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
@@ -73,8 +80,7 @@ def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
         notes.append(f"difference: ours minus published, in {units}, with its 95 % interval")
     if any(verdict.published_sample(cell).count == math.inf for cell in compared):
         notes.append("a published value without a known spread counts as exact")
-    used = "".join(map(_marks, results))
-    return notes + [f"({mark}) {meaning}" for mark, meaning in MARKS.items() if mark in used]
+    return notes + explain_marks(results)
 
 
 def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str]:

@@ -100,6 +100,16 @@ def test_the_brief_status_is_short():
     assert lines[0].split()[2:5] == ["agree", "differ", "undecided"] and len(lines) <= 15
 
 
+def test_the_figure_of_a_table_labels_its_bars_and_missing_cells(tmp_path):
+    figure = tmp_path / "figure.svg"
+    paper("show", "dpa-fashion-mnist", "--figure", str(figure))
+    labels = re.findall("<!-- (.*) -->", figure.read_text())
+    assert labels[labels.index("85.974") + 1] == "86.4, n=5"
+    assert "not run" in labels and f"(‡) {summary.MARKS['‡']}" in labels
+    with pytest.raises(Error, match="no published accuracies"):
+        paper("show", "skewscout-savings", "--figure", str(figure))
+
+
 def test_the_status_sets_published_accuracies_against_ours(tmp_path):
     points = {point.name: point for point in ReproductionStatus(comparison.stored_runs()).accuracies()}
     dsgd = points["DSGD, alpha 0.1"]
