@@ -291,7 +291,7 @@ TABLES = {
     "compression": compression_table,
     "injection": injection_table,
 }
-FIGURES = {"quagmire": draw_skewscout, "quantised_data": draw_upload, "scadles": draw_streams}
+FIGURES = {"skewscout": draw_skewscout, "quantised_data": draw_upload, "scadles": draw_streams}
 
 
 @click.command()

@@ -115,10 +115,11 @@ def test_the_stored_runs_of_a_variant_count(write):
 
 
 def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
-    write_as_published(write, [0.781, 0.782, 0.783], algorithm="gaia", norm="batch", lr="0.002")  # these would agree
-    assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "no verdict"]
-    assert [row("DGC, BatchNorm/iid")[2], row("DGC, GroupNorm/iid")[2]] == ["no verdict", "not run"]
-    assert "no verdict for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm" in text()
+    options = {"algorithm": "dgc:stage=8", "norm": "batch", "lr": "0.002", "running-stats": "sparse"}
+    write_as_published(write, [0.630, 0.631, 0.632], **options)  # these would agree
+    assert row("DGC, BatchNorm/iid") == ["63.1", "63.1 ± 0.10 n=3", "no verdict"]
+    assert [row("DGC, BatchNorm/label 100 %")[2], row("DGC, GroupNorm/iid")[2]] == ["no verdict", "not run"]
+    assert "no verdict for 'DGC, BatchNorm': another algorithm" in text()
 
 
 def test_one_seed_is_undecided(write):

@@ -116,7 +116,7 @@ def test_a_table_makes_the_cases_that_fill_it():
 
 def test_variants_follow_their_table_and_are_not_inherited():
     names = [file.name for file in published.sweep_files("quagmire-norms")]
-    assert names == ["quagmire-norms", "quagmire-more-seeds", "quagmire-two-workers", "quagmire-short-rounds"]
+    assert names == ["quagmire-norms", "quagmire-more-seeds", "quagmire-two-workers", "quagmire-script-values"]
     assert [file.name for file in published.sweep_files("quagmire-models")] == ["quagmire-models"]
 
 
@@ -183,7 +183,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("relaysum-figure2", 300),
         ("relaysum-appendix-quadratics", 26),
         ("relaysum-table2", 156),
-        ("quagmire-norms", 96 + 4 + 1 + 1),
+        ("quagmire-norms", 96 + 4 + 1 + 8),
         ("quagmire-models", 192),
         ("scadles-figure6", 96),
         ("jobs/sweeps/accuracy_lost.toml", 1450),
@@ -203,7 +203,7 @@ def test_tuned_learning_rates_add_cases_to_those_at_published_rates(tmp_path, sp
     file.rates_path = tmp_path / "rates.toml"
     assert len(expand(file, untuned="skip").cases) == 16 * 3
     ask_defaults(file, file.rate_keys())
-    file.save_rate("algorithm=gaia norm=group skew=iid", 0.07)
+    file.save_rate("algorithm=gaia:threshold=0.1 norm=group skew=iid", 0.07)
     rates = [case.config["lr"] for case in expand(file, untuned="skip").cases]
     assert (len(rates), rates.count("0.07")) == (17 * 3, 3)
 

@@ -167,13 +167,13 @@ def test_without_runs_nothing_has_a_verdict(empty_status):
     assert (judged, not_run + no_verdict) == ([0, 0, 0], len(empty_status.scores))
     block = empty_status.by_table()
     rows = {row[0]: row[4:] for row in block.rows}
-    assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]] == [[12, 2], [12, 4], [0, 5]]
+    assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]] == [[12, 2], [14, 2], [0, 5]]
     assert max(map(len, layout.as_text(block).splitlines())) <= 80
 
 
 def test_cells_without_a_verdict_cost_nothing(empty_status):
     runs = {row[0]: row[1] for row in empty_status.missing().rows}
-    assert runs["quagmire-norms"] == 12 * 3
+    assert runs["quagmire-norms"] == 14 * 3
     assert "qgm-introduction" not in runs
 
 

@@ -73,7 +73,7 @@ def test_a_table_runs_the_matching_cases_of_its_variants_too(cli):
 
 
 def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_path):
-    one_case = ["quagmire-norms", "--only", "group/.*/iid/fedavg/seed1", "--ranks", 1]
+    one_case = ["quagmire-norms", "--only", "group/.*/iid/fedavg:every=20/seed1", "--ranks", 1]
     result = cli("paper", "run", *one_case, "--set", f"data={tmp_path}", code=1)
     assert "with --set data=FOLDER" in " ".join((result.stdout + result.stderr).split())
 
@@ -89,7 +89,7 @@ def test_a_table_for_gpus_says_how_to_go_on_without_one(cli):
 
 
 def test_published_learning_rates_need_no_tuning(cli, tmp_path):
-    command = ["paper", "run", "quagmire-norms", "--dry-run", "--only", "/group/.*/iid/fedavg/seed1/"]
+    command = ["paper", "run", "quagmire-norms", "--dry-run", "--only", "/group/.*/iid/fedavg:every=20/seed1/"]
     assert re.findall(r"--out results/(\w+)/", cli(*command).stdout) == ["runs"]
     with_tuning = cli(*command, "--tune").stdout
     assert re.findall(r"--out results/(\w+)/", with_tuning) == ["tuning", "runs"]
