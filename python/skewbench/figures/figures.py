@@ -91,7 +91,10 @@ def _has_other_values(run: Run) -> bool:
 
 
 def _accuracy(grid: Grid) -> Quantity:
-    return Quantity("test accuracy (%)", lambda run: run.accuracy_percent(grid.metric))
+    label = "test accuracy (%)"
+    if grid.metric != "mean":
+        label += f"\n{METRICS[grid.metric]}"
+    return Quantity(label, lambda run: run.accuracy_percent(grid.metric))
 
 
 def _time(grid: Grid) -> Quantity:

@@ -32,6 +32,12 @@ def test_a_band_spans_the_seeds_and_not_the_workers(runs):
     assert "means over 2 seeds; bands span the lowest to the highest seed" in drawing.caption
 
 
+def test_the_axis_names_a_metric_other_than_the_default(runs):
+    write_two_seeds(runs)
+    (panel,) = figures.by_epochs(runs.grid(metric="worst")).figure.axes
+    assert "worst worker" in panel.get_ylabel()
+
+
 def test_a_run_that_sends_nothing_is_a_level_against_bytes(runs):
     runs.write([[0.1, 0.1], [0.7, 0.9]])
     runs.write([[0.1, 0.1], [0.2, 0.4]], {"algorithm": "no_communication"}, payload_per_step=0)
