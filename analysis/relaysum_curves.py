@@ -19,7 +19,11 @@ from skewbench.results.results_file import Run
 PUBLISHED = published.PUBLISHED / "relaysum_fig4_curves.csv"
 UNFINISHED = ROOT / "results/summaries/relaysum_table2_unfinished.csv"
 SWEEP = "relaysum-figure4"
-METHODS = {"all-reduce": "all_reduce_sgd", "RelaySGD": "relaysgd"}  # the paper's name: our algorithm
+METHODS = {  # the published curve: our algorithm and momentum
+    "all-reduce": ("all_reduce_sgd", 0.9),
+    "all-reduce without momentum": ("all_reduce_sgd", 0),
+    "RelaySGD": ("relaysgd", 0.9),
+}
 UNFINISHED_METHODS = {"relaysgd": "RelaySGD", "qg_dsgdm_n": "quasi-global momentum"}
 STEPS_PER_EPOCH = 97  # the authors drop the short last batch
 STORED_EPOCHS = 20
@@ -51,9 +55,10 @@ def paired(method: str, ours: dict[float, float], last_epoch: int, run_name: str
 
 def curves(runs: list[Run]) -> list[Curve]:
     """Returns a curve for each method that has a run. Raises Error if a run was not evaluated at a published epoch."""
+    by_setup = {(run.config["algorithm"], float(run.config["momentum"])): run for run in runs}
     found = []
-    for method, algorithm in METHODS.items():
-        run = next((run for run in runs if run.config["algorithm"] == algorithm), None)
+    for method, (algorithm, momentum) in METHODS.items():
+        run = by_setup.get((algorithm, momentum))
         if run is None:
             continue
         ours = dict(zip(run.rows["step"] / STEPS_PER_EPOCH, run.accuracy_percent()))
@@ -109,8 +114,8 @@ def draw(panels: dict[str, list[Curve]], path: Path) -> None:
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, axes, _ = figure_style.panels(len(panels), "epoch", width=3.2, height=2.8, sharey=True, sharex=False)
         for axis, (title, found) in zip(axes, panels.items()):
-            for curve in found:
-                style = figure_style.algorithm_style(METHODS[curve.method])
+            styles = figure_style.algorithm_styles([METHODS[curve.method][0] for curve in found])
+            for curve, style in zip(found, styles):
                 band = {"color": style["color"], "linewidth": 6, "alpha": 0.25, "solid_capstyle": "round"}
                 axis.plot(curve.epochs, curve.published, **band, label=f"{curve.method}, published")
                 axis.plot(curve.epochs, curve.ours, **style, label=f"{curve.method}, ours")
@@ -138,7 +143,7 @@ def main(unfinished: bool, figure: Path | None) -> None:
     if figure:
         longest = unfinished_curve("RelaySGD", long_runs["RelaySGD", "1"])
         title = f"An unfinished run: {longest.epochs[-1]} of 200 epochs"
-        draw({f"Two runs of {STORED_EPOCHS} epochs": found, title: [longest]}, figure)
+        draw({f"Runs of {STORED_EPOCHS} epochs": found, title: [longest]}, figure)
 
 
 if __name__ == "__main__":

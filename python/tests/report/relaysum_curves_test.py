@@ -9,11 +9,11 @@ from analysis import relaysum_curves
 from skewbench import Error
 
 
-def run_of(algorithm: str, epochs: range) -> SimpleNamespace:
+def run_of(algorithm: str, epochs: range, momentum: str = "0.9") -> SimpleNamespace:
     """Returns a run whose accuracy is 50 % plus its epoch."""
     return SimpleNamespace(
         id="0123abcd",
-        config={"algorithm": algorithm},
+        config={"algorithm": algorithm, "momentum": momentum},
         rows={"step": 97 * np.array(epochs)},
         accuracy_percent=lambda: 50.0 + np.array(epochs),
     )
@@ -28,9 +28,15 @@ def test_values_are_paired_by_epoch(tmp_path):
     assert "RelaySGD, published" in (tmp_path / "curves.svg").read_text()
 
 
+def test_a_run_without_momentum_is_compared_with_its_own_curve():
+    found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4), momentum="0")])
+    assert [curve.method for curve in found] == ["all-reduce without momentum"]
+    assert found[0].published[-1] == 62.64
+
+
 def test_a_missing_run_or_evaluation_is_named():
     found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4))])
-    assert relaysum_curves.table(found).notes == ["RelaySGD has no stored run yet"]
+    assert "RelaySGD has no stored run yet" in relaysum_curves.table(found).notes
     with pytest.raises(Error, match="0123abcd of all_reduce_sgd was not evaluated after epoch 20"):
         relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 17, 4))])
 
