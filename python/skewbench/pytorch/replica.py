@@ -114,11 +114,13 @@ def _disable_console() -> None:
 def protect_files() -> None:
     """Redirects this process's further writes to temporary files, so that the user's logs stay intact.
 
-    It covers the files that are open now, open() and torch.save(). New files can still be created, because compilers
-    and caches read them back. Call it after the user's file has run, which may download or prepare data.
+    It covers the files that are open now, open(), torch.save() and atomic saves. New files can still be created,
+    because compilers and caches read them back. Call it after the user's file has run, which may prepare data.
     """
+    created: set[str] = set()  # the paths of this process's new files
     _redirect_open_files()
-    _redirect_open()
+    _redirect_open(created)
+    _redirect_rename(created)
     _redirect_torch_save()
 
 
@@ -152,9 +154,8 @@ def _redirect_open_files() -> None:
             os.close(copy)
 
 
-def _redirect_open() -> None:
+def _redirect_open(created: set[str]) -> None:
     original_open = io.open
-    created: set[str] = set()
 
     def record_temporary_file(event, arguments):
         if event == "tempfile.mkstemp":
@@ -179,6 +180,22 @@ def _redirect_open() -> None:
 
     sys.addaudithook(record_temporary_file)
     builtins.open = io.open = redirected_open
+
+
+def _redirect_rename(created: set[str]) -> None:
+    """A new file that would replace an existing one becomes its private copy instead."""
+    original_replace = os.replace
+
+    def replace(src, dst, **options):
+        source, target = (os.path.abspath(os.fsdecode(path)) for path in (src, dst))
+        if source not in created or not os.path.isfile(target):
+            return original_replace(src, dst, **options)
+        if target in _rewritten:
+            os.close(_rewritten.pop(target))
+        _rewritten[target] = _open_private_copy(source, os.O_RDWR)
+        os.unlink(source)
+
+    os.rename = os.replace = replace
 
 
 def _redirect_torch_save() -> None:

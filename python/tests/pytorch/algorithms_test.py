@@ -406,6 +406,19 @@ def algorithm(w):
     assert take_steps(source, 4, 2, check_all)._workers[0]._model.tolist() == [8] * 16
 
 
+@pytest.mark.parametrize("rename", ["replace", "rename"])
+def test_a_repetition_does_not_undo_an_atomic_save(installed, rename):
+    source = f"""
+def algorithm(w):
+    torch.save(w.step, 'step.partial')
+    os.{rename}('step.partial', 'step.pt')
+    w.x += torch.load('step.pt')
+"""
+    take_steps(source, 4)
+    assert torch.load("step.pt") == 3
+    assert not Path("step.partial").exists()
+
+
 def test_a_repetition_does_not_empty_a_log_that_its_step_has_begun(installed):
     source = """
 def algorithm(w):
