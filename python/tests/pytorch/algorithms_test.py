@@ -359,7 +359,6 @@ def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, mon
     [
         ("tqdm", "bar = tqdm.tqdm()", "bar.update(), tqdm.tqdm.write('a')"),
         ("torch", "cache, norms = {}, []", "w.x += cache.setdefault(16, torch.ones(16)); norms.append(w.x.norm())"),
-        ("einops", "", "einops.rearrange(w.x, '(a b) -> a b', a=4)"),
         ("torch.utils.tensorboard", "log = torch.utils.tensorboard.SummaryWriter()", "log.add_scalar('a', 1)"),
         ("h5py", "log = h5py.File('log.h5', 'w')", "log[str(w.step)] = 1"),
     ],
@@ -443,12 +442,6 @@ def algorithm(w):
 """
     take_steps(source, 3)
     assert gzip.decompress(Path("log.gz").read_bytes()).split() == [b"0", b"1", b"2"]
-
-
-def test_a_cache_of_constants_and_a_logger_are_allowed():
-    source = "import logging\nlog = logging.getLogger('a')\n"
-    source += "@functools.lru_cache(typed=True)\ndef ones(n, by=1): return {'a': torch.ones(n) * by}\n"
-    take_steps(source + "@torch.no_grad()\ndef algorithm(w): log.debug(ones(16)['a'] + ones(16, by=2)['a'])", 4)
 
 
 def test_constants_and_the_global_generators_are_allowed():

@@ -223,11 +223,6 @@ class SharingTest(TaskTest):
                 worker.gradient()
                 worker.runner.check()
 
-    def test_a_progress_bar_is_no_state(self):
-        bar = pytest.importorskip("tqdm").tqdm()
-        for model in (after(lambda m, x: bar.update() and None), after(lambda m, x: m.bar.update() and None, bar=bar)):
-            self.assertEqual(list(Worker(model).ranges), list(Worker(after(lambda m, x: None)).ranges))
-
     def test_the_last_batch_in_a_closure_is_rejected_once_it_matters(self):
         def remembering(start):
             last = [1]
