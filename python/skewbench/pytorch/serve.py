@@ -82,7 +82,7 @@ def seed_generators(seed: int) -> None:
 class TaskServer:
     """Has one method for each request. It takes the request's words and returns those of the reply."""
 
-    def __init__(self, rank: Connection, file: str, arguments: str, folder: str, replica_check: str = "sample") -> None:
+    def __init__(self, rank: Connection, file: str, arguments: str, folder: str, replica_check: str) -> None:
         self._check_all = replica_check == "all"
         self._rank = rank
         self._file = file
@@ -105,7 +105,7 @@ class TaskServer:
     def _start_from(self, path):
         self._initial_model = os.fsdecode(bytes.fromhex(path))
 
-    def _load(self, seed, threads, device, precision="fp32"):
+    def _load(self, seed, threads, device, precision):
         seed, options = int(seed), (int(threads), device, precision)
         torch = configure_pytorch(int(threads), "cpu", precision)  # CUDA must not be initialised before a fork
         importlib.import_module("skewbench.pytorch.tasks.task_runner")  # once for all processes

@@ -302,7 +302,7 @@ def task(data):
     return skewbench.TorchTask(torch.nn.Linear(4, 2), lambda y, t: torch.nn.functional.cross_entropy(
         y, t, label_smoothing=smoothing), samples, samples)
 """
-    server = serve.TaskServer(mock.Mock(), str(write_file(tmp_path / "mine.py", source)), "", "")
+    server = serve.TaskServer(mock.Mock(), str(write_file(tmp_path / "mine.py", source)), "", "", "sample")
     monkeypatch.setattr(serve, "configure_pytorch", lambda *options: None)
     monkeypatch.setattr(sys, "path", list(sys.path))
     monkeypatch.setattr(sys, "argv", [])
