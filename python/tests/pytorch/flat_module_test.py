@@ -9,7 +9,6 @@ import types
 import warnings
 
 import numpy as np
-import pytest
 import torch
 from torch import nn
 from torch.nn import functional as F
