@@ -246,7 +246,7 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
   using Edges = NeighbourAlltoallv::Edges;
   const exchange::Placement placement(config.workers, communicator.size(), communicator.rank());
   const topology::Graph graph = config.make_topology().graph(0);
-  const exchange::Communicator host(communicator.handle(), exchange::Ranks::local_host);
+  const exchange::Communicator& host = communicator.host();
   double needed = static_cast<double>(min_host_vectors(config, placement, graph)) * static_cast<double>(config.bytes);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
   try {

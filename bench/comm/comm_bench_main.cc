@@ -218,7 +218,7 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   std::unique_ptr<device::Queue> queue;
   if (std::ranges::any_of(rows,
                           [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
-    device::select(exchange::Communicator(communicator.handle(), exchange::Ranks::local_host).rank());
+    device::select(communicator.host().rank());
     queue = std::make_unique<device::Queue>();
   }
   const harness::Cores cores = harness::count_cores(communicator.handle());
