@@ -290,6 +290,7 @@ def read(path: Path) -> list[StoredRun]:
 
 @functools.lru_cache(maxsize=64)
 def _parse(path: Path, content: bytes) -> list[StoredRun]:
+    csv.field_size_limit(max(csv.field_size_limit(), len(content)))  # a curve or a histogram may exceed the default
     reader = csv.reader(io.StringIO(content.decode("utf-8-sig", "replace"), newline=""), strict=True)
     found = []
     try:

@@ -73,6 +73,13 @@ def test_the_worst_class_is_stored_and_changes_no_digest(make_run):
     assert stored.differences(now, make_run(by_class=np.zeros((2, 10)))) == ["recorded"]
 
 
+def test_a_run_with_many_workers_and_classes_is_read_back(make_run):
+    run = make_run()
+    run.class_histogram = np.ones((1024, 100), int)
+    stored.add("s", run)
+    assert stored.runs()[0].class_histogram.shape == (1024, 100)
+
+
 def test_a_star_keeps_both_directions(make_run):
     run = make_run()
     run.topology["name"] = "star"
