@@ -257,6 +257,7 @@ def by_skew(grid: Grid) -> Drawing | None:
     column_width = max(5.4 / len(grid.skews), 0.12 * len(by_name), 0.08 * max(map(len, grid.skews)))
     figure, (panel,), _ = figure_style.panels(1, width=len(grid.skews) * column_width)
     styles = {curve.name: {**curve.style, "linestyle": "none", "markersize": 5} for curve in lines}
+    has_bars = False
     for place, (name, members) in enumerate(by_name.items()):
         offset = 0.75 * ((place + 0.5) / len(by_name) - 0.5)  # side by side, so that no bar hides another
         x = [grid.skews.index(curve.skew) + offset for curve in members]
@@ -265,6 +266,7 @@ def by_skew(grid: Grid) -> Drawing | None:
             workers = [run.accuracy_of_workers(grid.metric)[-1] for run in curve.cell.finished]
             worst, best = np.mean([(values.min(), values.max()) for values in workers], axis=0)
             panel.vlines(position, worst, best, color=style["color"], alpha=0.25, linewidth=8)
+            has_bars |= worst < best
         _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], style)
 
     panel.set_xticks(range(len(grid.skews)), [_skew_tick(grid, skew) for skew in grid.skews])
@@ -276,10 +278,11 @@ def by_skew(grid: Grid) -> Drawing | None:
 
     caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. "
     if any(len(curve.cell.finished) > 1 for curve in lines):
-        caption += "Whiskers span the lowest to the highest seed. Pale bars span the worst to the best worker, "
-        caption += "each as the mean over seeds. "
+        caption += "Whiskers span the lowest to the highest seed. "
     else:
-        caption += "One seed. Pale bars span the worst to the best worker. "
+        caption += "One seed. "
+    if has_bars:
+        caption += "Pale bars span the worst to the best worker, each as the mean over seeds. "
     caption += (
         "Label skew is the total variation distance of a worker's classes from those of all, as the mean over workers. "
         "Diverged and unfinished runs are not drawn."

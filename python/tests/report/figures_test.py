@@ -6,6 +6,8 @@ import pytest
 from skewbench import paths
 from skewbench.figures import curves, figure_style, figures
 from skewbench.figures.figure_style import plt
+from skewbench.report.result_table import Grid
+from skewbench.results import stored
 from skewbench.sweeps import sweep_file
 from tests.report.example_sweep import NAN, ExampleSweep
 
@@ -54,7 +56,12 @@ def test_seeds_and_workers_have_their_own_bars(runs):
     whiskers = [line.get_ydata() for line in panel.lines if line.get_marker() == "_"]
     np.testing.assert_allclose(whiskers, [[50, 60]] * 2)
     np.testing.assert_allclose([bar.get_segments()[0][:, 1] for bar in panel.collections], [[30, 80]] * 2)
-    assert "Whiskers span the lowest to the highest seed" in drawing.caption
+    assert "Whiskers span the lowest to the highest seed. Pale bars" in drawing.caption
+
+
+def test_the_caption_omits_bars_if_only_the_mean_worker_is_stored(runs):
+    grid = Grid(stored.outcomes("personalization").values(), metric="own")
+    assert "bars" not in figures.by_skew(grid).caption
 
 
 def test_participation_shows_shares_staleness_and_classes(runs):
