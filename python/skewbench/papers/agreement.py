@@ -90,21 +90,23 @@ def draw(points: list[Point], path: Path) -> None:
             published, ours = [point.published for point in own], [point.ours for point in own]
             label = f"{paper}\n{summary(own)}"
             axis.scatter(published, ours, s=26, color=style["color"], marker=style["marker"], alpha=0.75, label=label)
-        _name_far_points(axis, points)
         axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title="Published accuracies and ours")
         axis.legend(loc="upper left", bbox_to_anchor=(1.04, 1), handlelength=1, borderaxespad=0, borderpad=0)
+        _name_far_points(axis, points)
         figure_style.save(figure, path)
 
 
 def _name_far_points(axis: Axes, points: list[Point]) -> None:
-    """Numbers the points that are far from the diagonal, the farthest first, and lists them beside the axes."""
+    """Numbers the points that are far from the diagonal, the farthest first, and lists them below the legend."""
     far = sorted((point for point in points if point.distance >= FAR), key=lambda point: -point.distance)
     lines = [f"{FAR} or more points apart (ours − published):"] if far else []
     for number, point in enumerate(far, 1):
         offset = _free_side(point, points)
         axis.annotate(str(number), (point.published, point.ours), offset, textcoords="offset points", **NUMBER)
         lines.append(f"{number}   {_label(point)} ({point.ours - point.published:+.0f})".replace("(-", "(−"))
-    axis.text(1.05, 0, "\n".join(lines), transform=axis.transAxes, va="bottom", fontsize=8.5, linespacing=1.7)
+    legend = axis.get_legend()
+    assert legend
+    axis.annotate("\n".join(lines), (0, -0.15), xycoords=legend, va="top", fontsize=8.5, linespacing=1.7)
 
 
 def _free_side(point: Point, points: list[Point]) -> tuple[float, float]:

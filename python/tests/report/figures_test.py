@@ -6,6 +6,7 @@ import pytest
 from skewbench import paths
 from skewbench.figures import curves, figure_style, figures
 from skewbench.figures.figure_style import plt
+from skewbench.papers import agreement
 from skewbench.report.result_table import Grid
 from skewbench.results import stored
 from skewbench.sweeps import sweep_file
@@ -149,6 +150,13 @@ def test_recorded_values_have_a_panel_each(runs):
     drawing = figures.recorded_values(grid, curves.all_curves(grid)[0])
     titles = [panel.get_title() for panel in drawing.figure.axes]
     assert titles == ["samples held", "θ in force", "payload sent by a worker (MB)"]
+
+
+def test_a_long_list_of_disagreements_stays_below_the_legend(runs, monkeypatch):
+    monkeypatch.setattr(figure_style, "save", lambda figure, path: None)
+    agreement.draw([agreement.Point("paper", "cell", 80, ours, 0, 3) for ours in range(20)], None)
+    panel = plt.gca()
+    assert panel.texts[-1].get_window_extent().y1 < panel.get_legend().get_window_extent().y0
 
 
 def test_no_two_lines_look_the_same():
