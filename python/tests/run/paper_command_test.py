@@ -6,12 +6,18 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from skewbench import Error
+from skewbench import Error, spinner
 from skewbench.cases import sweep_cases
 from skewbench.commands.paper import command
 from skewbench.papers import comparison, published, summary
 from skewbench.papers.status import ReproductionStatus
 from tests.fixture import write_file
+
+
+@pytest.fixture(autouse=True)
+def no_progress_lines(monkeypatch):
+    """On a busy machine they would appear in the output, with which CliRunner merges stderr."""
+    monkeypatch.setattr(spinner, "LINE_SECONDS", 3600)
 
 
 def paper(*arguments):
@@ -50,8 +56,7 @@ def test_a_table_without_runs_shows_its_published_numbers(name):
 
 
 def test_claims_are_listed_and_lead_with_their_effect_size():
-    printed = paper("claims").splitlines()
-    overview = [line for line in printed if not line.startswith("Evaluating the claims")]  # progress, on a busy machine
+    overview = paper("claims").splitlines()
     assert len(overview) < 24
     assert "streams Tyagi and Swany 3".split() in [line.split() for line in overview]
     named = paper("claims", "Uneven_Speeds")
