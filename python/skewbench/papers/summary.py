@@ -30,7 +30,8 @@ def block(table: PublishedTable, results: list[CellResult]) -> Block:
         row = [cell.row, cell.column, cell.published["value"]]
         if cell in shown:
             texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
-            row += [(texts["ours"] or "-") + marks(shown[cell]), texts[compared] or "-"]
+            ours = texts["ours"].replace(" ± ", "±")  # leaves room for the marks in 80 columns
+            row += [(ours or "-") + marks(shown[cell]), texts[compared] or "-"]
         elif shown:
             row += ["-", "-"]
         rows.append(row)

@@ -122,6 +122,12 @@ def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
     assert "no verdict for 'DGC, BatchNorm': another algorithm" in text()
 
 
+def test_a_cell_with_two_marks_fits_beside_its_difference(write):
+    options = {"algorithm": "dgc:stage=8", "norm": "batch", "lr": "0.002", "running-stats": "sparse"}
+    write_as_published(write, [0.1, 0.1, 0.1], **options)
+    assert "n=3*‡  -53.1 [-53.1, -53.1]" in layout.as_text(summary.block(*compared(NORMS)))
+
+
 def test_one_seed_is_undecided(write):
     write(SETUP, 0.789)
     assert row("BSP, GroupNorm/iid") == ["78.9", "78.9 n=1", "undecided"]

@@ -30,13 +30,13 @@ def test_list_as_csv_names_the_tables():
 
 
 def test_show_prints_the_published_number_beside_ours():
-    assert "| DSGD | 0.1 | 85.974 | 86.4 ± 1.53 n=5 |" in paper("show", "dpa-fashion-mnist", "--format=markdown")
+    assert "| DSGD | 0.1 | 85.974 | 86.4±1.53 n=5 |" in paper("show", "dpa-fashion-mnist", "--format=markdown")
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
 
 
 def test_show_prints_the_difference_and_gives_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
-    assert re.search(r"DSGD +0.1 +85.974 +86.4 ± 1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
+    assert re.search(r"DSGD +0.1 +85.974 +86.4±1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
     assert "n=40‡" in shown and "undecided" not in shown
     assert "undecided" in paper(*shown.splitlines()[-1].split()[2:])
 
@@ -64,9 +64,8 @@ def test_claims_are_listed_and_lead_with_their_effect_size():
     assert "claimed" in paper("claims", "streams", "--details")
 
 
-@pytest.mark.parametrize("name", ["quagmire-norms", "fedavg-fashion-mnist"])
-def test_the_difference_fits_beside_the_numbers_in_80_columns(name):
-    assert re.search(r"published +ours +difference\n", paper("show", name))
+def test_the_difference_fits_beside_the_numbers_in_80_columns():
+    assert re.search(r"published +ours +difference\n", paper("show", "fedavg-fashion-mnist"))
 
 
 def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
