@@ -19,6 +19,7 @@ from skewbench.graphs import programs
 from skewbench.names import in_lower_case
 from skewbench.report import layout
 from skewbench.report import leaderboard as report
+from skewbench.report.result_table import number
 from skewbench.results import stored
 from skewbench.run import launch, leaderboard, replay
 from skewbench.run.leaderboard import LeaderboardRuns
@@ -237,6 +238,8 @@ def _changes(request: Request, rules: Rules) -> dict[str, str]:
             raise Error(f"--set cannot change '{name}', which the leaderboard or its entries set; see --help")
     if not re.fullmatch("[1-9][0-9]*", changes.get("workers", "1")):
         raise Error(f"--set workers needs a positive integer, not '{changes['workers']}'")
+    if request.html and number(changes.get("sample-time", "1")) is None:
+        raise Error(f"--html shows one step time, so sample-time must be a number, not '{changes['sample-time']}'")
     named = {"skew": request.skew, "model": request.model, "task": request.task}
     return changes | {name: in_lower_case(value) for name, value in named.items() if value}
 

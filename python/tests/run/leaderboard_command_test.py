@@ -236,6 +236,7 @@ def test_a_workload_is_left_out_if_the_links_do_not_suffice_for_its_workers(caps
         (["--set", "lr=1"], "cannot change 'lr'"),
         (["--only", "nobody"], "matches none of All-reduce, PowerSGD"),
         (["--html", "page.html", "--network", "edge"], "--html cannot be combined with --network"),
+        (["--html", "page.html", "--set", "sample-time=uniform:1:2"], "sample-time must be a number"),
         (["--workload", "mlp61"], "mlp61"),
         (["--topology", "ring"], "--topology ring requires --algorithm"),
         (["--algorithm", "d2", "--algorithm", "d2"], "two entries are called d2"),
