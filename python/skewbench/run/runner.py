@@ -16,7 +16,6 @@ import signal
 import sys
 import tempfile
 import time
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -376,11 +375,6 @@ class Runner:
             cases_left = self._total() - done - saved
             text += f", about {duration(seconds_per_case * cases_left)} left"
         return [*bars, (done / self._total(), text)]
-
-
-def tally(states: list[str]) -> str:
-    """Counts states, as in "2 failed, 12 finished"."""
-    return ", ".join(f"{count} {state}" for state, count in sorted(Counter(map(state_text, states)).items()))
 
 
 def _note_checkpoints(tasks: list[Task]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import Counter
 from dataclasses import dataclass, replace
 
 from skewbench import Error
@@ -14,7 +15,7 @@ from skewbench.cases.sweep_cases import RUNS
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.run.progress import duration, say
-from skewbench.run.runner import Runner, Task, tally
+from skewbench.run.runner import Runner, Task
 from skewbench.spinner import Spinner
 from skewbench.sweeps.sweep_file import SweepFile
 
@@ -98,7 +99,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
-    say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
+    say(f"{sweep.name}: {count_states(outcomes)} in {duration(time.monotonic() - began)}")
     explain_kept_results(outcomes)
     for message in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(message)
@@ -151,7 +152,8 @@ def print_cases(sweep: Sweep, outcomes: list[Outcome], states: tuple[str, ...]) 
 
 def count_states(outcomes: list[Outcome]) -> str:
     """Returns a text such as "12 finished, 2 queued"."""
-    return tally([outcome.state for outcome in outcomes])
+    counts = Counter(state_text(outcome.state) for outcome in outcomes)
+    return ", ".join(f"{count} {state}" for state, count in sorted(counts.items()))
 
 
 def _mark_edited(sweep: Sweep, outcomes: list[Outcome]) -> list[Outcome]:
