@@ -37,8 +37,7 @@ class Commands(Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        if name not in COMMANDS:
-            name = ALIASES.get(name, name)
+        name = ALIASES.get(name, name)
         if name not in COMMANDS:
             return None
         return importlib.import_module(f"skewbench.commands.{name}").command

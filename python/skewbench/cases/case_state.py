@@ -34,13 +34,12 @@ LOG_MARK = re.compile(
     r"|exit (?P<exit>\d+)\b.*"
     r")$"
 )
-STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
 DUE = ("MISSING", "FAILED", "INTERRUPTED")  # a runner starts the cases in these states
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
 class Status(NamedTuple):
-    state: str  # one of STATES
+    state: str  # one of those in the module's docstring
     reason: str
 
 

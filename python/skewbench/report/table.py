@@ -269,7 +269,7 @@ def _own_block(grid: Grid) -> Block:
             columns[name.removeprefix(METRIC_PREFIX)] = Column(text)
     block = _block(grid, f"Mean over workers, each on its own test samples: {', '.join(columns)}", columns)
     block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
-    runs = [run for run in grid.runs if run.own_score_names and run.evaluations]
+    runs = [run for run in grid.runs if run.own_score_names]
     most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
     if most_without:
         block.notes.append(f"workers without own test samples are left out: up to {most_without} in a run")
