@@ -85,10 +85,7 @@ def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
 
 
 def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str]:
-    notes = []
-    outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
-    if outdated:
-        notes.append(f"outdated: {len(outdated)} of your runs were produced by different sources")
+    notes = tables.outdated_notes(results)
     cells = [cell for cell in table.cells if cell.published]
     missing = comparison.missing_runs(table, cells, results)
     if missing:

@@ -161,15 +161,19 @@ def unique(texts: Iterable[str], separator: str = ", ") -> str:
     return separator.join(dict.fromkeys(texts))
 
 
+def outdated_notes(results: list[CellResult]) -> list[str]:
+    """Returns a note if some of the user's runs are outdated."""
+    outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
+    return [f"outdated: {len(outdated)} of your runs were produced by different sources"] if outdated else []
+
+
 def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: list[CellResult]) -> list[str]:
     """Says where the runs of these cells come from, which are missing, and why some get no verdict."""
     outcomes = [outcome for result in results for outcome in result.runs.values()]
     notes = stored.notes(outcomes)
     if any(cell.is_accuracy and cell.metric != "average" for cell in cells):
         notes += sampling_notes(outcome.required_run.worker_counts for outcome in outcomes)
-    outdated = {outcome.name for outcome in outcomes if outcome.outdated}
-    if outdated:
-        notes.append(f"outdated: {len(outdated)} of your runs were produced by different sources")
+    notes += outdated_notes(results)
     for reason in dict.fromkeys(reason for cell in cells for reason in cell.no_verdict):
         affected = [cell for cell in cells if reason in cell.no_verdict]
         notes.append(f"{verdict.NO_VERDICT}{_for_cells(affected, cells)}: {reason}")
