@@ -272,6 +272,7 @@ int main(int argc, char** argv) {
                                        bench_comm::may_use_gpu(argc, argv));
     const exchange::Communicator communicator;
     line.axes.ranks = {communicator.size()};
+    line.axes.workers = {std::max(line.axes.workers.front(), communicator.size())};  // each rank needs a worker
     bench_comm::add_options(app, line);
     try {
       app.parse(argc, argv);

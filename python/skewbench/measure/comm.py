@@ -18,7 +18,7 @@ from skewbench.run.launch import option_value
 from skewbench.run.progress import advise
 from skewbench.spinner import Spinner
 
-WORKERS = 16  # comm_bench's default; it cannot use more ranks than workers
+WORKERS = 16  # comm_bench's default, unless there are more ranks
 AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations")  # any of them replaces the survey
 GPU_TRANSPORTS = ("mpi", "nccl")
 HOST_ONLY_TRANSPORTS = {"shared", "baseline"}
@@ -73,8 +73,6 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
 
     if quick:
         options = _quick_options(ranks, options)
-    elif has_axes and ranks > WORKERS and not option_value(options, "--workers") and not has_cases:
-        options = [*options, f"--workers={ranks}"]
     if len(rank_counts) > 1:
         options = [*options, "--ranks=" + ",".join(map(str, rank_counts))]
 

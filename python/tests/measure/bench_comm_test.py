@@ -40,6 +40,13 @@ class BenchCommTest(FolderTest):
             self.assertEqual(len(own), 1, errors)
             self.assertRegex(own[0], expected_message)
 
+    def test_default_workers_follow_the_ranks_unless_the_graph_has_a_fixed_size(self):
+        codes, output, errors = self.run_on(17, "--topologies=ring,social_network", "--sizes=4B", *SHORT)
+        self.assertEqual(codes, 17 * [0], errors)
+        self.assertIn("ring/n17/r17/", output)
+        self.assertIn("social_network/n32/r17/", output)
+        self.assertNotIn("SKIPPED", output)
+
     def test_a_row_runs_again_by_its_name(self):
         out = self.folder / "deeper/rows"
         codes, output, errors = self.run_on(

@@ -90,13 +90,13 @@ def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where)
     "options, allocation, line",
     [
         ("", "--nodes=1 --ntasks-per-node=32", "--ntasks=32 .*comm_bench --out"),
-        ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .* --workers=128 --out"),
+        ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .*comm_bench --sizes 1MB --out"),
         ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
         ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
         ("--nodes 2 --workers 8,64", "--nodes=2 --ntasks-per-node=4", "--ntasks=8 .* --workers 8,64 --out"),
     ],
 )
-def test_a_job_has_the_ranks_and_enough_workers(cli, tmp_path, options, allocation, line):
+def test_a_job_reserves_and_starts_the_ranks(cli, tmp_path, options, allocation, line):
     write_file(tmp_path / "cluster.toml", 'time = "10:00"\nranks-per-node = 32\nlauncher = "srun"\n')
     script = cli("bench", "comm", "--cluster", "cluster.toml", "--dry-run", *options.split()).stdout
     assert f"#SBATCH {allocation} " in script
