@@ -29,6 +29,9 @@ struct Provenance {
   std::string data;  // the hash, followed by the user's sources
 };
 
+/// Returns Identity::program without the options that follow a "+".
+std::string build_of(const std::string& program) { return program.substr(0, program.find('+')); }
+
 void transfer_provenance(CheckpointStream& stream, Provenance& provenance) {
   for (std::string* text : {&provenance.format, &provenance.case_string, &provenance.program, &provenance.data})
     stream.transfer(*text);
@@ -160,8 +163,7 @@ std::string Checkpoints::what_changed(const std::string& program, const std::str
   const std::string data = data_and_sources.substr(0, data_and_sources.find(' '));
   const std::string sources = data_and_sources.substr(data.size());
   const std::string edited = first_changed_source(sources, identity_.sources(sources));
-  const auto build = [](const std::string& text) { return text.substr(0, text.find('+')); };
-  if (build(program) != build(identity_.program))
+  if (build_of(program) != build_of(identity_.program))
     return data != data_ ? "the program and the data have" : "the program has";
   if (!edited.empty()) return edited + " has";
   if (data != data_) return "the data have";
@@ -223,7 +225,7 @@ void Checkpoints::add_later_rows(std::vector<EvaluationRow>& rows) const {
     std::ifstream file(running);
     const bool is_same_case =
         result_formats::read_header(file)["case"] == result_formats::escape_newlines(identity_.case_string);
-    const auto later = result_formats::read_rows(running, identity_.program);
+    const auto later = result_formats::read_rows(running, build_of(identity_.program));
     if (is_same_case && later && later->size() > rows.size()) rows = *later;
   }
   broadcast_values([&](CheckpointStream& stream) { transfer_rows(stream, rows); }, communicator_);

@@ -5,6 +5,7 @@ import re
 import signal
 import subprocess
 
+import h5py
 import pytest
 
 from skewbench.results import liveness
@@ -147,8 +148,12 @@ def test_a_sampled_replica_check_does_not_resume_as_a_full_one(tmp_path):
     full = {"replica-check": "all"}
     train(tmp_path / "sampled.h5", {}, code=42)
     assert "--replica-check has changed since" in train(tmp_path / "sampled.h5", full, code=1)
+    train(tmp_path / "sampled.h5", full | {"if-changed": "resume"})
     train(tmp_path / "full.h5", full, code=42)
     assert_resumes_bit_identically(tmp_path / "full.h5", full)
+    for name, recorded in ("sampled.h5", None), ("full.h5", "all"):
+        with h5py.File(tmp_path / name) as file:
+            assert file["environment"].attrs.get("replica_check") == recorded
 
 
 def test_a_full_replica_check_resumes_as_a_sampled_one(tmp_path):
