@@ -18,6 +18,7 @@
 // Warm-up shares: quagmire 0.25, 0.0625, 0.015625, 0.004; official share^(1/6) .. share^(5/6).
 #include <array>
 #include <cmath>
+#include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/sparse_updates.h"
@@ -26,15 +27,17 @@ namespace skewbench::train {
 
 template <class T>
 struct Dgc : Algorithm {
-  explicit Dgc(Context<T>& c) : ctx(c) {}
+  explicit Dgc(Context<T>& c) : ctx(c) {
+    if (is_official) decay_momentum.emplace(ctx.vectors("decay_momentum"));
+  }
   Context<T>& ctx;
   const bool is_official = ctx.parameters().word("form") == "official";
   // Weight of a worker's step in quagmire.
   const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;
   LocalStep<T> local{ctx};
   SparseUpdates<T> updates{ctx};
-  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"),
-             decay_momentum = ctx.vectors("decay_momentum");
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent");
+  std::optional<Vectors<T>> decay_momentum;
 
   void step() override {
     const std::vector<SparsePart> parts = current_parts();
@@ -57,6 +60,8 @@ struct Dgc : Algorithm {
     });
   }
 
+  std::string closing_warning() override { return updates.short_run_warning(share); }
+
   void accumulate_step(int i) {
     local.take(i, half(i));
     updates.accumulate(share, ctx.x(i), half(i), unsent(i));
@@ -72,7 +77,7 @@ struct Dgc : Algorithm {
     ctx.train(i, x, gradient);
     ctx.optimizer_step(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
     ctx.zero(gradient, ctx.layout().statistics_begin());  // keeps the batch statistics
-    ctx.optimizer_step(decay, x, gradient, x, {decay.decoupled_decay ? nullptr : decay_momentum(i)});
+    ctx.optimizer_step(decay, x, gradient, x, {decay.decoupled_decay ? nullptr : (*decay_momentum)(i)});
   }
 
   double density() const {

@@ -46,6 +46,8 @@ struct Gaia : Algorithm {
     const auto message_parts = [&](int64_t length) { return updates.significant_parts(length); };
     ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, message_parts, ctx.x(i)); });
   }
+
+  std::string closing_warning() override { return updates.short_run_warning(update_weight); }
 };
 
 const Registered<Gaia> gaia{

@@ -10,8 +10,10 @@
 #pragma once
 
 #include <algorithm>
+#include <cmath>
 #include <initializer_list>
 #include <span>
+#include <string>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -46,6 +48,21 @@ class SparseUpdates {
   /// Returns the end of the elements that are subject to selection. Mixed running statistics follow.
   int64_t sparse_end() const {
     return ctx_.hyper().sparse_statistics ? ctx_.exchanged() : ctx_.layout().statistics_begin();
+  }
+
+  /// Returns a warning if sparse running statistics have yet to forget their initial values, or "".
+  /// `update_weight` is the factor on each worker's updates.
+  std::string short_run_warning(double update_weight) const {
+    constexpr double kNegligibleFraction = 0.005;  // of the initial value
+    const bool has_sparse_statistics = sparse_end() > ctx_.layout().statistics_begin();
+    const double decay_rate = ctx_.optimizer().statistic_momentum * update_weight * ctx_.workers();
+    const int64_t min_steps = std::llround(-std::log(kNegligibleFraction) / decay_rate);
+    const int64_t steps = ctx_.step() + 1;
+    if (!has_sparse_statistics || steps >= min_steps) return "";
+    return fmt::format(
+        "sparse running statistics need at least {} steps to settle, so the scores after {} may be too low; train "
+        "longer, or use --running-stats mixed",
+        min_steps, steps);
   }
 
   /// sum += share (to - from) over the exchanged elements. Mixed running statistics get the weight 1/n,

@@ -80,10 +80,9 @@ void log_fallbacks(Progress& progress, const device::Queue& queue) {
 
 void log_advice_after_divergence(Progress& progress, const Settings& settings, const std::string& out) {
   progress.log_shell_text("File:   " + out);
+  progress.log(fmt::format("Try again with a smaller --lr than {}.", settings.options.text("lr")));
   if (settings.hyper.sparse_statistics)
-    progress.log("Sparse statistics can make a variance negative. Try --running-stats mixed.");
-  else
-    progress.log(fmt::format("Try again with a smaller --lr than {}.", settings.options.text("lr")));
+    progress.log("Or try --running-stats mixed: sparse statistics can make a variance negative.");
 }
 
 }  // namespace skewbench::train

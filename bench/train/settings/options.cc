@@ -28,7 +28,8 @@ const std::vector<OptionGroup>& case_options() {
          "image, and mirrors). Determined by seed, worker, sample and pass."},
         {"running-stats", "local",
          "Batch norm's running statistics: local | mixed (exchanged like parameters) | sparse (through the threshold "
-         "of gaia or the top-k of dgc, which can make a variance negative) | frozen."}}},
+         "of gaia or the top-k of dgc, with momentum 0.001 instead of 0.1; a negative variance ends the run) | "
+         "frozen."}}},
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},

@@ -63,6 +63,21 @@ class Length(RunTest):
                 self.assertRegex(warning, pattern)
                 self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
 
+    def test_a_run_that_is_too_short_for_sparse_statistics_warns(self):
+        options = SMALL | {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "lr": "0.001"}
+        options |= {"algorithm": "gaia:threshold=0", "running-stats": "sparse", "eval-every": "100%"}
+        expected = [  # 0.999 ** 5298 = 0.005, and seven workers add their updates
+            ({}, [("757", "8")]),
+            ({"algorithm": "dgc:updates=mean"}, [("5298", "8")]),
+            ({"epochs": "757steps"}, []),
+            ({"running-stats": "mixed"}, []),
+            ({"norm": "group"}, []),
+        ]
+        for number, (changes, steps) in enumerate(expected):
+            with self.subTest(changes):
+                output = self.run_train(options | changes, 1, self.folder / f"sparse{number}.h5")
+                self.assertEqual(re.findall(r"at least (\d+) steps to settle.* after (\d+)", output), steps)
+
     def test_last_without_epochs_gets_a_note(self):
         options = {**SMALL, "topology": "complete", "algorithm": "fedavg:every=4,last=drop"}
         self.assertIn("NOTE: last=drop has no effect", self.run_train(options, 1, self.folder / "last.h5"))
@@ -396,6 +411,11 @@ class Quadratics(RunTest):
         arrays, texts = contents(self.result(2, ("lr", "1e20")))
         self.assertEqual((texts["status"], texts["verdict"]), ("complete", "DIVERGED"))
         self.assertLess(len(arrays["step"]), EVALUATIONS)
+
+    def test_divergence_with_sparse_statistics_names_both_remedies(self):
+        options = {**SMALL, "algorithm": "gaia", "running-stats": "sparse", "lr": "1e20"}
+        output = self.run_train(options, 1, self.folder / "sparse.h5")
+        self.assertRegex(output, "a smaller --lr.*\n.*--running-stats mixed")
 
 
 class Preflight(RunTest):
