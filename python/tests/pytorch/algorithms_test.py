@@ -359,6 +359,7 @@ def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, mon
     [
         ("tqdm", "bar = tqdm.tqdm()", "bar.update(), tqdm.tqdm.write('a')"),
         ("torch", "cache, norms = {}, []", "w.x += cache.setdefault(16, torch.ones(16)); norms.append(w.x.norm())"),
+        ("torch", "shift = torch.compile(lambda x: x + 1, backend='eager')", "w.x = shift(w.x)"),
         ("torch.utils.tensorboard", "log = torch.utils.tensorboard.SummaryWriter()", "log.add_scalar('a', 1)"),
         ("h5py", "log = h5py.File('log.h5', 'w')", "log[str(w.step)] = 1"),
     ],
