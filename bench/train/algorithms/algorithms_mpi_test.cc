@@ -53,7 +53,7 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
       Problem changing(case_of(entry, algorithm, workers, "0.03/lr=0.05" + options + kSchedule), 0, {0.5, 2}, {1.5, 0});
       SCOPED_TRACE(changing.settings.case_string);
       const bool rounds_in_scheme = entry.codecs == Codecs::low_precision || entry.uses_all_reduce;
-      if (rounds_in_scheme && changing.settings.hyper.codec.is_low_precision()) break;  // see the next test
+      if (rounds_in_scheme && changing.settings.hyper.codec.is_low_precision()) break;  // see the next two tests
       expect_equal(changing.run(20), changing.formula(formula->second, 20));
       Problem plain(case_of(entry, algorithm, workers, "0.03/lr=0.02/momentum=0.5" + options), 3);
       expect_equal(plain.run(20), plain.formula(formula->second, 20));
@@ -105,8 +105,29 @@ TEST_P(EveryAlgorithm, LowPrecisionKeepsSmallUpdates) {
                    got = rounded.run(20, false, &bytes, "x", alone);
       const Matrix mean = exact.world.mean();
       EXPECT_LT(largest_magnitude(mean * (got - want)), 0.02 * largest_magnitude(mean * (want - exact.world.x0)));
-      EXPECT_LE(2 * bytes, exact_bytes);  // those are doubles
+      if (exact_bytes == 0) continue;  // by default, FedAvg and DiLoCo first communicate after these steps
+      EXPECT_GT(bytes, 0);
+      EXPECT_LT(2 * bytes, exact_bytes);  // those are doubles, so float32 would be half
     }
+}
+
+// Mixing preserves the mean, so the previous test would pass without any. This one compares every worker.
+TEST_P(EveryAlgorithm, LowPrecisionMixesLikeFullPrecision) {
+  const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
+  if (entry.codecs != Codecs::low_precision && entry.name != "all_reduce_sgd") return;
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  const auto train = [&](const std::string& algorithm, const std::string& codec) {
+    Problem problem(case_of(find_algorithm(algorithm).entry, algorithm, 5, "0/lr=0.02/codec=" + codec), 3);
+    return problem.run(20, false, nullptr, "x", alone);
+  };
+  const Matrix unmixed = train("no_communication", "none");
+  for (const std::string& algorithm : variations(entry)) {
+    const Matrix exact = train(algorithm, "none");
+    const double tolerance = 0.05 * largest_magnitude(unmixed - exact);  // rounding reaches 0.02
+    ASSERT_TRUE(std::isfinite(tolerance)) << algorithm;
+    for (const std::string codec : {"bf16", "int8"})
+      EXPECT_LE(largest_magnitude(train(algorithm, codec) - exact), tolerance) << algorithm << " " << codec;
+  }
 }
 
 TEST(Algorithms, ScadlesParametersWorkTogether) {  // most of them have an effect only in combination
