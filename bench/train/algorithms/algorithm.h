@@ -42,6 +42,7 @@ void one_graph(const topology::Topology&);  ///< the same graph for all steps an
 void one_undirected_graph(const topology::Topology&);
 void complete_graph(const topology::Topology&);
 void trees(const topology::Topology&);
+void one_tree(const topology::Topology&);
 void star(const topology::Topology&);      ///< centred on worker 0
 void one_lane(const topology::Topology&);  ///< vectors are not split over several graphs
 void no_edges(const topology::Topology&);  ///< the topology `none`, which all other algorithms reject

@@ -41,15 +41,6 @@ struct LocalRelaySgd : Algorithm {
   }
 };
 
-namespace {
-
-void one_tree(const topology::Topology& topology) {
-  trees(topology);
-  one_lane(topology);
-}
-
-}  // namespace
-
 const Registered<LocalRelaySgd> local_relaysgd{
     {.name = "local_relaysgd",
      .description = "RelaySGD with local steps and compressed differences (our own combination)",

@@ -99,6 +99,11 @@ void complete_graph(const topology::Topology& topology) {
 
 void trees(const topology::Topology& topology) { relaysum::require_trees(topology); }
 
+void one_tree(const topology::Topology& topology) {
+  trees(topology);
+  one_lane(topology);
+}
+
 void star(const topology::Topology& topology) {
   const int n = topology.workers;
   const bool is_star = topology.lanes == 1 && topology.period == 1 &&
@@ -124,7 +129,8 @@ std::string check_topology_support(const ChosenAlgorithm& algorithm, const topol
     entry.runs_on(topology);
   } catch (const Error& error) {
     const topology::Graph& graph = topology.graph(0);
-    const bool suggests_tree = entry.runs_on == trees && topology.graphs.size() == 1 && graph.is_symmetric() &&
+    const bool needs_tree = entry.runs_on == trees || entry.runs_on == one_tree;
+    const bool suggests_tree = needs_tree && topology.graphs.size() == 1 && graph.is_symmetric() &&
                                !graph.is_complete() && graph.is_connected();
     fail("{}: {}; try --topology {}", entry.name, error.what(),
          suggests_tree ? "spanning_tree:" + topology.name : std::string(entry.default_topology));

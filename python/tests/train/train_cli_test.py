@@ -62,6 +62,7 @@ class NamesAndSizes(TrainTest):
             [
                 ("tree", "--algorithm relaysgd --topology complete"),
                 ("try --topology spanning_tree:social_network", "--algorithm relaysgd --topology social_network"),
+                ("try --topology spanning_tree:ring", "--algorithm local_relaysgd --topology ring"),
                 ("torus of 5", "--topology torus --workers 5"),
                 ("32", "--topology social_network --workers 16"),
                 ("at most 0.5", "--weights edge:0.6"),
