@@ -58,6 +58,17 @@ def test_a_login_node_follows_cuda_arch_and_keeps_gpu_support(monkeypatch, archi
     assert python_setup.cuda_version(installed) == wanted
 
 
+@pytest.mark.parametrize(
+    "architecture, installed, warns",
+    [("70 120", "", True), ("120", "CUDA 12", True), ("120", "", False), ("70 90", "", False), ("", "CUDA 12", False)],
+)
+def test_a_gpu_that_is_too_new_for_cuda_12_gets_a_warning(monkeypatch, capsys, architecture, installed, warns):
+    monkeypatch.setattr(python_setup, "query_gpus", lambda _: [])
+    monkeypatch.setenv("CUDA_ARCH", architecture)
+    python_setup.cuda_version(installed)
+    assert ("does not support" in capsys.readouterr().out) == warns
+
+
 def test_the_pytorch_of_a_cluster_module_is_kept(clone, call):
     (clone / "modules").mkdir()
     (clone / "modules/torch.py").write_text("print('of the cluster')")

@@ -22,6 +22,7 @@ NO_DEVICE = 100  # CUDA's error code
 # PyPI's PyTorch is built with CUDA 13, which needs at least these. Other machines get PyTorch's own build for CUDA 12.
 CUDA_13_ARCHITECTURE, CUDA_13_DRIVER = 75, 580
 CUDA_12_BUILD = "cu126"
+CUDA_12_NEWEST_ARCHITECTURE = 90  # of that build; see the support matrix in PyTorch's RELEASE.md
 
 
 def stub_function(name: str) -> str:
@@ -62,12 +63,19 @@ def cuda_version(installed: str) -> str:
     """Returns "CUDA 12", "CUDA 13" or "" for the GPUs of CUDA_ARCH, by default those of this machine.
 
     `installed` is the stamp of the last installation. Its GPU support is kept, also on a login node.
+    Prints a warning if the choice cannot support all of the GPUs.
     """
     stated = os.environ.get("CUDA_ARCH", " ".join(map(str, query_gpus("compute_cap"))))
     architectures = [int(number) for number in re.findall(r"\d+", stated.replace(".", ""))]
     has_old_driver = any(version < CUDA_13_DRIVER for version in query_gpus("driver_version"))
     needs_12 = architectures and (min(architectures) < CUDA_13_ARCHITECTURE or has_old_driver)
     if needs_12 or installed.endswith("CUDA 12"):
+        if max(architectures, default=0) > CUDA_12_NEWEST_ARCHITECTURE:
+            print(
+                f"python: warning: PyTorch for CUDA 12 does not support architecture {max(architectures)}.\n"
+                f"  CUDA 13 does, with driver >= {CUDA_13_DRIVER} and all architectures >= {CUDA_13_ARCHITECTURE}.\n"
+                f"  To switch, delete {os.path.relpath(sys.prefix)} and run `make python` again."
+            )
         return "CUDA 12"
     return "CUDA 13" if architectures or installed.endswith("CUDA 13") else ""
 
