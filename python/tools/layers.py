@@ -21,6 +21,7 @@ INCLUDES = {
     "comm/codec": ["kernels/quantize"],
     "comm/*": ["comm/exchange", "comm/codec", "kernels/mix"],
     "partitions": ["kernels/base", "kernels/testing"],
+    "bench/harness": ["comm/exchange"],
     "bench/train/settings": ["kernels", "comm", "partitions", "mpi.h"],
     "bench/train/step": ["bench/train/settings"],
     "bench/train/models": ["bench/train/step"],

@@ -15,8 +15,7 @@ from torch.nn import functional as F
 from torch.nn.utils import prune
 
 from skewbench import Error
-
-from .torch_task_test import TEXTS, VECTORS, Module, Samples, TaskTest, Worker, X, Y
+from tests.pytorch.task_fixture import TEXTS, VECTORS, Module, Samples, TaskTest, Worker, X, Y
 
 
 class MergingAdapter(nn.Module):
