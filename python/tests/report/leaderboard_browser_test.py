@@ -115,5 +115,5 @@ def test_the_times_at_20_random_positions_match_the_cli(page, folder):
             assert seconds is None
     assert not any(shown.values())
     print(f"{len(errors)} times: median error {statistics.median(errors):.2%}, maximum {max(errors):.2%}")
-    assert statistics.median(errors) < 0.02
+    assert statistics.median(errors) < 0.01  # as the page states
     assert all(error < 0.15 for error in errors)
