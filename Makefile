@@ -87,7 +87,7 @@ run: ## set up, build, train a first sweep, time communication
 
 ## Test
 RUN_TESTS = $(PYTHON) -m tools.run_tests --cuda $$($(CUDA_WORKS) && echo on_cpu || echo none) \
-  $(if $(ONLY),--only $(call quote,$(ONLY))) $(if $(SANITIZE),--timeout 1800)
+  $(if $(ONLY),--only $(call quote,$(ONLY))) $(if $(SANITIZE),--timeout 3600)
 # $(call build_tests,OPTIONS): builds what the tests need that these options choose. Under -n, Python must not start.
 IS_DRY_RUN  = $(findstring n,$(firstword -$(MAKEFLAGS)))
 build_tests = chosen=$(if $(IS_DRY_RUN),,$$($(RUN_TESTS) $(1) --targets | sed '/\//s|^|$(BUILD)/|')); \
