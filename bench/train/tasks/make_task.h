@@ -19,7 +19,7 @@ struct InputTransform;
 struct Settings;
 
 std::vector<Named> list_all_datasets();  ///< those of partitions/, quadratics and pca
-std::vector<Named> list_all_models();    ///< the models, quadratics and pca
+std::vector<Named> list_all_models();    ///< the image models, quadratics and pca
 
 /// The dataset and its partition.
 struct CaseData {
@@ -45,7 +45,7 @@ std::string content_digits(const partitions::Dataset& dataset);
 /// Returns the built-in model of a case with images.
 Architecture case_architecture(const Settings& settings, const partitions::Dataset& dataset);
 
-/// Creates the task. T must be float for models and pca (vectors in `memory`),
+/// Creates the task. T must be float for image models and pca (vectors in `memory`),
 /// and double for quadratics (on the host).
 template <class T>
 std::unique_ptr<Task<T>> make_task(const Settings& settings, const partitions::Dataset& dataset, Memory memory = {});

@@ -304,7 +304,8 @@ const std::vector<Parameter>& quadratics_parameters() {
       {"distance", "100", "[0, inf)", "distance from the start to the common optimum"},
       {"dimension", "10", "1 ..", "length of x"},
       {"noise", "0", "[0, inf)", "root mean square norm of the Gaussian gradient noise"},
-      {"generator", "philox", "philox | relaysum", "random numbers: ours, or those of the RelaySum paper's problems"},
+      {"generator", "philox", "philox | relaysum",
+       "our random problems, or the RelaySum paper's, which match zeta2 to within 1e-5"},
   };
   return table;
 }
