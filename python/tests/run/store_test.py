@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 
+import h5py
 import pytest
 
 from skewbench import Error, paths, repository
@@ -174,16 +175,17 @@ def test_a_run_of_a_stale_driver_is_not_stored(tmp_path):
     assert not (tmp_path / "results/stored").exists()
 
 
+def git(clone, *words):
+    author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
+    subprocess.run(["git", "-C", clone, *author, *words], check=True, capture_output=True)
+
+
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, monkeypatch):
     monkeypatch.setattr(repository, "ROOT", tmp_path)
     monkeypatch.setattr(repository, "BUILD", tmp_path / "build")
     monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
     source = tmp_path / "bench/train/train_main.cc"
-
-    def git(*words):
-        author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
-        subprocess.run(["git", "-C", tmp_path, *author, *words], check=True, capture_output=True)
 
     def build():
         listing = f"{hashlib.sha256(source.read_bytes()).hexdigest()}  bench/train/train_main.cc\n"
@@ -196,9 +198,9 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
     write_file(source, "first")
     build()
     assert_refused("the driver has none")
-    git("init")
-    git("add", "bench")
-    git("commit", "-m", "first")
+    git(tmp_path, "init")
+    git(tmp_path, "add", "bench")
+    git(tmp_path, "commit", "-m", "first")
     write_file(tmp_path / "results/stored/mine.csv", "")
     assert re.fullmatch(r"\w{40,} no\n", (runner.copy_driver() / "bin/revision").read_text())
     if os.geteuid() == 0:
@@ -209,10 +211,31 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
     build()
     assert_refused("Commit your changes")
     write_file(source, "third")
-    git("commit", "-am", "committed, but not built")
+    git(tmp_path, "commit", "-am", "committed, but not built")
     assert_refused("make build")
 
 
 def test_the_real_driver_lists_its_sources():
     sources = repository._sources(paths.program("train"))
     assert re.fullmatch("[0-9a-f]{64}", sources["bench/train/algorithms/d_psgd.cc"])
+
+
+@pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
+@pytest.mark.parametrize("changed, dirty", [("results/stored/mine.csv", "no"), ("Makefile", "yes")])
+def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, changed, dirty):
+    write_file(tmp_path / "bench/harness/environment.cc", "")  # by this file the driver recognises a clone
+    write_file(tmp_path / ".gitignore", "build\n")
+    git(tmp_path, "init")
+    git(tmp_path, "add", ".")
+    git(tmp_path, "commit", "-m", "first")
+    write_file(tmp_path / changed, "")
+    train = repository.copy_build(paths.program("train"), tmp_path / "build")
+    out = tmp_path / "build/run.h5"
+    code, output = capture([train, "--dataset", "quadratics", "--epochs", "1steps", "--out", out])
+    assert code == 0, output
+    with h5py.File(out) as result:
+        assert result["environment"].attrs["git_dirty"] == dirty
+
+
+def test_cuda_headers_count_as_sources_of_the_driver():
+    assert any(name.endswith(".cuh") for name in repository._sources(paths.program("train")))
