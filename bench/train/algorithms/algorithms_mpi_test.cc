@@ -105,7 +105,7 @@ TEST_P(EveryAlgorithm, LowPrecisionKeepsSmallUpdates) {
                    got = rounded.run(20, false, &bytes, "x", alone);
       const Matrix mean = exact.world.mean();
       EXPECT_LT(largest_magnitude(mean * (got - want)), 0.02 * largest_magnitude(mean * (want - exact.world.x0)));
-      if (exact_bytes == 0) continue;  // by default, FedAvg and DiLoCo first communicate after these steps
+      if (algorithm == "fedavg" || algorithm == "diloco") continue;  // by default, they first communicate later
       EXPECT_GT(bytes, 0);
       EXPECT_LT(2 * bytes, exact_bytes);  // those are doubles, so float32 would be half
     }

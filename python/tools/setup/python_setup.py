@@ -74,7 +74,7 @@ def cuda_version(installed: str) -> str:
             print(
                 f"python: warning: PyTorch for CUDA 12 does not support architecture {max(architectures)}.\n"
                 f"  CUDA 13 does, with driver >= {CUDA_13_DRIVER} and all architectures >= {CUDA_13_ARCHITECTURE}.\n"
-                f"  To switch, delete {os.path.relpath(sys.prefix)} and run `make python` again."
+                f"  Once that holds, delete {os.path.relpath(sys.prefix)} and run `make python` again."
             )
         return "CUDA 12"
     return "CUDA 13" if architectures or installed.endswith("CUDA 13") else ""
