@@ -82,7 +82,7 @@ def draw(points: list[Point], path: Path) -> None:
         raise Error("no published accuracy has stored runs at full scale, so there is nothing to draw")
     papers = by_paper(points)
     values = [value for point in points for value in (point.published, point.ours)]
-    ends = (min(values) - 2, max(values) + 2)
+    ends = (min(values) - 5, max(values) + 2)  # with room for the number of an outlier
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, (axis,), _ = figure_style.panels(1, "published accuracy (%)", width=3.6, height=3.6)
         axis.plot(ends, ends, color=figure_style.QUIET, linewidth=1)
