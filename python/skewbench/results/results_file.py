@@ -137,6 +137,12 @@ class Run:
     def oversubscribed(self) -> bool:
         return self.environment.get("oversubscribed") == "yes"
 
+    @property
+    def force_resumed(self) -> bool:
+        """Whether `--if-changed resume` loaded a checkpoint that did not match the run's program or inputs."""
+        history = self.environment.get("continued", "")
+        return "has changed" in history or "have changed" in history
+
     @functools.cached_property
     def user_sources(self) -> list[user_sources.Source]:
         """The user's modules and data files that the run has read."""

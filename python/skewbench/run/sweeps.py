@@ -65,6 +65,8 @@ def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
         # only --store records a cost.
         if outcome.outdated and task.core_seconds() is None:
             raise Error(f"not stored: {run.path} came from other sources; remove it to run it again")
+        if run.force_resumed:
+            raise Error(f"not stored: {run.path} used if-changed=resume after a change; remove it to run it again")
         stored.add(sweep.name, run, task.core_seconds())
 
     return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)

@@ -13,6 +13,7 @@ import pytest
 
 from skewbench import Error, paths, repository
 from skewbench.results import stored
+from skewbench.results.results_file import read_run
 from skewbench.run import launch, runner
 from skewbench.sweeps.toml_file import read_toml
 from tests.fixture import TIMEOUT, capture, wait_for, write_file
@@ -173,6 +174,19 @@ def test_a_run_of_a_stale_driver_is_not_stored(tmp_path):
     write_file(work.bin / "built", "second")
     assert "came from other sources" in " ".join(work.sweep("run", "--store", code=1).split())
     assert not (tmp_path / "results/stored").exists()
+
+
+def test_a_force_resumed_run_is_not_stored(work):
+    """Its first steps came from another program or other data, so its revision would not reproduce it."""
+    work.write("seed = [1, 2, 3]")
+    work.store()
+    shutil.rmtree(work.root / "results/stored")
+    for path in work.files("*.h5"):
+        change = {"1": "the program has", "2": "the data have", "3": "--epochs"}[read_run(path).config["seed"]]
+        with h5py.File(path, "r+") as result:
+            result["environment"].attrs["continued"] = f"1 rank to step 2, then {change} changed"
+    assert "if-changed=resume" in work.store(code=1)
+    assert [run.config["seed"] for run in work.stored()] == ["3"]
 
 
 def git(clone, *words):

@@ -9,6 +9,7 @@ import h5py
 import pytest
 
 from skewbench.results import liveness
+from skewbench.results.results_file import read_run
 from skewbench.run import launch
 from tests.fixture import capture, wait_for, write_file
 from tests.train.helpers import BITS, COMMAND, ENDLESS, SMALL, TRAIN, contents, words
@@ -154,6 +155,8 @@ def test_a_sampled_replica_check_does_not_resume_as_a_full_one(tmp_path):
     for name, recorded in ("sampled.h5", None), ("full.h5", "all"):
         with h5py.File(tmp_path / name) as file:
             assert file["environment"].attrs.get("replica_check") == recorded
+    assert read_run(tmp_path / "sampled.h5").force_resumed
+    assert not read_run(tmp_path / "full.h5").force_resumed
 
 
 def test_a_full_replica_check_resumes_as_a_sampled_one(tmp_path):
