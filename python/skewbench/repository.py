@@ -37,7 +37,9 @@ def state() -> tuple[str, str]:
         commit, changed = (ROOT / "build/bin/revision").read_text().split()
         return commit, changed
     with contextlib.suppress(Error):
-        return _git(ROOT, "rev-parse", "--verify", "HEAD"), "yes" if _git(ROOT, "status", "--porcelain") else "no"
+        # Stored runs are output and do not count, as in bench/harness/environment.cc.
+        changes = _git(ROOT, "status", "--porcelain", "--", ":/", ":(top,exclude)results/stored")
+        return _git(ROOT, "rev-parse", "--verify", "HEAD"), "yes" if changes else "no"
     return "unknown", "unknown"
 
 

@@ -236,7 +236,7 @@ def test_the_real_driver_lists_its_sources():
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 @pytest.mark.parametrize("changed, dirty", [("results/stored/mine.csv", "no"), ("Makefile", "yes")])
-def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, changed, dirty):
+def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, monkeypatch, changed, dirty):
     write_file(tmp_path / "bench/harness/environment.cc", "")  # by this file the driver recognises a clone
     write_file(tmp_path / ".gitignore", "build\n")
     git(tmp_path, "init")
@@ -249,6 +249,8 @@ def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, changed, dirty):
     assert code == 0, output
     with h5py.File(out) as result:
         assert result["environment"].attrs["git_dirty"] == dirty
+    monkeypatch.setattr(repository, "ROOT", tmp_path)
+    assert repository.state()[1] == dirty, "Slurm jobs record this answer instead of the driver's"
 
 
 def test_cuda_headers_count_as_sources_of_the_driver():
