@@ -101,8 +101,6 @@ class Warnings(RunTest):
 
 
 class Errors(TrainTest):
-    seconds = SECONDS
-
     def errors_on_two_ranks(self, rule, **more):
         options = words({**SMALL, "algorithm": f"{FILE}:rule={rule}", "out": str(self.out / "x.h5"), **more})
         codes, _, errors = self.run_train(*options, ranks=2)

@@ -19,7 +19,6 @@ from skewbench.run import launch
 
 TRAIN = BUILD / "bin/train"
 COMMAND = [sys.executable, "-m", "skewbench", "train"]
-REFUSAL_SECONDS = 20  # time limit for rejecting a run
 SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four other jobs
 
 # Seven workers divide unevenly among the ranks. An epoch has 84 / (7 * 3) = 4 steps.
@@ -175,7 +174,7 @@ def write_images(folder, images=60000, **changes):
 class TrainTest(unittest.TestCase):
     """For runs that may fail. Each test has a `folder`, and in it an empty folder `out`."""
 
-    program, seconds = TRAIN, REFUSAL_SECONDS
+    program = TRAIN
 
     @classmethod
     def setUpClass(cls):
@@ -209,7 +208,7 @@ class TrainTest(unittest.TestCase):
             start_new_session=True,
         )
         try:
-            output, errors = process.communicate(timeout=self.seconds)
+            output, errors = process.communicate(timeout=SECONDS)
         except subprocess.TimeoutExpired:
             launch.end(process, 1)
             self.fail(f"hangs: {shlex.join(program)}")

@@ -174,7 +174,7 @@ class OtherFiles(TrainTest):
         self.assertEqual(contents(self.out / "x.h5")[1]["case"], case)
 
     def use_a_data_folder_per_rank(self):
-        script = f'#!/bin/sh\nexec {TRAIN} "$@" --data {self.folder}/${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\n'
+        script = f'#!/bin/sh\nexec "{TRAIN}" "$@" --data {self.folder}/${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\n'
         self.program = write_file(self.folder / "train", script)
         self.program.chmod(0o755)
 

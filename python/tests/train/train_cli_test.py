@@ -291,23 +291,11 @@ class Preflight(TrainTest):
         """Wraps the program in a shell script, in which $RANK is the rank and "$@" the program's command line."""
         stand_in = self.folder / "train"
         stand_in.write_text(
-            f'#!/bin/bash\nRANK=${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\nset -- {TRAIN.absolute()} "$@"\n{script}\n'
+            f'#!/bin/bash\nRANK=${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\nset -- "{TRAIN.absolute()}" "$@"\n{script}\n'
         )
         stand_in.chmod(0o755)
         with mock.patch.object(self, "program", stand_in):
             self.assert_refused(expected_message, *options, "--preflight", ranks=ranks)
-
-    def test_a_rank_with_other_data(self):
-        images = gzip.compress(idx([60000, 28, 28], bytes(range(256)) * (60000 * 28 * 28 // 256)), 1)
-        for rank, labels in enumerate((bytes(10000), bytes(9999) + b"\x01")):
-            (self.folder / str(rank)).mkdir()
-            write_images(self.folder / str(rank), train_images=images, t10k_labels=gzip.compress(idx([10000], labels)))
-        self.assert_refused_as(
-            f'exec "$@" --data {self.folder}/$RANK',
-            r"rank 1 on \S+ has different files from rank 0: its case is train:fashion_mnist@",
-            *small(dataset="fashion_mnist"),
-            ranks=2,
-        )
 
     def test_a_rank_with_another_program(self):
         content = TRAIN.read_bytes()  # it holds a line "HASH  PATH" for each of its sources

@@ -71,4 +71,5 @@ class BatchNorm(RunTest):
             options = shared | {"algorithm": algorithm, "topology": topology, "running-stats": statistics}
             with self.subTest(algorithm=algorithm, statistics=statistics):
                 on_one, on_three = (contents(self.result(ranks, *options.items()))[0] for ranks in (1, 3))
+                self.assertTrue(np.isfinite(on_one["loss"]).all())
                 self.assert_bit_identical(on_three, on_one)

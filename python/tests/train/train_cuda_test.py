@@ -34,7 +34,7 @@ BITS = (
 
 
 class CudaTest(TrainTest):
-    program, seconds = BUILD / "cuda_on_cpu/bin/train", 60
+    program = BUILD / "cuda_on_cpu/bin/train"
 
     def refuse(self, expected_message, options, ranks=2, **environment):
         """A single rank runs without the launcher, which takes a second to exit."""

@@ -50,7 +50,7 @@ def preloading(source, library):
     """Compiles C source into `library`. Returns the variables that preload it, each as NAME=VALUE."""
     compiler = [os.environ.get("CC", "gcc"), "-shared", "-fPIC", "-xc", "-", "-o", library]
     subprocess.run(compiler, input=source, text=True, check=True)
-    return [f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
+    return [f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0:detect_leaks=0"]
 
 
 class SeveralHosts(RunTest):

@@ -42,6 +42,7 @@ def assert_resumes_bit_identically(out, changes):
     train(out.with_name("whole.h5"), changes)
     (got, attributes), (want, wanted_attributes) = contents(out), contents(out.with_name("whole.h5"))
     assert attributes["case"] == wanted_attributes["case"]
+    assert attributes["verdict"] == "PASSED", "diverged runs would have equal bits too"
     for name in BITS:
         assert got[name].tobytes() == want[name].tobytes(), name
 

@@ -13,7 +13,7 @@ import pytest
 
 from skewbench import paths
 from skewbench.results import liveness
-from tests.fixture import write_file
+from tests.fixture import wait_for, write_file
 from tests.train.helpers import TrainTest, small
 
 HEADERS = ("errno", "fcntl", "glob", "stdarg", "stdlib", "sys/stat", "sys/statvfs", "sys/syscall", "time", "unistd")
@@ -63,7 +63,7 @@ class SharedDisk(TrainTest):
         library = self.folder / "disk.so"
         source = "".join(f"#include <{name}.h>\n" for name in HEADERS) + functions
         subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=source, text=True, check=True)
-        return {"LD_PRELOAD": str(library)}
+        return {"LD_PRELOAD": str(library), "ASAN_OPTIONS": "verify_asan_link_order=0:detect_leaks=0"}
 
     def test_files_are_written_and_read_without_locks_and_hard_links(self):
         disk = self.preload(NO_LOCKS_OR_LINKS)
@@ -122,8 +122,7 @@ def test_writers_exclude_each_other_without_file_locks(tmp_path, monkeypatch, er
     monkeypatch.setattr(liveness, "SILENCE", 0.06)
     with liveness.exclusive_lock(tmp_path / "lock"):
         os.utime(abandoned, (0, 0))
-        time.sleep(0.5)
-        assert abandoned.stat().st_mtime > 0, "a living owner renews its lock"
+        wait_for(lambda: abandoned.stat().st_mtime > 0)  # a living owner renews its lock
 
 
 @pytest.mark.parametrize("clock_offset", [-300, 300])

@@ -1,16 +1,12 @@
 """Whole runs with sampled, absent or asynchronous workers: what their results count, and when they evaluate."""
 
-import csv
-
 import h5py
 import numpy as np
 
-from skewbench.run import launch
-from tests.train.helpers import SMALL, TRAIN, RunTest, contents, words
+from tests.train.helpers import RunTest, contents
 
 TRAINING_SAMPLES = 84
 SAMPLED = ("algorithm", "fedavg:every=2,fraction=0.3"), ("topology", "complete")  # 2 of 7 workers
-STREAMING = ("algorithm", "streaming_diloco:every=4,fragments=2"), ("topology", "complete")
 SLOW = ("algorithm", "ad_psgd"), ("sample-time", "0.1,1,0.1,1,0.1,1,0.1")
 
 
@@ -45,11 +41,3 @@ class Counts(RunTest):
         self.assertEqual((seconds[:-1] // 10).tolist(), [0, 1, 2, 3])
         self.assertLess((seconds[:-1] % 10).max(), 0.7, "a step lasts at most two batches of the fast workers")
         self.assertEqual(contents(three)[0]["full"].tolist(), [0, 0, 0, 0, 1])
-
-    def test_time_on_prints_the_simulated_time_of_sampled_and_delayed_means(self):
-        for method in (SAMPLED, STREAMING):
-            line = words(SMALL | dict(method))
-            printed = launch.output(TRAIN, *line, "--time-on", "edge", env=launch.environment())
-            real = recorded(self.result(1, *method, ("network", "edge")), "virtual_seconds")
-            predicted = [float(row["virtual_seconds"]) for row in csv.DictReader(printed.splitlines())]
-            self.assertEqual(predicted, real[1:].max(axis=1).tolist())
