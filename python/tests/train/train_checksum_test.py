@@ -184,6 +184,15 @@ class OtherFiles(TrainTest):
         self.use_a_data_folder_per_rank()
         self.assert_refused("rank 1 on .* has different files", *small(dataset="fashion_mnist"), ranks=2)
 
+    def test_preflight_compares_the_samples_even_if_the_cases_agree(self):
+        crc32_polynomial = bytes.fromhex("410671db01")  # has the checksum of five zeros
+        for rank, first_pixels in enumerate((bytes(5), crc32_polynomial)):
+            write_idx(self.folder / str(rank))
+            images = idx([64, 28, 28], first_pixels.ljust(64 * 28 * 28))
+            write_file(self.folder / str(rank) / "train-images-idx3-ubyte", images)
+        self.use_a_data_folder_per_rank()
+        self.assert_refused("rank 1 on .* has read other data", *small(dataset="fashion_mnist"), "--preflight", ranks=2)
+
     def test_ranks_compare_their_edges_even_if_their_cases_agree(self):
         chain = "0 1\n1 2\n2 3\n# 9b03c0d9\n"
         star = "0 1\n0 2\n0 3\n# eba9940b\n"
