@@ -53,10 +53,9 @@ class SparseUpdates {
   /// Returns a warning if sparse running statistics have yet to forget their initial values, or "".
   /// `update_weight` is the factor on each worker's updates.
   std::string short_run_warning(double update_weight) const {
-    constexpr double kNegligibleFraction = 0.005;  // of the initial value
     const bool has_sparse_statistics = sparse_end() > ctx_.layout().statistics_begin();
     const double decay_rate = ctx_.optimizer().statistic_momentum * update_weight * ctx_.workers();
-    const int64_t min_steps = std::llround(-std::log(kNegligibleFraction) / decay_rate);
+    const int64_t min_steps = std::llround(-std::log(kSettledFraction) / decay_rate);
     const int64_t steps = ctx_.step() + 1;
     if (!has_sparse_statistics || steps >= min_steps) return "";
     return fmt::format(

@@ -275,13 +275,11 @@ std::string Trainer<T>::incomplete_round_warning(int64_t steps) const {
 /// Collective. Returns a warning if rarely active workers are evaluated with their own running statistics.
 template <class T>
 std::string Trainer<T>::running_statistics_warning() {
-  constexpr double kNegligibleFraction =
-      0.005;  // of the initial value; at a momentum of 0.1, it is left after 50 batches
   const bool has_local_statistics = ctx_->exchanged() < ctx_->layout().size() && !settings_.hyper.freeze_statistics;
   if (!ctx_->samples().is_uneven() || !has_local_statistics) return "";
   const std::vector<int64_t> batches = ctx_->collect([&](int i) { return ctx_->updates_so_far(i); });
   const auto min_batches =
-      static_cast<int64_t>(std::log(kNegligibleFraction) / std::log(ctx_->task().decay_of_statistics()));
+      static_cast<int64_t>(std::log(kSettledFraction) / std::log(ctx_->task().decay_of_statistics()));
   const auto affected = std::ranges::count_if(batches, [&](int64_t count) { return count < min_batches; });
   if (affected == 0) return "";
   return fmt::format(

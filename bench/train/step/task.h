@@ -22,6 +22,9 @@
 
 namespace skewbench::train {
 
+/// A running statistic has settled once this fraction of its initial value is left: 50 batches at a momentum of 0.1.
+constexpr double kSettledFraction = 0.005;
+
 /// A view of `count` contiguous samples in host memory, each of the dataset's SampleShape.
 /// A data feed or a message owns them.
 struct Batch {
