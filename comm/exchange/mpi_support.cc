@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -140,8 +141,12 @@ MpiSession::MpiSession(int* argc, char*** argv, double timeout, bool uses_gpu) :
     const char* launched_as = std::getenv(*name == 'O'   ? "OMPI_COMM_WORLD_RANK"
                                           : *name == 'P' ? "PMI_RANK"
                                                          : "SLURM_PROCID");
+    std::signal(SIGTERM, SIG_IGN);  // or the watchdog would report each process that the launcher terminates
     MPI_Finalize();
-    if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // only the first process prints the error
+    if (launched_as && std::atoi(launched_as) != 0) {
+      sleep(2);  // Only the first process prints the error, and the launcher kills it when this one exits.
+      throw Error("");
+    }
     fail(
         "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI, not the one this program "
         "was built with; use that MPI's own mpirun",
@@ -155,13 +160,13 @@ MpiSession::MpiSession(int* argc, char*** argv, double timeout, bool uses_gpu) :
   try {
     const bool wants_heartbeats = find_hosts_and_heartbeat_setting();
     if (!wants_heartbeats || size == 1) return;
-  } catch (const Error&) {
-    // The launcher sends SIGTERM when the first rank exits, and rank 0 has yet to print the error.
+  } catch (const Error& error) {
+    // Print now: after MPI_Finalize another rank can exit, and the launcher then kills this one.
+    if (rank == 0) fmt::print(stderr, "{}: {}\n", program_invocation_short_name, error.what());
     std::signal(SIGTERM, SIG_IGN);
     world_.reset();
     MPI_Finalize();
-    if (rank != 0) throw Error("");
-    throw;
+    throw Error("");
   }
   auto beacon = std::make_unique<ProgressBeacon>(ranks_here == size);
   beacon->peers.resize(static_cast<std::size_t>(size));
@@ -186,6 +191,7 @@ bool MpiSession::find_hosts_and_heartbeat_setting() {
 }
 
 MpiSession::~MpiSession() {
+  std::fflush(stdout);  // after MPI_Finalize, the launcher may kill this rank
   world_.reset();
   int finalized = 0;
   MPI_Finalized(&finalized);

@@ -37,6 +37,7 @@ class Communicator;
 
 /// Owns MPI_Init, MPI_Finalize and this rank's watchdog. `timeout` is in seconds.
 /// Throws if the launcher belongs to another MPI library, which would silently start N independent one-rank runs.
+/// The exception has no message if the error is printed elsewhere.
 class MpiSession {
  public:
   /// With `uses_gpu`, it selects this rank's GPU before any communication, as CUDA-aware MPI requires.

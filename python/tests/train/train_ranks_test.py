@@ -5,12 +5,22 @@ import subprocess
 
 import h5py
 
+from skewbench.run import launch
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, is_evaluation
 
 WITHOUT_THREADS = """int PMPI_Init_thread(int*, char***, int, int*);
 int MPI_Init_thread(int* argc, char*** argv, int required, int* provided) {
   const int code = PMPI_Init_thread(argc, argv, required, provided);
   *provided = 0;  /* MPI_THREAD_SINGLE */
+  return code;
+}
+"""
+
+SLOW_AFTER_FINALIZE = """#include <unistd.h>
+int PMPI_Finalize(void);
+int MPI_Finalize(void) {
+  const int code = PMPI_Finalize();
+  usleep(300000);
   return code;
 }
 """
@@ -118,3 +128,32 @@ class Start(RunTest):
         code, output, _ = self.run_with(" ".join(preloading(WITHOUT_THREADS, self.folder / "without_threads.so")))
         self.assertNotEqual(code, 0)
         self.assertIn("MPI_THREAD_FUNNELED is needed", output)
+
+
+class LateRankZero(RunTest):
+    """The launcher kills all ranks when one fails, so none may exit before rank 0 has printed the error."""
+
+    def assert_reported(self, message, variables):
+        """Runs two ranks through `env` with these arguments, in which $RANK is the rank."""
+        slow = " ".join(preloading(SLOW_AFTER_FINALIZE, self.folder / "slow.so"))
+        script = f"""RANK=$OMPI_COMM_WORLD_RANK$PMI_RANK
+            [ $RANK != 0 ] || SLOW="{slow}"
+            exec env {variables} $SLOW "$0" "$@"
+        """
+        for grace_seconds in ("0", "1"):
+            environment = launch.environment() | {"OMPI_MCA_odls_base_sigkill_timeout": grace_seconds}
+            process = self.start(SMALL, 2, self.folder / "x.h5", ("sh", "-c", script, str(TRAIN)), env=environment)
+            output, _ = process.communicate(timeout=SECONDS)
+            self.assertIn(f"train: {message}", output)
+            self.assertEqual(output.count("train:"), 1, output)
+            self.assertNotEqual(process.returncode, 0)
+
+    def test_a_wrong_variable_is_reported(self):
+        self.assert_reported("SKEWBENCH_HEARTBEATS must be", "SKEWBENCH_HEARTBEATS=no")
+
+    def test_singletons_are_reported(self):
+        for rank in range(2):  # Open MPI's singletons race to create their session directory
+            (self.folder / str(rank)).mkdir()
+        no_launcher = "$(env | grep -oE '^(OMPI|PMI)[^=]*' | grep -vE 'pml|btl' | sed 's/^/-u /')"
+        as_under_srun = f"SLURM_STEP_NUM_TASKS=2 SLURM_PROCID=$RANK TMPDIR={self.folder}/$RANK"
+        self.assert_reported("the launcher started 2", f"{no_launcher} {as_under_srun}")
