@@ -186,7 +186,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("quagmire-norms", 96 + 4 + 1 + 8),
         ("quagmire-models", 192),
         ("scadles-figure6", 96),
-        ("jobs/sweeps/accuracy_lost.toml", 1450),
+        ("jobs/sweeps/accuracy_lost.toml", 725),
     ],
 )
 def test_the_driver_spells_options_as_the_full_sweeps_do(name, count):

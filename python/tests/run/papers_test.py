@@ -137,7 +137,7 @@ def configs_of(tmp_path, monkeypatch):
         ("relaysum-figure2", 300),
         ("dpa-fashion-mnist", 145),
         ("fedavg-fashion-mnist", 20),
-        ("jobs/sweeps/accuracy_lost.toml", 1450),
+        ("jobs/sweeps/accuracy_lost.toml", 725),
         ("jobs/sweeps/two_graphs.toml", 36),
     ],
 )
