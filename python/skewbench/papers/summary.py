@@ -89,7 +89,8 @@ def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str
     cells = [cell for cell in table.cells if cell.published]
     missing = comparison.missing_runs(table, cells, results)
     if missing:
-        notes.append(f"{len(missing)} runs are missing{_cost_text(missing)}")
+        count = "1 run is" if len(missing) == 1 else f"{len(missing)} runs are"
+        notes.append(f"{count} missing{_cost_text(missing)}")
     return notes
 
 
