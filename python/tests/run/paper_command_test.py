@@ -55,6 +55,12 @@ def test_a_table_without_runs_shows_its_published_numbers(name):
     assert "runs are missing" in block.notes[-1]
 
 
+def test_one_missing_run_is_singular(monkeypatch):
+    missing_runs = comparison.missing_runs
+    monkeypatch.setattr(comparison, "missing_runs", lambda *arguments: missing_runs(*arguments)[:1])
+    assert summary.block(published.load_table("quagmire-norms"), results=[]).notes[-1].startswith("1 run is missing")
+
+
 def test_claims_are_listed_and_lead_with_their_effect_size():
     overview = paper("claims").splitlines()
     assert len(overview) < 24
