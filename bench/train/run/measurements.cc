@@ -48,8 +48,7 @@ EvaluationRow Measurements<T>::take_row(int64_t step, bool full, bool is_last) {
   row.epoch = ctx_.samples().epoch_after(step);
   row.full = full;
   score_models(row);
-  if (is_last && settings_.eval_gossip > 0)
-    after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
+  if (is_last && settings_.eval_gossip > 0) score_after_gossip(full);
   gather_counters(row);
   add_score_columns(row);
   return row;
@@ -74,9 +73,22 @@ void Measurements<T>::score_models(EvaluationRow& row) {
   row.accuracy_by_class = std::move(numbers.accuracy_by_class);
   row.consensus_distance = numbers.consensus_distance;
   extra_metrics_ = evaluator_->describe_metrics();
-  if (!own_scores_) return;
+  if (own_scores_) add_extra_metric(own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models()));
+}
+
+template <class T>
+void Measurements<T>::score_after_gossip(bool full) {
+  after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
+  const auto& workers = evaluator_->evaluated_workers();
+  double sum = 0;
+  for (const auto worker : workers) sum += after_gossip_[static_cast<std::size_t>(worker)];
+  add_extra_metric(fmt::format("mean after gossip {:.1f} %", 100 * sum / static_cast<double>(workers.size())));
+}
+
+template <class T>
+void Measurements<T>::add_extra_metric(const std::string& text) {
   if (!extra_metrics_.empty()) extra_metrics_ += ", ";
-  extra_metrics_ += own_scores_->evaluate(at_start ? ctx_.x : evaluator_->models());
+  extra_metrics_ += text;
 }
 
 /// One collective. Fills in what the ranks have counted during training: losses, samples, bytes, seconds and columns.

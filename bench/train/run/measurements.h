@@ -36,7 +36,7 @@ class Measurements {
   /// Describes a model or a loss of the row that is not finite. Empty if there is none.
   std::string why_not_finite(const EvaluationRow& row) const;
 
-  /// For the log: the task's metrics and the scores of --eval-own in the latest row. May be empty.
+  /// For the log: the task's metrics and the scores of --eval-own and --eval-gossip in the latest row. May be empty.
   const std::string& extra_metrics() const { return extra_metrics_; }
   /// For the log: which test samples are a worker's own. Empty without --eval-own.
   std::string describe_own_samples() const { return own_scores_ ? own_scores_->description() : ""; }
@@ -46,6 +46,8 @@ class Measurements {
  private:
   void add_gossip_column();
   void score_models(EvaluationRow& row);
+  void score_after_gossip(bool full);
+  void add_extra_metric(const std::string& text);
   void gather_counters(EvaluationRow& row);
   void add_score_columns(EvaluationRow& row) const;
   int64_t own_divergence() const;

@@ -41,7 +41,7 @@ def curve(run: Run, metric: str) -> np.ndarray:
     if metric in ("worst", "average", "worst_class", "top5"):
         return run.accuracy_percent(metric)
     if metric == "after_gossip":
-        return 100 * run.recorded["accuracy_after_gossip"].mean(axis=1)
+        return 100 * run.recorded_means()["accuracy_after_gossip"]
     if metric == "payload":
         return run.payload_per_worker()
     if metric == "payload_up":

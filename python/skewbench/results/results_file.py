@@ -51,6 +51,7 @@ GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
 EDGES = "topology/edges"
 BY_CLASS = "accuracy_by_class"  # [E, classes]. Older files lack it, so it is not among the COLUMNS, which digests cover
+AFTER_GOSSIP = "accuracy_after_gossip"
 CLOCK = "virtual_seconds"  # in the group `recorded`
 SHARE, STALENESS = "share_of_updates", "staleness"  # in that group, if workers are sampled, absent or asynchronous
 METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a task's own metric in that group
@@ -228,6 +229,8 @@ class Run:
             means[METRIC_PREFIX + name + OF_AVERAGE] = self.metric_of_average(name)
         for name in self.own_score_names:
             means[OWN_PREFIX + name] = self.own_scores(name).mean(axis=1)
+        if AFTER_GOSSIP in self.recorded:  # NaN for other workers, and before the last step
+            means[AFTER_GOSSIP] = np.ma.masked_invalid(self.recorded[AFTER_GOSSIP]).mean(axis=1).filled(np.nan)
         return means
 
     def at_the_end(self, values: np.ndarray, last: int = 1) -> float:

@@ -216,6 +216,15 @@ def test_seeds_on_their_own_splits_fill_a_table_and_a_report_without_a_driver(ma
     assert figures.by_bytes(grid) is not None
 
 
+def test_the_accuracy_after_gossip_is_a_mean_over_the_evaluated_workers(make_run):
+    values = [[np.nan] * 4, [0.6, np.nan, 0.8, np.nan]]
+    run = make_run([[0.1, 0.1], [0.5, 0.5]], {"workers": 4}, recorded={"accuracy_after_gossip": ("", values)})
+    stored.add("subset", run)
+    (outcome,) = stored.outcomes("subset").values()
+    assert metrics.metric_value(run, "after_gossip") == pytest.approx(70)
+    assert metrics.metric_value(outcome.run, "after_gossip") == pytest.approx(70)
+
+
 def test_runs_at_chance_level_count_and_are_shown_as_failed(make_run):
     store_dpa(make_run, ("dpa", "d2"), lambda seed: [[(0.7, 0.1, 0.8)[seed]]] * 7)
     rows = {cell: texts for (_, cell), texts in table_rows("dpa-fashion-mnist").items()}

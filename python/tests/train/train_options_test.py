@@ -113,6 +113,12 @@ class Formulas(RunTest):
             got["accuracy_after_gossip"], [*np.full((6, N), np.nan), scores(RING @ RING @ x)[1]]
         )
 
+    def test_the_accuracy_after_gossip_is_printed_for_the_evaluated_workers(self):
+        out = self.folder / "after_gossip.h5"
+        output = self.run_train(SMALL | {"eval-gossip": "2", "eval-workers": "3"}, 2, out)
+        mean = np.nanmean(read(out)["accuracy_after_gossip"][-1])
+        self.assertEqual(re.findall(r"mean after gossip (\S+) %", output), [f"{100 * mean:.1f}"])
+
     def test_form_qg_is_plain_gradient_tracking(self):
         got = self.train({"algorithm": "gradient_tracking:form=qg"})["trajectory"]
         x, y, previous = got[0], 0 * got[0], 0
