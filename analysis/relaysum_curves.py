@@ -117,11 +117,12 @@ def draw(panels: dict[str, list[Curve]], path: Path) -> None:
             styles = figure_style.algorithm_styles([METHODS[curve.method][0] for curve in found])
             for curve, style in zip(found, styles):
                 band = {"color": style["color"], "linewidth": 6, "alpha": 0.25, "solid_capstyle": "round"}
-                axis.plot(curve.epochs, curve.published, **band, label=f"{curve.method}, published")
-                axis.plot(curve.epochs, curve.ours, **style, label=f"{curve.method}, ours")
+                axis.plot(curve.epochs, curve.published, **band)
+                axis.plot(curve.epochs, curve.ours, **style, label=curve.method)
             axis.set_title(title)
             axis.locator_params(axis="x", integer=True, steps=[1, 2, 4, 10], nbins=5)
-            axis.legend(loc="lower right")
+        lines, methods = axes[0].get_legend_handles_labels()
+        axes[-1].legend(lines, methods, title="lines: ours; wide bands: published", loc="lower right")
         axes[0].set_ylabel("test accuracy (%)")
         figure_style.save(figure, path)
 

@@ -148,12 +148,13 @@ def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, coun
     assert not networks or costs.Costs().estimate(networks).seconds > 0
 
 
-def test_figure_4_has_two_runs_in_the_authors_set_up(configs_of):
+def test_figure_4_has_three_runs_in_the_authors_set_up(configs_of):
     page = (paths.ROOT / "results/summaries/relaysum.md").read_text(encoding="utf-8")
     only = re.search(r"--variant relaysum-figure4\W+--only '(.*)'", page)[1]
     configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), only)
     names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
     assert [[config[name].partition("@")[0] for name in names] for config in configs] == [
+        ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0", "1940steps"],
         ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
         ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"],
     ]
