@@ -7,7 +7,7 @@ import torch
 from torch import nn
 
 from examples import networks
-from skewbench.pytorch.tasks.task_runner import TaskRunner
+from skewbench.pytorch.tasks.task_runner import ModelRunner
 
 DROPOUT_PURPOSE = 21
 
@@ -58,11 +58,12 @@ def task(data, model, norm, fault=0):
         parameter.data = values.as_strided(parameter.shape, parameter.stride())
     if fault:
         parameters[0].register_hook(lambda gradient: gradient * (1 + fault))
-    plain_gradient = TaskRunner.gradient
+    seed_generators = ModelRunner._seed
 
-    def gradient(runner, x, batch, out, key):
-        SuiteDropout.key = key
-        return plain_gradient(runner, x, batch, out, key)
+    def seed(runner, key):
+        """Seeds the dropout too. The probes of the replica check have shorter keys, and need a fixed mask."""
+        SuiteDropout.key = key if len(key) == 3 else (0, 0, 0)
+        seed_generators(runner, key)
 
-    TaskRunner.gradient = gradient
+    ModelRunner._seed = seed
     return reference
