@@ -92,7 +92,7 @@ const std::vector<OptionGroup>& case_options() {
         {"eval-point", "after_mixing",
          "Models to evaluate: after_mixing | before_mixing (after the local step). Does not affect training."},
         {"eval-gossip", "0",
-         "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
+         "Rounds of gossip averaging after the last step. The result is recorded as accuracy_after_gossip."},
         {"eval-own", "false",
          "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a subset "
          "with its label distribution."},
