@@ -25,7 +25,9 @@ def test_values_are_paired_by_epoch(tmp_path):
     assert ["all-reduce", "12", "77.5", "62.0", "-15.5"] in rows
     assert ["RelaySGD", "8", "43.8", "58.0", "+14.2"] in rows
     relaysum_curves.draw({"Two runs": found}, tmp_path / "curves.svg")
-    assert "RelaySGD" in (tmp_path / "curves.svg").read_text()
+    figure = (tmp_path / "curves.svg").read_text()
+    assert "RelaySGD" in figure
+    assert figure.count("stroke-width: 6") == 2  # the published bands
 
 
 def test_a_run_without_momentum_is_compared_with_its_own_curve():
