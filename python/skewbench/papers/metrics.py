@@ -68,6 +68,8 @@ def metric_value(run: Run, name: str, last: int = 1, epoch: float | None = None)
     """Returns one number of a run. A diverged run has chance accuracy, and reaches no target.
 
     METRIC is the mean of the `last` evaluations, or the value at `epoch` (NaN if it has no evaluation).
+    "worst" takes that mean for each worker first, as RelaySum's Table 2 does.
+    With `last` > 1, it raises Error for a run stored by version 2.0.0 or earlier.
     METRIC@TARGET is the value on reaching the target, or infinity. The target is an accuracy in %, such as 80 or
     95:top5. On quadratics it is a distance from the lowest loss.
     """
@@ -86,7 +88,11 @@ def metric_value(run: Run, name: str, last: int = 1, epoch: float | None = None)
         return chance_level(run, metric)
     if epoch is not None:
         return math.nan
-    return run.at_the_end(values, last)
+    after_training = np.count_nonzero(run.rows["step"])
+    count = min(last, max(1, after_training))  # step 0 counts only if it is alone
+    if metric == "worst" and count > 1:
+        return float(run.worst_to_end()[-count])
+    return float(np.mean(values[-count:]))
 
 
 def _has_reached(run: Run, target: str) -> np.ndarray:

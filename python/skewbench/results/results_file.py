@@ -185,6 +185,11 @@ class Run:
             return self.accuracy_of_workers().min(axis=1)
         return self.accuracy_of_workers(metric).mean(axis=1)
 
+    def worst_to_end(self) -> np.ndarray:
+        """[E] in %: the minimum over workers of their mean accuracy from each evaluation to the last one."""
+        sums = np.cumsum(self.accuracy_of_workers()[::-1], axis=0)[::-1]
+        return sums.min(axis=1) / np.arange(self.evaluations, 0, -1)
+
     @property
     def metric_names(self) -> list[str]:
         """The names in the task's metrics=, apart from the accuracy."""
@@ -232,12 +237,6 @@ class Run:
         if AFTER_GOSSIP in self.recorded:  # NaN for other workers, and before the last step
             means[AFTER_GOSSIP] = np.ma.masked_invalid(self.recorded[AFTER_GOSSIP]).mean(axis=1).filled(np.nan)
         return means
-
-    def at_the_end(self, values: np.ndarray, last: int = 1) -> float:
-        """Mean of `values` [E] over at most `last` final evaluations. That of step 0 counts only if it is alone."""
-        after_training = np.count_nonzero(self.rows["step"])
-        count = min(last, max(1, after_training))
-        return float(np.mean(values[-count:]))
 
     def payload_per_worker(self) -> np.ndarray:
         """[E] bytes sent so far, mean over all workers."""

@@ -56,6 +56,7 @@ COLUMNS = [
 ]
 STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
 WORST_CLASS = "accuracy_worst_class"  # another; older rows lack it
+WORST_TO_END = "accuracy_worst_to_end"  # likewise
 MAIN_OPTIONS = {"dataset", "model", "norm", "algorithm", "epochs", "workers"}
 
 
@@ -78,6 +79,7 @@ class StoredRun(Run):
             name, text = entry.split("=")
             recorded[name] = _numbers(text, count)[:, None]
         self.worst_class = recorded.pop(WORST_CLASS, np.full((count, 1), np.nan))[:, 0]
+        self._worst_to_end = recorded.pop(WORST_TO_END, None)
         environment = ENVIRONMENT | {"warning": "warning"}
         super().__init__(
             path=path,
@@ -123,6 +125,17 @@ class StoredRun(Run):
         if metric == "worst_class":
             return 100 * self.worst_class
         return super().accuracy_percent(metric)
+
+    def worst_to_end(self) -> np.ndarray:
+        if np.isnan(self.worst_and_best[-1, 0]):  # then all values are NaN, and none is stored
+            return np.full(self.evaluations, np.nan)
+        if self._worst_to_end is None:
+            raise Error(
+                f"the run {self.id} in {paths.relative(self.path)} lacks the worst worker's mean over several "
+                "evaluations; delete its row and repeat its command with --store, which trains again if the result "
+                "file is gone"
+            )
+        return 100 * self._worst_to_end[:, 0]
 
     def payload_up_and_down(self) -> np.ndarray | None:
         if STAR[0] not in self.recorded:
@@ -251,8 +264,9 @@ def differences(stored_run: StoredRun, run: Run) -> list[str]:
     rows = [stored_run.row, to_row(run)]
     if stored_run.has_old_clock != run.has_old_clock:
         rows = [_without(row, results_file.CLOCK) | {"digest": ""} for row in rows]
-    if not all(f"{WORST_CLASS}=" in row["recorded"] for row in rows):
-        rows = [_without(row, WORST_CLASS) for row in rows]
+    for optional in (WORST_CLASS, WORST_TO_END):
+        if not all(f"{optional}=" in row["recorded"] for row in rows):
+            rows = [_without(row, optional) for row in rows]
     return [column for column in ("verdict", "digest", *CURVES, "recorded") if rows[0][column] != rows[1][column]]
 
 
@@ -374,9 +388,9 @@ def _recorded(run: Run) -> dict[str, np.ndarray]:
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:
         recorded.update(zip(STAR, up_and_down.T))
-    worst_class = run.accuracy_percent("worst_class") / 100
-    if np.isfinite(worst_class).any():
-        recorded[WORST_CLASS] = worst_class
+    for name, percent in ((WORST_CLASS, run.accuracy_percent("worst_class")), (WORST_TO_END, run.worst_to_end())):
+        if np.isfinite(percent).any():
+            recorded[name] = percent / 100
     return recorded
 
 

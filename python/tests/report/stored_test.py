@@ -73,6 +73,30 @@ def test_the_worst_class_is_stored_and_changes_no_digest(make_run):
     assert stored.differences(now, make_run(by_class=np.zeros((2, 10)))) == ["recorded"]
 
 
+def test_the_worst_worker_is_chosen_after_averaging_over_evaluations(make_run):
+    run = make_run([[0.1, 0.1], [0.2, 0.6], [0.9, 0.6], [0.7, 0.9]])
+    for each in (run, stored.StoredRun(stored.to_row(run), stored.FOLDER)):
+        values = [metrics.metric_value(each, "worst", last) for last in (1, 2, 3, 4)]
+        assert values == pytest.approx([70, 75, 60, 60])  # step 0 does not count
+
+
+def test_a_stored_run_without_accuracy_has_no_worst_worker(make_run):
+    run = stored.StoredRun(stored.to_row(make_run(np.full((3, 2), np.nan))), stored.FOLDER)
+    assert np.isnan(metrics.metric_value(run, "worst", last=2))
+
+
+def test_an_older_row_has_its_worst_worker_only_at_single_evaluations(make_run):
+    run = make_run([[0.1, 0.1], [0.9, 0.6], [0.7, 0.9]])
+    row = stored.to_row(run)
+    row["recorded"] = re.sub(f";{stored.WORST_TO_END}=[^;]*", "", row["recorded"])
+    older = stored.StoredRun(row, stored.FOLDER / "s.csv")
+    assert stored.differences(older, run) == []
+    assert older.recorded.keys() == stored.StoredRun(stored.to_row(run), stored.FOLDER).recorded.keys()
+    assert metrics.metric_value(older, "worst") == pytest.approx(70)
+    with pytest.raises(Error, match=f"{run.id} in .*s.csv lacks the worst worker"):
+        metrics.metric_value(older, "worst", last=2)
+
+
 def test_a_run_with_many_workers_and_classes_is_read_back(make_run):
     run = make_run()
     run.class_histogram = np.ones((1024, 100), int)
