@@ -94,6 +94,13 @@ def unfinished_curve(method: str, evaluations: Evaluations) -> Curve:
     return paired(method, ours, int(evaluations[-1]["epoch"]), f"the unfinished run of {method}")
 
 
+def longest_curve(method: str, runs: dict[tuple[str, str], Evaluations]) -> Curve:
+    """Returns the curve of the method's attempt that reached the latest epoch."""
+    attempts = [evaluations for (name, _), evaluations in runs.items() if name == method]
+    longest = max(attempts, key=lambda evaluations: int(evaluations[-1]["epoch"]))
+    return unfinished_curve(method, longest)
+
+
 def unfinished_table(runs: dict[tuple[str, str], Evaluations]) -> layout.Block:
     """Returns a row for each run: its last evaluation, and its largest distance from the published curve."""
     rows = []
@@ -142,7 +149,7 @@ def main(unfinished: bool, figure: Path | None) -> None:
         block.notes += stored.notes(outcomes)
     layout.show(block, format="markdown")
     if figure:
-        longest = unfinished_curve("RelaySGD", long_runs["RelaySGD", "1"])
+        longest = longest_curve("RelaySGD", long_runs)
         title = f"An unfinished run: {longest.epochs[-1]} of 200 epochs"
         draw({f"Runs of {STORED_EPOCHS} epochs": found, title: [longest]}, figure)
 

@@ -64,6 +64,16 @@ def test_an_unfinished_run_is_compared_as_far_as_it_came():
     ]
 
 
+def test_the_longest_attempt_of_the_method_is_chosen():
+    runs = {
+        ("RelaySGD", "1"): evaluations_up_to(8),
+        ("RelaySGD", "2"): evaluations_up_to(20),
+        ("RelaySGD", "3"): evaluations_up_to(12),
+        ("quasi-global momentum", "1"): evaluations_up_to(48),
+    }
+    assert relaysum_curves.longest_curve("RelaySGD", runs).epochs[-1] == 20
+
+
 def test_the_distance_counts_in_both_directions():
     evaluations = evaluations_up_to(12)
     evaluations[-1]["accuracy_mean"] = "0.392"  # published: 59.2 %
