@@ -150,7 +150,7 @@ def main(unfinished: bool, figure: Path | None) -> None:
     layout.show(block, format="markdown")
     if figure:
         longest = longest_curve("RelaySGD", long_runs)
-        title = f"An unfinished run: {longest.epochs[-1]} of 200 epochs"
+        title = f"The first {longest.epochs[-1]} of 200 epochs"
         draw({f"Runs of {STORED_EPOCHS} epochs": found, title: [longest]}, figure)
 
 
