@@ -127,7 +127,7 @@ def draw(panels: dict[str, list[Curve]], path: Path) -> None:
                 axis.plot(curve.epochs, curve.published, **band)
                 axis.plot(curve.epochs, curve.ours, **style, label=curve.method)
             axis.set_title(title)
-            axis.locator_params(axis="x", integer=True, steps=[1, 2, 4, 10], nbins=5)
+            axis.locator_params(axis="x", integer=True, steps=[1, 2, 4, 10], nbins=6)
         lines, methods = axes[0].get_legend_handles_labels()
         axes[-1].legend(lines, methods, title="lines: ours; wide bands: published", loc="lower right")
         axes[0].set_ylabel("test accuracy (%)")
