@@ -34,6 +34,7 @@ class Attempt:
         self.fraction_resumed = 0.0  # the work of earlier attempts
         self._output: deque[str] = deque(maxlen=driver.KEPT_LINES)
         self._started = time.monotonic()
+        self._cpu_ticks = 0
         self._log = open(log, "ab", buffering=0)
 
         # Concurrent launchers would race for a shared session folder.
@@ -60,13 +61,20 @@ class Attempt:
         return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
     def core_seconds(self) -> float:
-        """Returns the CPU time of the launcher and its ranks. Valid until end()."""
+        """Returns the CPU time of the launcher and its ranks. Valid until end().
+
+        Call it regularly. After a non-zero exit, as for a checkpoint, mpirun kills the other ranks without waiting
+        for them, and their times vanish from /proc. So this returns the highest total that it has seen.
+        """
+        launcher = self.process.pid
+        descendants = sorted(set(launch.session_members(launcher)) - {launcher})
         ticks = 0
-        for member in {self.process.pid, *launch.session_members(self.process.pid)}:
+        for member in [launcher, *descendants]:  # parents first, or a rank that ends meanwhile would count twice
             with contextlib.suppress(OSError):
                 fields = Path(f"/proc/{member}/stat").read_bytes().rpartition(b")")[2].split()
                 ticks += sum(map(int, fields[11:15]))  # user and system time, its own and its ended children's
-        return ticks / os.sysconf("SC_CLK_TCK")
+        self._cpu_ticks = max(self._cpu_ticks, ticks)
+        return self._cpu_ticks / os.sysconf("SC_CLK_TCK")
 
     def end(self) -> None:
         """Stops whatever is left of the processes, and reads the rest of their output."""

@@ -15,6 +15,7 @@ from skewbench import Error, paths, repository
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
 from skewbench.run import launch, runner
+from skewbench.run.attempt import Attempt
 from skewbench.sweeps.toml_file import read_toml
 from tests.fixture import TIMEOUT, capture, wait_for, write_file
 from tests.run import fake_driver
@@ -134,6 +135,21 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
         assert (float(cost.read_text() or 0) > 5000) == (step > 0), "a resumed run adds to its processor time"
         cost.write_text("5000")
         step = latest_step()
+
+
+def test_cpu_time_includes_a_rank_that_the_launcher_did_not_wait_for(tmp_path):
+    launcher = ["sh", "-c", "while :; do :; done & exec sleep 1000"]
+    attempt = Attempt(launcher, tmp_path / "case.log", launch.environment())
+    try:
+        wait_for(lambda: attempt.core_seconds() >= 0.2)
+        os.killpg(attempt.process.pid, signal.SIGKILL)
+        wait_for(lambda: not launch.session_members(attempt.process.pid))
+        seconds = attempt.core_seconds()
+        assert seconds >= 0.2
+        assert attempt.core_seconds() == seconds
+    finally:
+        attempt.end()
+        attempt.close_log("interrupted")
 
 
 def test_it_runs_a_copy_of_the_driver(work):
