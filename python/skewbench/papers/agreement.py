@@ -71,6 +71,8 @@ def by_paper(points: list[Point]) -> dict[str, list[Point]]:
 def summary(points: list[Point]) -> str:
     """Returns the number of points, which must not be 0, and their median distance from the diagonal."""
     median = statistics.median(point.distance for point in points)
+    if len(points) == 1:
+        return f"1 accuracy, distance {median:.1f} points"
     return f"{len(points)} accuracies, median distance {median:.1f} points"
 
 

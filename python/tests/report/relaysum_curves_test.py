@@ -8,20 +8,23 @@ import pytest
 from analysis import relaysum_curves
 from skewbench import Error
 
+STRONG_SKEW = "file:relaysum-0.01-seed1.h5@0f12bb33"
 
-def run_of(algorithm: str, epochs: range, momentum: str = "0.9") -> SimpleNamespace:
+
+def run_of(algorithm: str, epochs: range, momentum: str = "0.9", skew: str = "iid") -> SimpleNamespace:
     """Returns a run whose accuracy is 50 % plus its epoch."""
     return SimpleNamespace(
         id="0123abcd",
-        config={"algorithm": algorithm, "momentum": momentum},
+        config={"algorithm": algorithm, "momentum": momentum, "skew": skew, "seed": "1"},
         rows={"step": 97 * np.array(epochs)},
         accuracy_percent=lambda: 50.0 + np.array(epochs),
     )
 
 
 def test_values_are_paired_by_epoch(tmp_path):
-    found = relaysum_curves.curves([run_of("relaysgd", range(0, 21, 2)), run_of("all_reduce_sgd", range(0, 21, 4))])
-    rows = relaysum_curves.table(found).rows
+    runs = [run_of("relaysgd", range(0, 21, 2), skew=STRONG_SKEW), run_of("all_reduce_sgd", range(0, 21, 4))]
+    found = relaysum_curves.curves(runs, 20)
+    rows = relaysum_curves.table(found, 20).rows
     assert ["all-reduce", "12", "77.5", "62.0", "-15.5"] in rows
     assert ["RelaySGD", "8", "43.8", "58.0", "+14.2"] in rows
     relaysum_curves.draw({"Two runs": found}, tmp_path / "curves.svg")
@@ -31,50 +34,23 @@ def test_values_are_paired_by_epoch(tmp_path):
 
 
 def test_a_run_without_momentum_is_compared_with_its_own_curve():
-    found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4), momentum="0")])
+    found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4), momentum="0")], 20)
     assert [curve.method for curve in found] == ["all-reduce without momentum"]
     assert found[0].published[-1] == 62.64
 
 
 def test_a_missing_run_or_evaluation_is_named():
-    found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4))])
-    assert "RelaySGD has no stored run yet" in relaysum_curves.table(found).notes
-    with pytest.raises(Error, match="0123abcd of all_reduce_sgd was not evaluated after epoch 20"):
-        relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 17, 4))])
+    found = relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4))], 20)
+    assert "RelaySGD has no stored run of 20 epochs" in relaysum_curves.table(found, 20).notes
+    with pytest.raises(Error, match="0123abcd of all-reduce was not evaluated after epoch 20"):
+        relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 17, 4))], 20)
 
 
-def evaluations_up_to(last_epoch: int) -> relaysum_curves.Evaluations:
-    """Returns the rows of a run whose mean worker has 50 % plus its epoch, and whose worst worker has 40 %."""
-    return [
-        {"alpha": "0.01", "epoch": str(epoch), "accuracy_mean": str(0.5 + epoch / 100), "accuracy_worst": "0.4"}
-        for epoch in range(0, last_epoch + 1, 4)
-    ]
+def test_a_run_with_another_skew_is_not_compared():
+    run = run_of("relaysgd", range(0, 21, 4), skew="file:relaysum-1-seed1.h5@01234567")
+    assert relaysum_curves.curves([run], 20) == []
 
 
-def test_an_unfinished_run_is_compared_as_far_as_it_came():
-    runs = {
-        ("RelaySGD", "1"): evaluations_up_to(48),
-        ("RelaySGD", "2"): evaluations_up_to(4),
-        ("quasi-global momentum", "1"): evaluations_up_to(48),
-    }
-    assert relaysum_curves.unfinished_table(runs).rows == [
-        ["RelaySGD, α 0.01", "1", "48", "40.0", "98.0", "14.2"],
-        ["RelaySGD, α 0.01", "2", "4", "40.0", "54.0", "-"],
-        ["quasi-global momentum, α 0.01", "1", "48", "40.0", "98.0", "-"],
-    ]
-
-
-def test_the_longest_attempt_of_the_method_is_chosen():
-    runs = {
-        ("RelaySGD", "1"): evaluations_up_to(8),
-        ("RelaySGD", "2"): evaluations_up_to(20),
-        ("RelaySGD", "3"): evaluations_up_to(12),
-        ("quasi-global momentum", "1"): evaluations_up_to(48),
-    }
-    assert relaysum_curves.longest_curve("RelaySGD", runs).epochs[-1] == 20
-
-
-def test_the_distance_counts_in_both_directions():
-    evaluations = evaluations_up_to(12)
-    evaluations[-1]["accuracy_mean"] = "0.392"  # published: 59.2 %
-    assert relaysum_curves.unfinished_table({("RelaySGD", "1"): evaluations}).rows[0][-1] == "20.0"
+def test_a_full_run_is_compared_up_to_the_last_published_epoch():
+    (curve,) = relaysum_curves.curves([run_of("relaysgd", range(0, 201, 4), skew=STRONG_SKEW)], 200)
+    assert curve.epochs[-3:] == [100, 148, 196]
