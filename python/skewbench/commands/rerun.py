@@ -97,8 +97,8 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     say(f"Training the stored run {original.id} again:")
     click.echo(case_lines(original.case))
     if original.core_seconds >= LONG_RUN_SECONDS:
-        say(f"Expect about {duration(original.core_seconds)} on one core.")
-    runner = Runner(Settings(ranks=ranks))
+        say(f"Expect about {duration(original.core_seconds)} on one core. A rerun cannot be resumed.")
+    runner = Runner(Settings(ranks=ranks, resumable=False))
     again = train_again(runner, original, overrides)
     if again is None:
         if runner.failures and "file:" in original.case:

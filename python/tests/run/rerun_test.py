@@ -1,6 +1,7 @@
 """Tests `skewbench rerun` on a stored run of quadratics."""
 
 import re
+import signal
 
 import pytest
 
@@ -57,6 +58,18 @@ def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, mon
     for run, answer in zip(runs, answers):
         assert not isinstance(answer, Error), answer
         assert answer.case == run.case
+
+
+def test_an_interrupted_rerun_does_not_promise_to_resume(monkeypatch, capsys):
+    def interrupt(runner, _tasks):
+        runner.signal = signal.SIGINT
+        return []
+
+    monkeypatch.setattr(rerun.Runner, "run", interrupt)
+    run = stored.runs("relaysum-figure2")[0]
+    with pytest.raises(SystemExit, match="130"):
+        rerun.command([run.id])
+    assert "interrupted by SIGINT; this command cannot resume" in capsys.readouterr().out
 
 
 def test_an_id_must_name_one_run():
