@@ -51,6 +51,6 @@ def test_a_run_with_another_skew_is_not_compared():
     assert relaysum_curves.curves([run], 20) == []
 
 
-def test_a_full_run_is_compared_up_to_the_last_published_epoch():
-    (curve,) = relaysum_curves.curves([run_of("relaysgd", range(0, 201, 4), skew=STRONG_SKEW)], 200)
-    assert curve.epochs[-3:] == [100, 148, 196]
+def test_the_stored_full_run_is_compared_up_to_the_last_published_epoch(capsys):
+    relaysum_curves.main([], standalone_mode=False)
+    assert "| RelaySGD | 196 | 89.0 | 89.1 | +0.1 |" in capsys.readouterr().out
