@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import signal
 from dataclasses import dataclass, field
@@ -81,7 +82,8 @@ def count_pytest(junit_file: Path, exit_code: int) -> Counts:
         elif skipped is None:
             counts.passed += 1
         elif skipped.get("message") == "collection skipped":
-            counts.skips.append(f"{case.get('name')}: {skipped.text}")
+            _file, _line, reason = ast.literal_eval(str(skipped.text))
+            counts.skips.append(f"{case.get('name')}: {reason.removeprefix('Skipped: ')}")
         else:
             counts.skips.append(f"{case.get('name')}: {skipped.get('message')}")
     if exit_code == PYTEST_FOUND_NO_TESTS:

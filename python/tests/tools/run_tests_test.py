@@ -256,6 +256,7 @@ def test_python_tests_are_counted_the_same_way(project):
         assert words in project.output
     for reason in ("no browser", "a_printer", "PyTorch is not set up"):
         assert re.search(f"\n      SKIPPED .*{reason}", project.output)
+    assert "skipped_test: could not import 'a_printer'" in project.output
 
 
 def test_an_interruption_stops_running_tests(project):
