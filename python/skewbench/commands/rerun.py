@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import shutil
 import sys
-import tempfile
-from pathlib import Path
 
 import click
 
 from skewbench import Error
 from skewbench.cases.expansion import expand
+from skewbench.cases.sweep_cases import RUNS
 from skewbench.commands import shared
 from skewbench.report import layout
 from skewbench.results import stored
@@ -51,17 +50,18 @@ def case_lines(case: str) -> str:
 
 
 def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
-    """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
+    """Returns the new run, or None if it failed or was stopped. Only then do its log and checkpoint remain."""
     content = {"name": "rerun", "grid": [original.sweep_options()]}
     (case,) = expand(SweepFile(content, overrides=overrides)).cases
     if case.options.get("save-model", "none") != "none":
         raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")
     case.label = original.id
-    folder = Path(tempfile.mkdtemp(prefix="skewbench_rerun_"))
-    outcomes = runner.run([Task(case, folder)])
-    if not runner.failures:
-        shutil.rmtree(folder)
-    return outcomes[0].run if outcomes and outcomes[0].finished else None
+    folder = RUNS / f"rerun-{case.id}"
+    outcomes = runner.run([Task(case, folder, again=True)])
+    if not outcomes or not outcomes[0].finished:
+        return None
+    shutil.rmtree(folder, ignore_errors=True)  # so that the next rerun trains again
+    return outcomes[0].run
 
 
 def comparison(original: StoredRun, again: Run) -> layout.Block:
@@ -91,14 +91,16 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
 
     ID is the run's 8 hex digits, or a unique prefix. `skewbench paper show NAME --cell ROW/COLUMN` lists
     them. The exit code is 1 if a result differs.
+
+    Ctrl-C saves a checkpoint below ./results/runs/, and the same command resumes.
     """
     with Spinner("Reading the stored runs"):
         original = find(run_id)
     say(f"Training the stored run {original.id} again:")
     click.echo(case_lines(original.case))
     if original.core_seconds >= LONG_RUN_SECONDS:
-        say(f"Expect about {duration(original.core_seconds)} on one core. A rerun cannot be resumed.")
-    runner = Runner(Settings(ranks=ranks, resumable=False))
+        say(f"Expect about {duration(original.core_seconds)} on one core.")
+    runner = Runner(Settings(ranks=ranks))
     again = train_again(runner, original, overrides)
     if again is None:
         if runner.failures and "file:" in original.case:

@@ -42,7 +42,6 @@ class Settings:
     timeout: float | None = None  # seconds per case
     again: str | None = None  # outdated results are replaced if their case matches this pattern
     store: bool = False  # run a copy of the driver that knows its revision, and record CPU time
-    resumable: bool = True  # False if the caller deletes the files of a stopped run
 
 
 @dataclass
@@ -127,8 +126,7 @@ class Runner:
     def finish(self) -> int:
         """Prints why the runner stopped early, if it did, and returns the command's exit code."""
         if self.signal:
-            advice = "run the same command to resume" if self.settings.resumable else "this command cannot resume"
-            say(f"interrupted by {signal.Signals(self.signal).name}; {advice}")
+            say(f"interrupted by {signal.Signals(self.signal).name}; run the same command to resume")
             return case_state.CHECKPOINT if self.signal == signal.SIGUSR1 else 128 + self.signal
         return 1 if self.failures else 0
 
@@ -236,7 +234,7 @@ class Runner:
 
     def _stop_jobs(self) -> None:
         self._save_costs()
-        saving = [job for job in self._jobs.values() if self.settings.resumable and job.task.case.saves_checkpoints]
+        saving = [job for job in self._jobs.values() if job.task.case.saves_checkpoints]
         with contextlib.suppress(KeyboardInterrupt):  # a second one in run_embedded() skips the checkpoint
             for job in saving:
                 if not job.attempt.has_exited():

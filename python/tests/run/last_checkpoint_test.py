@@ -88,10 +88,6 @@ def test_a_case_that_records_its_trajectory_is_not_waited_for(stop, task):
     assert stop() == (0, "")
 
 
-def test_a_run_that_cannot_resume_is_not_waited_for(stop):
-    assert stop(resumable=False) == (0, "")
-
-
 def test_the_wait_counts_as_processor_time(stop, task):
     stop(saves_after=90, store=True)
     assert task.core_seconds() == 90

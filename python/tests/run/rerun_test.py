@@ -2,6 +2,8 @@
 
 import re
 import signal
+import subprocess
+import sys
 
 import pytest
 
@@ -10,13 +12,16 @@ from skewbench.cases import driver, inputs
 from skewbench.commands import rerun
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
+from tests.fixture import wait_for
 from tools.testing import run_skewbench
 
+LONG_CASE = "--dataset quadratics --workers 3 --epochs 500000 --eval-every 50000"  # some seconds
 
-def test_a_stored_run_takes_the_same_steps_again():
+
+def test_a_stored_run_takes_the_same_steps_again(tmp_path):
     """Another compiler or instruction set may round differently, so this does not demand bit-identity."""
     original = min(stored.runs("relaysum-figure2"), key=lambda run: run.rows["step"][-1])
-    done = run_skewbench("rerun", original.id[:7])
+    done = run_skewbench("rerun", original.id[:7], cwd=tmp_path)
     steps = str(int(original.rows["step"][-1]))
     assert ["steps", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
     assert done.stdout.startswith(f"Training the stored run {original.id} again:")
@@ -60,16 +65,22 @@ def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, mon
         assert answer.case == run.case
 
 
-def test_an_interrupted_rerun_does_not_promise_to_resume(monkeypatch, capsys):
-    def interrupt(runner, _tasks):
-        runner.signal = signal.SIGINT
-        return []
-
-    monkeypatch.setattr(rerun.Runner, "run", interrupt)
-    run = stored.runs("relaysum-figure2")[0]
-    with pytest.raises(SystemExit, match="130"):
-        rerun.command([run.id])
-    assert "interrupted by SIGINT; this command cannot resume" in capsys.readouterr().out
+def test_an_interrupted_rerun_resumes_from_its_checkpoint(cli, tmp_path, monkeypatch):
+    cli("train", "--ranks", 1, *LONG_CASE.split(), "--out", "mine.h5")
+    run = read_run(tmp_path / "mine.h5")
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
+    stored.add("mine", run)
+    folder = tmp_path / f"results/runs/rerun-{run.id}"
+    arguments = ["rerun", run.id, "--ranks", "1"]
+    with subprocess.Popen([sys.executable, "-m", "skewbench", *arguments], cwd=tmp_path) as process:
+        wait_for(lambda: any("10%" in log.read_text() for log in folder.glob("*.log")))
+        process.terminate()
+    assert process.returncode == 128 + signal.SIGTERM
+    (log,) = folder.glob("*.log")
+    with log.open() as still_open:
+        assert "Bit-identical" in cli(*arguments).stdout
+        assert "resuming after step" in still_open.read()
+    assert not folder.exists()
 
 
 def test_an_id_must_name_one_run():
