@@ -8,11 +8,11 @@ import sys
 import click
 
 from skewbench import Error
+from skewbench.cases import sweep_cases
 from skewbench.cases.expansion import expand
-from skewbench.cases.sweep_cases import RUNS
 from skewbench.commands import shared
 from skewbench.report import layout
-from skewbench.results import stored
+from skewbench.results import liveness, stored
 from skewbench.results.results_file import Run
 from skewbench.results.stored import StoredRun
 from skewbench.run.progress import duration, say
@@ -56,11 +56,17 @@ def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Ru
     if case.options.get("save-model", "none") != "none":
         raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")
     case.label = original.id
-    folder = RUNS / f"rerun-{case.id}"
-    outcomes = runner.run([Task(case, folder, again=True)])
-    if not outcomes or not outcomes[0].finished:
-        return None
-    shutil.rmtree(folder, ignore_errors=True)  # so that the next rerun trains again
+    folder = sweep_cases.RUNS / f"rerun-{case.id}"
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    if sweep_cases.find_case(folder, case).state == "RUNNING":
+        say("Waiting for another rerun of this case to end.")
+    with liveness.exclusive_lock(folder.with_name(f".{folder.name}.lock")):
+        for leftover in folder.glob(f"*{case.id}.h5"):  # the runner would return it without training
+            leftover.unlink()
+        outcomes = runner.run([Task(case, folder)])
+        if not outcomes or not outcomes[0].finished:
+            return None
+        shutil.rmtree(folder, ignore_errors=True)
     return outcomes[0].run
 
 
@@ -109,6 +115,8 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     click.echo()
     layout.show(comparison(original, again))
     click.echo()
+    if "continued" in again.environment:
+        say(f"Resumed from a checkpoint. Earlier attempts: {again.environment['continued']}.")
     differences = stored.differences(original, again)
     if not differences:
         say(VALUES_MATCH if original.has_old_clock else BIT_IDENTICAL)

@@ -4,7 +4,9 @@ import re
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
+import h5py
 import pytest
 
 from skewbench import Error
@@ -15,7 +17,19 @@ from skewbench.results.results_file import read_run
 from tests.fixture import wait_for
 from tools.testing import run_skewbench
 
-LONG_CASE = "--dataset quadratics --workers 3 --epochs 500000 --eval-every 50000"  # some seconds
+
+@pytest.fixture
+def store_run(cli, tmp_path, monkeypatch):
+    """Trains quadratics with further options, stores the run below tmp_path, and returns it."""
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
+
+    def store(*options):
+        cli("train", "--ranks", 1, "--dataset", "quadratics", *options, "--out", "mine.h5")
+        run = read_run(tmp_path / "mine.h5")
+        stored.add("mine", run)
+        return run
+
+    return store
 
 
 def test_a_stored_run_takes_the_same_steps_again(tmp_path):
@@ -29,24 +43,18 @@ def test_a_stored_run_takes_the_same_steps_again(tmp_path):
     assert ("Bit-identical" in done.stdout) == (done.returncode == 0)
 
 
-def test_only_bit_identical_results_pass(cli, tmp_path, monkeypatch):
-    cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 3, "--epochs", 7, "--out", "mine.h5")
-    run = read_run(tmp_path / "mine.h5")
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
-    stored.add("mine", run)
+def test_only_bit_identical_results_pass(cli, store_run):
+    run = store_run("--workers", 3, "--epochs", 7)
     assert "Bit-identical" in cli("rerun", run.id).stdout
     changed = cli("rerun", run.id, "--set", "lr=0.01", code=1).stdout
     assert "Mismatch in loss." in changed
 
 
-def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
+def test_a_file_of_the_user_is_asked_for(cli, tmp_path, store_run):
     (tmp_path / "graphs").mkdir()
     (tmp_path / "graphs/edges.txt").write_text("0 1\n")
     graph = "file:graphs/edges.txt"
-    cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 2, "--topology", graph, "--out", "mine.h5")
-    run = read_run(tmp_path / "mine.h5")
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
-    stored.add("mine", run)
+    run = store_run("--workers", 2, "--topology", graph)
     assert "without its folder" in cli("rerun", run.id, code=1).stdout
     assert "Bit-identical" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
 
@@ -65,22 +73,36 @@ def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, mon
         assert answer.case == run.case
 
 
-def test_an_interrupted_rerun_resumes_from_its_checkpoint(cli, tmp_path, monkeypatch):
-    cli("train", "--ranks", 1, *LONG_CASE.split(), "--out", "mine.h5")
-    run = read_run(tmp_path / "mine.h5")
-    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
-    stored.add("mine", run)
+def test_an_interrupted_rerun_resumes_from_its_checkpoint(cli, tmp_path, store_run):
+    run = store_run("--workers", 3, "--epochs", 1_000_000, "--eval-every", 100_000)
     folder = tmp_path / f"results/runs/rerun-{run.id}"
     arguments = ["rerun", run.id, "--ranks", "1"]
     with subprocess.Popen([sys.executable, "-m", "skewbench", *arguments], cwd=tmp_path) as process:
         wait_for(lambda: any("10%" in log.read_text() for log in folder.glob("*.log")))
         process.terminate()
     assert process.returncode == 128 + signal.SIGTERM
-    (log,) = folder.glob("*.log")
-    with log.open() as still_open:
-        assert "Bit-identical" in cli(*arguments).stdout
-        assert "resuming after step" in still_open.read()
+    output = cli(*arguments).stdout
+    assert "Resumed from a checkpoint" in output
+    assert "Bit-identical" in output
     assert not folder.exists()
+
+
+def test_a_leftover_result_does_not_replace_training(cli, tmp_path, store_run):
+    run = store_run("--workers", 3, "--epochs", 7)
+    folder = tmp_path / f"results/runs/rerun-{run.id}"
+    folder.mkdir(parents=True)
+    with h5py.File(run.path, "r+") as file:
+        file["environment"].attrs["compiler"] = "leftover"
+    run.path.rename(folder / f"leftover-{run.id}.h5")
+    assert "leftover" not in cli("rerun", run.id).stdout
+
+
+def test_concurrent_reruns_take_turns(cli, store_run):
+    run = store_run("--workers", 3, "--epochs", 200_000, "--eval-every", 100_000)
+    with ThreadPoolExecutor() as pool:
+        reruns = [pool.submit(cli, "rerun", run.id, "--ranks", 1) for _ in range(2)]
+    for done in reruns:
+        assert "Bit-identical" in done.result().stdout
 
 
 def test_an_id_must_name_one_run():
