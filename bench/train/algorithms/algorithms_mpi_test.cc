@@ -505,13 +505,15 @@ TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
   expect_equal(problem.run(20, false, nullptr, "half_step"), problem.world.keep("x"));
 }
 
-// W x - x is not exactly 0, and these rules divide it by the rate.
+// W x - x is not exactly 0, and these rules divide it by the learning rate, or by its own length.
 TEST(Algorithms, ALearningRateOfZeroPutsNoRoundingErrorIntoTheMomentum) {
-  for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
+  const std::pair<const char*, std::string> cases[] = {
+      {"decentlam", ""}, {"dpa", ""}, {"qg_gutm", ""}, {"qg_dsgdm_n", ""}, {"qg_dsgdm_n", "/optimizer=adam"}};
+  for (const auto& [name, options] : cases) {
     AlgorithmEntry entry = find_algorithm(name).entry;
     entry.default_topology = "star";
-    Problem problem(case_of(entry, name, 7, "0/lr-schedule=warmup:2"), 3);
-    SCOPED_TRACE(name);
+    Problem problem(case_of(entry, name, 7, "0/lr-schedule=warmup:2" + options), 3);
+    SCOPED_TRACE(name + options);
     expect_equal(problem.run(20), problem.formula(formulas::table().at(name), 20));
   }
 }

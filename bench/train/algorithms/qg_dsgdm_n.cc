@@ -9,8 +9,9 @@
 //   m_i = mu m_i + (1 - mu) u_i,  v_i = 0.999 v_i + 0.001 u_i^2
 //
 // Lin et al., ICML 2021, arXiv 2102.04761, algorithm 1; epfml/quasi-global-momentum decentralized_qg_sgd.py with
-// its default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). As in epfml/relaysgd algorithms.py the divisor is
-// max(lr, 1e-8), because a warm-up starts at lr = 0. A tensor's learning-rate multiplier is part of its lr.
+// its default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). A tensor's learning-rate multiplier is part of its lr.
+// The moments do not follow at lr = 0, where a warm-up starts: x_i - y_i is then only the rounding error of the sum.
+// epfml/relaysgd algorithms.py divides that error by 1e-8.
 // QG-Adam follows decentralized_qg_adam.py: m'_i = beta m_i + g_i without the factor 1 - beta, which the author
 // confirms for the paper's runs (that repository's issue 1). It uses beta for mu; both are 0.9. The later default,
 // decentralized_qg_adam_v2.py, has a local first moment like Adam's, and only v_i follows the averaged models.
@@ -35,14 +36,8 @@ struct QgDsgdmN : Algorithm {
     gossip.average([&](int i) { take(i); }, {{half, averaged}});
     ctx.for_each_worker([&](int i) {
       if (ctx.is_absent(i)) return;
-      T *x = ctx.x(i), *momentum = local.momentum(i);
-      const double length = is_adam ? ctx.distance(x, averaged(i)) : 0;
-      ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, x);  // rounded once
-      if (is_adam)
-        follow(i, length);
-      else
-        ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::inverse_lr}}, momentum);
-      ctx.copy(averaged(i), x);
+      if (ctx.lr() > 0) follow(i);
+      ctx.copy(averaged(i), ctx.x(i));
     });
   }
 
@@ -53,13 +48,16 @@ struct QgDsgdmN : Algorithm {
     ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
-  /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient.
-  /// The learning rate of 0 skips the step.
-  void follow(int i, double length) {
-    T* u = ctx.x(i);
+  /// Updates the moments from the change of the model, x_i - y_i. Overwrites x_i.
+  void follow(int i) {
+    T *u = ctx.x(i), *momentum = local.momentum(i);
+    const double length = is_adam ? ctx.distance(u, averaged(i)) : 0;
+    ctx.combine_parameters({{1, u}, {-1, averaged(i)}}, u);  // rounded once
+    if (!is_adam) return ctx.combine_parameters({{mu, momentum}, {1 - mu, u, Context<T>::Times::inverse_lr}}, momentum);
     ctx.combine_parameters({{1 / (length + 1e-8), u}}, u);
-    ctx.optimizer_step({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u,
-                       {local.momentum(i), !has_local_first}, {local.second_moment(i)});
+    // An Adam step of length 0, with u as its gradient, updates only the moments.
+    ctx.optimizer_step({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {momentum, !has_local_first},
+                       {local.second_moment(i)});
   }
 };
 

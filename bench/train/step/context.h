@@ -273,8 +273,8 @@ class Context {
   }
 
   /// Scales a term of a weighted sum by each tensor's learning rate or weight decay.
-  /// inverse_lr divides by the learning rate (at least 1e-8, because a warm-up starts at 0),
-  /// which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
+  /// inverse_lr divides by the learning rate (at least 1e-8), which turns a difference of models into a gradient.
+  /// It drops the term at a learning rate of 0. decay is the part in the gradient: 0 with AdamW.
   enum class Times { one, inverse_lr, lr, decay };
   struct Term {
     double weight;
@@ -455,7 +455,7 @@ class Context {
     const double rate = lr() * tensor.lr_multiplier;
     switch (term.times) {
       case Times::inverse_lr:
-        return term.weight / std::max(rate, 1e-8);
+        return rate > 0 ? term.weight / std::max(rate, 1e-8) : 0;
       case Times::lr:
         return term.weight * rate;
       case Times::decay:

@@ -180,12 +180,12 @@ struct World {
     return arrived.each([&](auto i, auto, double weight) { return weight * before[i][0] / after[i][0]; });
   }
 
-  /// Multiplies or divides by each element's learning rate. Divisors are at least 1e-8, because a warm-up starts at 0.
+  /// Multiplies or divides by each element's learning rate. A division by 0 gives 0.
   Matrix times_lr(const Matrix& m) const {
     return m.each([&](auto, auto k, double v) { return v * lr * lr_multiplier[k]; });
   }
   Matrix over_lr(const Matrix& m) const {
-    return m.each([&](auto, auto k, double v) { return v / std::max(lr * lr_multiplier[k], 1e-8); });
+    return m.each([&](auto, auto k, double v) { return lr > 0 ? v / (lr * lr_multiplier[k]) : 0; });
   }
 
   /// g_i at `at`_i, after --clip-norm.

@@ -308,7 +308,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          const Matrix difference = all.x - next, unit = difference.each([&](auto i, auto, double value) {
            double square = 0;
            for (const double element : difference[i]) square += element * element;
-           return value / (std::sqrt(square) + 1e-8);
+           return all.lr > 0 ? value / (std::sqrt(square) + 1e-8) : 0;
          });
          if (is_adam) v = 0.999 * v + 0.001 * World::squares(unit);
          m = is_adam && !is_published ? used : mu * m + (1 - mu) * (is_adam ? unit : all.over_lr(difference));
