@@ -53,6 +53,11 @@ class Cell:
         return [case.required_run for case in self.cases if case.finished]
 
     @property
+    def drawn(self) -> list[Run]:
+        """The runs of its curve: those that have finished or diverged. Without any, the unfinished ones."""
+        return [case.required_run for case in self.cases if case.finished] or self.runs
+
+    @property
     def is_in_progress(self) -> bool:
         """Whether some seed has an evaluation, and none has finished, diverged or failed."""
         has_ended = any(case.finished or case.state in ("DIVERGED", "FAILED") for case in self.cases)
@@ -74,14 +79,14 @@ class Cell:
         text = f"{mean:.1f}"
         if len(values) > 1 and not math.isnan(mean):
             text += f"±{np.std(values, ddof=1):.1f}"
-        return text + self._seed_count_text(len(values))
+        return text
 
     def loss_text(self) -> str:
         """Returns the last loss of the averaged model, as the mean over seeds."""
         losses = self.losses()
         if not losses:
             return self._state_text()
-        return f"{np.mean(losses):.4g}" + self._seed_count_text(len(losses))
+        return f"{np.mean(losses):.4g}"
 
     def metric_text(self, name: str, averaged_model: bool) -> str:
         """Returns the last value of a task's own metric, for the averaged model or the mean worker."""
@@ -99,7 +104,7 @@ class Cell:
         text = f"{np.mean(values):.4g}"
         if len(values) > 1 and np.isfinite(values).all():
             text += f"±{np.std(values, ddof=1):.2g}"
-        return text + self._seed_count_text(len(values))
+        return text
 
     def own_text(self, name: str) -> str:
         """Returns the last score of the mean worker on its own test samples. An accuracy is in percent."""
@@ -140,7 +145,7 @@ class Cell:
             return "-"
         reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
         if not reached:
-            return "not reached" + self._seed_count_text(len(self.finished))
+            return "not reached"
         if len(reached) < len(self.finished):  # a mean over only the successful seeds would be biased
             return f"reached by {len(reached)} of {len(self.finished)}"
 
@@ -153,10 +158,7 @@ class Cell:
             text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
         if cost == "measured" and any(run.oversubscribed for run in reached):
             text += "*"
-        return text + self._seed_count_text(len(reached))
-
-    def _seed_count_text(self, seeds: int) -> str:
-        return f" ({seeds}/{len(self.cases)})" if seeds < len(self.cases) else ""
+        return text
 
     def _state_text(self) -> str:
         if self.diverged and len(self.cases) > 1:
@@ -205,6 +207,8 @@ class Grid:
             row.cells.setdefault(case.options.get("skew", ""), Cell([])).cases.append(case)
         self.rows = [rows[key] for key in sorted(rows)]
         self.varied = [name for name in names if len({row.options[name] for row in self.rows}) > 1]
+        sizes = Counter(len(cell.cases) for cell in self.cells)
+        self.usual_seeds = max(sizes, key=lambda size: (sizes[size], size), default=0)
 
     @property
     def cells(self) -> list[Cell]:
@@ -243,6 +247,23 @@ class Grid:
     def values(self, option: str) -> list[str]:
         """Returns the distinct values of an option, in order."""
         return sorted({case.options[option] for case in self.cases if option in case.options}, key=_natural)
+
+    def seed_mark(self, cell: Cell) -> str:
+        """Returns " (2/3)" if a cell's numbers lack some of its seeds, or " (n=2)" if it has not `usual_seeds`."""
+        seeds = len(cell.runs if cell.is_in_progress else cell.finished)
+        if 0 < seeds < len(cell.cases):
+            return f" ({seeds}/{len(cell.cases)})"
+        return "" if seeds in (0, self.usual_seeds) else f" (n={seeds})"
+
+    def seed_notes(self) -> list[str]:
+        """Explains the marks of seed_mark() that occur."""
+        marks = "".join(map(self.seed_mark, self.cells))
+        notes = []
+        if "/" in marks:
+            notes.append("(k/n): only k of n seeds have finished, or have started if the value is in brackets")
+        if "n=" in marks:
+            notes.append(f"(n=k): the cell has k seeds; cells without a mark have {self.usual_seeds}")
+        return notes
 
     def label_skew(self, skew: str) -> float | None:
         """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has classes."""
@@ -295,8 +316,8 @@ def _row_options(cases: list[Outcome]) -> list[str]:
 
     # A learning rate that is tuned for each cell would put each cell in its own row.
     others = [name for name in options if name != "lr"]
-    one_rate_per_case = combinations(*others, "skew", "seed") == combinations(*options, "skew", "seed")
-    if one_rate_per_case and combinations(*others) < combinations(*options):
+    one_rate_per_cell = combinations(*others, "skew") == combinations(*options, "skew")
+    if one_rate_per_cell and combinations(*others) < combinations(*options):
         return others
     return options
 
@@ -320,6 +341,12 @@ def sampling_notes(counts: Iterable[tuple[int, int]]) -> list[str]:
     """Returns a note if some workers were not evaluated. `counts` holds (evaluated workers, workers) of each run."""
     parts = [f"{evaluated} of {workers}" for evaluated, workers in sorted(set(counts)) if evaluated < workers]
     return [f"only a sample of the workers was evaluated: {', '.join(parts)}"] if parts else []
+
+
+def count_range(counts: Iterable[int]) -> str:
+    """Returns "3" if all counts are 3, or else a range such as "2 to 5"."""
+    lowest, *others = sorted(set(counts))
+    return f"{lowest} to {others[-1]}" if others else str(lowest)
 
 
 def number(text: str) -> float | None:

@@ -28,6 +28,7 @@ class Throughput:
     samples_per_second: float
     step_seconds: float
     oversubscribed: bool
+    seed_mark: str
 
 
 @dataclass
@@ -68,6 +69,7 @@ def _throughputs(grid: Grid) -> list[Throughput]:
                 samples_per_second=np.mean([run.rows["samples"][-1] / run.seconds()[-1] for run in runs]),
                 step_seconds=np.mean([run.seconds()[-1] / run.rows["step"][-1] for run in runs]),
                 oversubscribed=any(run.oversubscribed for run in runs),
+                seed_mark=grid.seed_mark(cell),
             )
             points.append(point)
     return sorted(points, key=lambda point: point.ranks)
@@ -115,8 +117,9 @@ def block(grid: Grid) -> Block:
             if point.oversubscribed:
                 numbers = [f"{text}*" for text in numbers]
                 notes.append(OVERSUBSCRIBED)
+            numbers = [text + point.seed_mark for text in numbers]
             if series.efficiency(point) > 105:
                 notes.append("above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat it")
             rows.append([f"{series.kind}, {series.name}", str(point.ranks), *numbers])
     header = ["scaling", "ranks", "step", "samples/s", "speed-up", "efficiency"]
-    return Block("Speed-up by ranks", header, rows, notes=[DEFINITION, *dict.fromkeys(notes)])
+    return Block("Speed-up by ranks", header, rows, notes=[DEFINITION, *dict.fromkeys(notes), *grid.seed_notes()])

@@ -20,6 +20,7 @@ from skewbench.report.result_table import (
     Cell,
     Grid,
     Row,
+    count_range,
     number,
     sampling_notes,
     tally,
@@ -216,6 +217,7 @@ def _other_blocks(grid: Grid) -> dict[str, Block]:
     for name in grid.metric_names:
         blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
     blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": PAYLOAD})
+    blocks["traffic"].notes += grid.seed_notes()
     if speed_up.all_series(grid):
         blocks["speed-up"] = speed_up.block(grid)
     return blocks
@@ -230,9 +232,9 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     for row in rows:
         block.rows.append([methods.label(grid, row), *(row.options[option] for option in labels)])
     for skew in grid.skews:
-        _add_column(block, skew, rows, skew, _accuracy_column(grid, grid.metric))
-    _add_column(block, "worst", rows, strongest, _accuracy_column(grid, "worst"))
-    _add_column(block, "sent", rows, strongest, PAYLOAD)
+        _add_column(block, grid, skew, rows, skew, _accuracy_column(grid, grid.metric))
+    _add_column(block, grid, "worst", rows, strongest, _accuracy_column(grid, "worst"))
+    _add_column(block, grid, "sent", rows, strongest, PAYLOAD)
     block.notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}", *_notes(sweep, grid)]
     return block
 
@@ -303,7 +305,7 @@ def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
     cost = "Cost" if grid.has_times else "Bytes per worker"
     block = _block(grid, f"{cost} until the mean worker accuracy reaches {_targets_text(targets)}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
-    block.notes += _sampling_notes(grid) + _old_clock_notes(grid)
+    block.notes += _sampling_notes(grid) + grid.seed_notes() + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
         block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
     if "star" in grid.values("topology"):
@@ -321,16 +323,16 @@ def _block(grid: Grid, title: str, quantities: Mapping[str, Column]) -> Block:
     block = Block(title, header, rows, len(labels))
     for name, column in quantities.items():
         for skew in grid.skews:
-            _add_column(block, f"{name}: {skew}" if len(quantities) > 1 else skew, grid.rows, skew, column)
+            _add_column(block, grid, f"{name}: {skew}" if len(quantities) > 1 else skew, grid.rows, skew, column)
     return block
 
 
-def _add_column(block: Block, name: str, rows: list[Row], skew: str, column: Column) -> None:
+def _add_column(block: Block, grid: Grid, name: str, rows: list[Row], skew: str, column: Column) -> None:
     for index in _best_rows(rows, skew, column):
         block.best.add((index, len(block.header)))
     block.header.append(name)
     for row, texts in zip(rows, block.rows):
-        texts.append(_cell_text(row, skew, column.text))
+        texts.append(_cell_text(grid, row, skew, column.text))
 
 
 def _best_rows(rows: list[Row], skew: str, column: Column) -> list[int]:
@@ -357,11 +359,11 @@ def _best_rows(rows: list[Row], skew: str, column: Column) -> list[int]:
     return best
 
 
-def _cell_text(row: Row, skew: str, text: CellText) -> str:
+def _cell_text(grid: Grid, row: Row, skew: str, text: CellText) -> str:
     if skew not in row.cells:
         return NO_CASE
     cell = row.cells[skew]
-    shown = text(cell)
+    shown = text(cell) + grid.seed_mark(cell)
     if any(case.outdated for case in cell.cases):
         shown += OUTDATED_MARK
     doubtful = [case for case in cell.cases if case.finished and case.state not in ("PASSED", "OUTDATED", "DIVERGED")]
@@ -408,8 +410,8 @@ def _method_notes(grid: Grid) -> list[str]:
     if max(samples) > 1.1 * min(samples):
         notes.append(f"cases trained on different numbers of samples, from {min(samples):,} to {max(samples):,}")
 
-    seeds = max(len(cell.cases) for cell in grid.cells)
-    if seeds == 1:
+    seeds = count_range(len(cell.finished) for cell in grid.cells if cell.finished)
+    if seeds == "1":
         notes.append("one seed")
     elif grid.has_accuracy:
         notes.append(f"± is the sample standard deviation over {seeds} seeds")
@@ -426,8 +428,7 @@ def _mark_notes(grid: Grid) -> list[str]:
     notes = []
     if any(cell.is_in_progress for cell in grid.cells):
         notes.append("(in brackets): not finished, the latest evaluation so far")
-    if any(0 < len(cell.finished) < len(cell.cases) for cell in grid.cells):
-        notes.append("(k/n): only k of n seeds have finished")
+    notes += grid.seed_notes()
     if len(grid.cells) < len(grid.rows) * len(grid.skews):
         notes.append(f"a dot ({NO_CASE}) means that there is no such case")
     if any(case.outdated for case in grid.cases):

@@ -9,7 +9,7 @@ from tests.fixture import capture
 
 CHECKS = """
 assert table.index[0] == "clipped:tau=0.1 on ring"
-assert table.shape == (4, 4) and (table["averaged model"] > 50).all(), table
+assert table.shape == (4, 5) and (table["averaged model"] > 50).all(), table
 assert table["MB sent per worker"].iloc[0] == table["MB sent per worker"].iloc[1]
 assert table["mean worker"].nunique() == 4
 assert [len(panel.lines) for panel in axes] == [4, 4]

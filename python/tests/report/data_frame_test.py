@@ -1,9 +1,12 @@
 """Tests the data frames of skewbench.read."""
 
+import re
+
 import pytest
 
 import skewbench
-from tests.report.example_sweep import ExampleSweep
+from skewbench.paths import ROOT
+from tests.report.example_sweep import NAN, ExampleSweep
 
 pandas = pytest.importorskip("pandas", reason="pandas is missing; `make python` installs it")
 
@@ -17,3 +20,12 @@ def test_every_column_works_as_an_attribute(tmp_path, by):
     assert set(frame.columns).isdisjoint(dir(pandas.DataFrame) + dir(pandas.Series))
     if by is None:
         assert (frame.data_skew[0], frame.median_[0]) == ("iid", 1)
+
+
+def test_the_manuals_recipe_gives_a_diverged_run_its_last_value(tmp_path, monkeypatch):
+    ExampleSweep(tmp_path / "results/runs/first").write([[0.1, 0.1], [0.8, 0.8], [NAN, NAN]], verdict="DIVERGED")
+    monkeypatch.chdir(tmp_path)
+    (recipe,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/reports.md").read_text(encoding="utf-8"), re.DOTALL)
+    variables = {}
+    exec(recipe, variables)
+    assert variables["final"].accuracy.isna().tolist() == [True]

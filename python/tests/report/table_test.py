@@ -45,6 +45,24 @@ def test_a_cell_says_how_many_seeds_have_finished(runs):
     assert "(k/n): only k of n seeds have finished" in text
 
 
+@pytest.mark.parametrize("format", layout.FORMATS)
+@pytest.mark.parametrize(("usual", "other"), [(2, 1), (2, 3)])
+def test_a_cell_shows_a_seed_count_that_differs_from_the_others(runs, format, usual, other):
+    for algorithm, seeds in (("d2", usual), ("d_psgd", usual), ("sgp", other)):
+        for seed in range(seeds):
+            runs.write(options={"algorithm": algorithm, "seed": str(seed)})
+    for block in [table.brief_block(runs.load(), runs.grid()), *tables(runs).values()]:
+        assert [{f"(n={other})" in text for text in row[1:]} for row in block.rows] == [{False}, {False}, {True}]
+        assert f"(n={other})" in layout.render(block, format)
+        assert f"(n=k): the cell has k seeds; cells without a mark have {usual}" in block.notes
+
+
+def test_seeds_with_different_learning_rates_are_not_averaged(runs):
+    for seed, rate in (("1", "0.05"), ("2", "0.001")):
+        runs.write(options={"seed": seed, "lr": rate})
+    assert [row.options["lr"] for row in runs.grid().rows] == ["0.001", "0.05"]
+
+
 def test_costs_are_taken_at_the_first_evaluation_that_reaches_the_target(runs):
     runs.write(RISING, payload_per_step=1_000_000, seconds_per_row=10, evaluation_seconds=2)
     cell = runs.cell()
