@@ -11,7 +11,7 @@ import numpy as np
 from skewbench.figures import figure_style
 from skewbench.figures.figure_style import plt, ticker
 from skewbench.report import methods
-from skewbench.report.result_table import Cell, Grid
+from skewbench.report.result_table import Cell, Grid, count_range
 from skewbench.results.results_file import Run
 
 PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
@@ -33,12 +33,16 @@ class Quantity:
         """
         length = min(run.evaluations for run in runs)
         values = np.array([self.values(run)[:length] for run in runs], dtype=float)
-        if all(run.verdict == "PASSED" and run.config.get("stop-at", "none") == "none" for run in runs):
+        if all(map(_has_full_length, runs)):
             values[:, -1] = [self.values(run)[-1] for run in runs]
         values[np.isinf(values)] = np.nan
         if self.log:
             values[values <= 0] = np.nan
         return values
+
+
+def _has_full_length(run: Run) -> bool:
+    return run.verdict == "PASSED" and run.config.get("stop-at", "none") == "none"
 
 
 @dataclass
@@ -65,8 +69,10 @@ def all_curves(grid: Grid) -> list[Curve]:
     return sorted(curves, key=lambda curve: (curve.workers, grid.skews.index(curve.skew)))
 
 
-def draw(curves: list[Curve], x_axis: Quantity, y_axis: Quantity, levels: Sequence[Curve] = ()) -> plt.Figure | None:
-    """Draws a panel for each skew and number of workers. Returns None if no curve has a point.
+def draw(
+    curves: list[Curve], x_axis: Quantity, y_axis: Quantity, levels: Sequence[Curve] = ()
+) -> tuple[plt.Figure, str] | None:
+    """Draws a panel for each skew and number of workers. Returns the figure and its caption, or None if it is empty.
 
     Curves that are also in `levels` become horizontal lines at their last value.
     """
@@ -87,7 +93,7 @@ def draw(curves: list[Curve], x_axis: Quantity, y_axis: Quantity, levels: Sequen
         panel.set_title(title)
         for curve in members:
             if curve in levels:
-                panel.axhline(y_axis.over_seeds(curve.cell.runs)[:, -1].mean(), **curve.style)
+                panel.axhline(np.mean([y_axis.values(run)[-1] for run in curve.cell.finished]), **curve.style)
             else:
                 _draw_curve(panel, curve, *_points(curve, x_axis, y_axis))
     for panel in panels[::columns]:
@@ -106,7 +112,7 @@ def draw(curves: list[Curve], x_axis: Quantity, y_axis: Quantity, levels: Sequen
     elif all(panel.dataLim.y0 >= 0 for panel in panels):
         shared.set_ylim(bottom=0)
     add_legend(figure, curves)
-    return figure
+    return figure, _caption(curves)
 
 
 def add_legend(figure: plt.Figure, curves: list[Curve]) -> None:
@@ -116,8 +122,8 @@ def add_legend(figure: plt.Figure, curves: list[Curve]) -> None:
 
 def _points(curve: Curve, x_axis: Quantity, y_axis: Quantity) -> tuple[np.ndarray, np.ndarray]:
     """Returns x [points] as the mean over seeds, and y [seeds, points]."""
-    x = x_axis.over_seeds(curve.cell.runs).mean(axis=0)
-    y = y_axis.over_seeds(curve.cell.runs)
+    x = x_axis.over_seeds(curve.cell.drawn).mean(axis=0)
+    y = y_axis.over_seeds(curve.cell.drawn)
     is_drawn = np.isfinite(x) & np.isfinite(y).all(axis=0)
     return x[is_drawn], y[:, is_drawn]
 
@@ -132,12 +138,21 @@ def _draw_curve(panel: plt.Axes, curve: Curve, x: np.ndarray, y: np.ndarray) -> 
         panel.plot(x[-1], mean[-1], marker="x", markersize=9, markeredgewidth=2, color=colour)
 
 
-def legend_text(curves: list[Curve]) -> str:
-    """Returns the sentences of a caption that explain the bands and crosses of draw()."""
-    seeds = max((len(curve.cell.runs) for curve in curves), default=1)
+def _caption(curves: list[Curve]) -> str:
+    """Says which seeds the curves show, and explains the bands and crosses."""
+    cells = [curve.cell for curve in curves]
+    seeds = count_range(len(cell.drawn) for cell in cells)
     text = "One seed."
-    if seeds > 1:
+    if seeds != "1":
         text = f"Lines are means over {seeds} seeds; bands span the lowest to the highest seed."
-    if any(curve.cell.diverged for curve in curves):
-        text += " A cross ends a curve of which a seed diverged."
+    if any(len(cell.drawn) < len(cell.runs) for cell in cells):
+        text += " Unfinished seeds are left out where another seed has finished."
+    unfinished = dict.fromkeys(curve.name for curve in curves if curve.cell.drawn[0].state != "complete")
+    if unfinished:
+        text += f" No seed has finished for some curves of: {'; '.join(unfinished)}."
+    uneven = [cell.drawn for cell in cells if len({run.evaluations for run in cell.drawn}) > 1]
+    if not all(_has_full_length(run) for runs in uneven for run in runs):
+        text += " A curve ends with its shortest seed."
+    if any(cell.diverged for cell in cells):
+        text += " A cross marks the last finite point of a curve of which a seed diverged."
     return text

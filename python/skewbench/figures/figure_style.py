@@ -8,17 +8,20 @@ import logging
 import math
 import os
 import re
+import warnings
 import zlib
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 # Figures ignore the user's settings. Matplotlib reads them on import, so other modules take `plt` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
 logging.getLogger("matplotlib").setLevel(logging.ERROR)  # hides a harmless warning about an unwritable HOME
+# A character that the font lacks is drawn as a box.
+warnings.filterwarnings("ignore", r"Glyph \d+ .*missing from|Matplotlib currently does not support \w+ natively")
 
 import matplotlib.pyplot as plt  # noqa: E402
-from matplotlib import axis, colors, patches, ticker  # noqa: E402, F401
+from matplotlib import axis, colors, patches, ticker, transforms  # noqa: E402, F401
 
 plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
@@ -31,6 +34,7 @@ STYLE = {
     "axes.titlelocation": "left",
     "axes.titleweight": "bold",
     "text.color": INK,
+    "text.parse_math": False,  # names may contain $; so logarithmic axes need log_ticks() or another plain formatter
     "axes.labelcolor": INK,
     "axes.titlecolor": INK,
     "xtick.color": INK,
@@ -197,11 +201,30 @@ class LineEnd(NamedTuple):
     style: dict
 
 
+def drawable(text: str) -> str:
+    """Replaces the bytes of a file name that is not UTF-8, which Matplotlib rejects."""
+    return text.encode(errors="replace").decode()
+
+
+def tight_box(figure: plt.Figure) -> transforms.Bbox:
+    """Makes a figure's texts drawable, and returns its extent in inches, with the labels outside the axes."""
+    for text in figure.findobj(plt.Text):
+        text.set_text(drawable(text.get_text()))
+    return figure.get_tightbbox()
+
+
+def legend(owner: plt.Figure | plt.Axes, handles: Sequence[plt.Artist], **placement: Any) -> None:
+    """Adds a legend of the handles' labels. Matplotlib alone would drop those that start with an underscore."""
+    texts = owner.legend(handles, [""] * len(handles), **placement).get_texts()
+    for text, handle in zip(texts, handles):
+        text.set_text(handle.get_label())
+
+
 def name_lines(panel: plt.Axes, ends: list[LineEnd]) -> None:
     """Puts a legend to the right of a panel. The line that ends highest comes first."""
     ends = sorted(ends, key=lambda end: -end.height)
     handles = [plt.Line2D([], [], label=end.name, **end.style) for end in ends]
-    panel.legend(handles=handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
+    legend(panel, handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
 
 
 def legend_below(figure: plt.Figure, styles: dict[str, dict]) -> None:
@@ -209,13 +232,13 @@ def legend_below(figure: plt.Figure, styles: dict[str, dict]) -> None:
     handles = [plt.Line2D([], [], label=name, **style) for name, style in styles.items()]
     column_inches = 0.6 + 0.065 * max(map(len, styles))
     columns = max(1, int((figure.get_figwidth() + 0.7) / column_inches))
-    bottom = figure.get_tightbbox().y0 / figure.get_figheight()
-    figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)
+    bottom = tight_box(figure).y0 / figure.get_figheight()
+    legend(figure, handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)
 
 
 def save(figure: plt.Figure, *files: Path | str, margin: float = 0.1) -> None:
     """Writes a figure to SVG, PDF or PNG files, and closes it. The same figure gives the same bytes."""
-    box = figure.get_tightbbox().padded(margin)  # with the labels outside the axes; measured once for all files
+    box = tight_box(figure).padded(margin)  # measured once for all files
     for file in files:
         figure.savefig(file, bbox_inches=box, **FILE_OPTIONS.get(Path(file).suffix, {}))
     plt.close(figure)

@@ -15,7 +15,7 @@ from skewbench.figures import curves, figure_style, worker_graphs
 from skewbench.figures.curves import Curve, Quantity
 from skewbench.figures.figure_style import QUIET, plt, ticker
 from skewbench.report import methods, speed_up, table
-from skewbench.report.result_table import CLOCKS, METRICS, Grid
+from skewbench.report.result_table import CLOCKS, METRICS, Grid, count_range
 from skewbench.results.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
 from skewbench.results.stored import StoredRun
 from skewbench.sweeps.input_names import stated_skew, stated_topology
@@ -76,10 +76,10 @@ def _remove_earlier_figures(folder: Path) -> None:
 def _drawings(grid: Grid) -> Iterator[tuple[str, Drawing | None]]:
     for draw in FIGURES:
         yield draw.__name__, draw(grid)
-    recording = [curve for curve in curves.all_curves(grid) if _has_other_values(curve.cell.runs[0])]
+    recording = [curve for curve in curves.all_curves(grid) if _has_other_values(curve.cell.drawn[0])]
     for number, curve in enumerate(recording, 1):
         yield f"recorded_{number}", recorded_values(grid, curve)
-    uneven = [curve for curve in curves.all_curves(grid) if SHARE in curve.cell.runs[0].recorded]
+    uneven = [curve for curve in curves.all_curves(grid) if SHARE in curve.cell.drawn[0].recorded]
     for number, curve in enumerate(uneven, 1):
         yield f"participation_{number}", participation(curve)
 
@@ -112,7 +112,8 @@ def _time_caption(grid: Grid) -> str:
 
 
 def _has_sent_nothing(curve: Curve) -> bool:
-    return all(case.finished and not case.required_run.payload_per_worker().any() for case in curve.cell.cases)
+    runs = curve.cell.finished
+    return bool(runs) and not any(run.payload_per_worker().any() for run in runs)
 
 
 def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
@@ -127,10 +128,11 @@ def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Draw
     silent = [curve for curve in lines if across is PAYLOAD and _has_sent_nothing(curve)]
     if silent:
         remark += " A horizontal line is the final value of runs that sent nothing."
-    figure = curves.draw(lines, across, up, levels=silent)
-    if figure is None:
+    drawn = curves.draw(lines, across, up, levels=silent)
+    if drawn is None:
         return None
-    return Drawing(figure, f"{title} against {name}", f"{caption} {curves.legend_text(lines)} {remark}".strip())
+    figure, seeds = drawn
+    return Drawing(figure, f"{title} against {name}", f"{caption} {seeds} {remark}".strip())
 
 
 def graphs(grid: Grid) -> Drawing | None:
@@ -174,7 +176,7 @@ def _runs_with_distinct_graphs(grid: Grid) -> list[Run]:
     """Returns a run of each topology and skew, with its most workers. If these are many, only the strongest skews."""
     by_topology: dict[str, dict[str, Run]] = defaultdict(dict)
     for curve in curves.all_curves(grid):  # the most workers come last
-        run = curve.cell.runs[0]
+        run = curve.cell.drawn[0]
         runs = by_topology[stated_topology(run.config)]
         if curve.workers <= worker_graphs.MAX_WORKERS or curve.skew not in runs:
             runs[curve.skew] = run
@@ -222,12 +224,13 @@ def _distance_beyond_rounding(run: Run) -> np.ndarray:
 def consensus(grid: Grid) -> Drawing | None:
     """How far the workers' models are apart. Mere rounding is left out, as it would stretch the axis over decades."""
     lines = curves.all_curves(grid)
-    figure = curves.draw(lines, EPOCHS, Quantity("consensus distance", _distance_beyond_rounding, log=True))
-    if figure is None:
+    drawn = curves.draw(lines, EPOCHS, Quantity("consensus distance", _distance_beyond_rounding, log=True))
+    if drawn is None:
         return None
-    caption = f"Root mean square distance of the workers' parameters from their mean. {curves.legend_text(lines)}"
-    apart = {curve.name for curve in lines if any(_distance_beyond_rounding(run).any() for run in curve.cell.runs)}
-    identical = sorted({curve.name for curve in lines} - apart)
+    figure, seeds = drawn
+    caption = f"Root mean square distance of the workers' parameters from their mean. {seeds}"
+    apart = {curve.name for curve in lines if any(_distance_beyond_rounding(run).any() for run in curve.cell.drawn)}
+    identical = sorted({curve.name for curve in lines if not curve.cell.diverged} - apart)
     if identical:
         caption += f" Not drawn, because the models agree up to rounding: {'; '.join(identical)}."
     return Drawing(figure, "Consensus distance", caption)
@@ -243,6 +246,11 @@ def _draw_over_seeds(panel: plt.Axes, x: list[float], seeds: list[list[float]], 
     for position, values in zip(x, seeds):
         if len(values) > 1:
             panel.plot([position] * 2, [min(values), max(values)], color=style["color"], marker="_", linewidth=1)
+
+
+def _whiskers_caption(lines: list[Curve]) -> str:
+    seeds = count_range(len(curve.cell.finished) for curve in lines)
+    return "One seed." if seeds == "1" else f"Means over {seeds} seeds. Whiskers span the lowest to the highest seed."
 
 
 def by_skew(grid: Grid) -> Drawing | None:
@@ -269,18 +277,14 @@ def by_skew(grid: Grid) -> Drawing | None:
             has_bars |= worst < best
         _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], style)
 
-    panel.set_xticks(range(len(grid.skews)), [_skew_tick(grid, skew) for skew in grid.skews])
+    panel.set_xticks(range(len(grid.skews)), [figure_style.drawable(_skew_tick(grid, skew)) for skew in grid.skews])
     panel.set(xlim=(-0.5, len(grid.skews) - 0.5), ylim=(0, None), ylabel=_accuracy(grid).label)
     panel.grid(axis="x", visible=False)
     for column in range(1, len(grid.skews)):
         panel.axvline(column - 0.5, color=QUIET, linewidth=0.6)
     figure_style.legend_below(figure, styles)
 
-    caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. "
-    if any(len(curve.cell.finished) > 1 for curve in lines):
-        caption += "Whiskers span the lowest to the highest seed. "
-    else:
-        caption += "One seed. "
+    caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. {_whiskers_caption(lines)} "
     if has_bars:
         caption += "Pale bars span the worst to the best worker, each as the mean over seeds. "
     caption += (
@@ -321,7 +325,7 @@ def by_workers(grid: Grid) -> Drawing | None:
         panels[row * columns].set(ylabel=quantity.label, ylim=(0, None))
     figure_style.fixed_ticks(panels[0].xaxis, sorted({curve.workers for curve in lines}))
     curves.add_legend(figure, lines)
-    caption = "Values at the last evaluation. Whiskers span the lowest to the highest seed. "
+    caption = f"Values at the last evaluation. {_whiskers_caption(lines)} "
     if grid.has_accuracy:
         caption += f"The accuracy is that of the {METRICS[grid.metric]}. "
     caption += f"Diverged and unfinished runs are not drawn. {_time_caption(grid)}"
@@ -378,8 +382,8 @@ def classes(grid: Grid) -> Drawing | None:
     """A heat map for each skew, from its run with the most workers."""
     histograms: dict[str, np.ndarray] = {}
     for curve in reversed(curves.all_curves(grid)):
-        if curve.cell.runs[0].class_histogram is not None:
-            histograms.setdefault(curve.skew, curve.cell.runs[0].class_histogram)
+        if curve.cell.drawn[0].class_histogram is not None:
+            histograms.setdefault(curve.skew, curve.cell.drawn[0].class_histogram)
     if not histograms:
         return None
     skews = [skew for skew in grid.skews if skew in histograms]
@@ -401,7 +405,7 @@ def classes(grid: Grid) -> Drawing | None:
 
 def recorded_values(grid: Grid, curve: Curve) -> Drawing:
     """The first seed of a curve, with a panel for each value that its algorithm recorded and for the bytes sent."""
-    run = curve.cell.runs[0]
+    run = curve.cell.drawn[0]
     shown = {run.descriptions[name]: values for name, values in run.recorded.items() if name != CLOCK}
     for name in run.metric_names:
         shown[run.descriptions[METRIC_PREFIX + name]] = run.metric_of_workers(name)
@@ -433,7 +437,7 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
 
 def participation(curve: Curve) -> Drawing | None:
     """The last evaluation of a curve's first seed: the workers' shares and staleness, and the accuracy by class."""
-    run = curve.cell.runs[0]
+    run = curve.cell.drawn[0]
     if isinstance(run, StoredRun):  # it has only means
         return None
     shown = [("share of the updates (%)", "worker", 100 * run.recorded[SHARE][-1], 100 / curve.workers)]

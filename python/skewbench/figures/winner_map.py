@@ -59,8 +59,8 @@ def draw(results: list[WorkloadResult], latencies: Sequence[float], bandwidths: 
             panel.set_ylabel("bandwidth of a worker")
         figure.text(0, 1.1, layout.wrap(CAPTION, width=112), va="bottom")
         handles = [figure_style.patches.Patch(label=name, **fills[name]) for name in names]
-        bottom = figure.get_tightbbox().y0 / figure.get_figheight()
-        figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=4)
+        bottom = figure_style.tight_box(figure).y0 / figure.get_figheight()
+        figure_style.legend(figure, handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=4)
         figure_style.save(figure, path)
 
 

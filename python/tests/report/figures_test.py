@@ -1,5 +1,8 @@
 """Tests what the figures draw, by looking at Matplotlib's objects."""
 
+import subprocess
+import sys
+
 import numpy as np
 import pytest
 
@@ -33,6 +36,57 @@ def test_a_band_spans_the_seeds_and_not_the_workers(runs):
     assert (y[x == 1].min(), y[x == 1].max()) == pytest.approx((50, 60))
     assert panel.lines[0].get_ydata() == pytest.approx([10, 55])
     assert "means over 2 seeds; bands span the lowest to the highest seed" in drawing.caption
+
+
+@pytest.mark.parametrize("draw", [figures.by_epochs, figures.by_bytes, figures.by_time, figures.consensus])
+def test_an_unfinished_seed_does_not_shorten_a_curve(runs, draw):
+    runs.write([[0.1, 0.1], [0.5, 0.5], [0.9, 0.9]], {"seed": "2"})
+    alone = draw(runs.grid()).figure.axes[0].lines[0].get_xydata()
+    runs.write(options={"seed": "1"}, state="interrupted")
+    drawing = draw(runs.grid())
+    np.testing.assert_equal(drawing.figure.axes[0].lines[0].get_xydata(), alone)
+    assert "One seed. Unfinished seeds are left out" in drawing.caption
+
+
+def test_a_caption_counts_the_seeds_of_the_curves_that_are_drawn(runs):
+    write_two_seeds(runs)
+    runs.write(options={"algorithm": "all_reduce_sgd"}, consensus=[0, 0])
+    assert "over 1 to 2 seeds" in figures.by_epochs(runs.grid()).caption
+    assert "over 2 seeds" in figures.consensus(runs.grid()).caption
+
+
+def test_a_diverged_run_has_no_final_value_and_no_consensus(runs):
+    runs.write()
+    runs.write(options={"algorithm": "no_communication"}, payload_per_step=0, consensus=[0, NAN], verdict="DIVERGED")
+    assert "final value" not in figures.by_bytes(runs.grid()).caption
+    assert "agree" not in figures.consensus(runs.grid()).caption
+
+
+@pytest.mark.parametrize("name", ["a$$b", "实验 हिंदी 🙂", "_mine"])
+def test_a_name_is_drawn_as_plain_text(runs, tmp_path, name):
+    runs.write(options={"algorithm": f"{name}.py@0123abcd"})
+    script = """
+from skewbench.cases.sweep_cases import load_folder
+from skewbench.figures import figures
+figures.FIGURES = [figures.by_bytes]
+figures.draw_figures(figures.Grid(load_folder("s").cases), figures.Path())
+"""
+    done = subprocess.run([sys.executable, "-c", script], cwd=tmp_path, capture_output=True, text=True)
+    assert done.stderr == ""  # in a process of its own, because pytest resets the filters of warnings
+    drawn = (tmp_path / "by_bytes.svg").read_text(encoding="utf-8")
+    assert f"<!-- {name} -->" in drawn and "mathdefault" not in drawn
+
+
+def test_a_name_that_is_not_utf8_is_drawn(runs, tmp_path):
+    write_two_seeds(runs)
+    write_two_seeds(runs, "label:100")
+    cases = runs.load().cases
+    for case in cases:
+        case.options["skew"] += "\udcfc"
+        case.options["algorithm"] += "\udcfc"
+    for draw in (figures.by_epochs, figures.by_skew):
+        figure_style.save(draw(Grid(cases)).figure, tmp_path / "figure.svg")
+        assert "<!-- iid? -->" in (tmp_path / "figure.svg").read_text(encoding="utf-8")
 
 
 def test_the_axis_names_a_metric_other_than_the_default(runs):
