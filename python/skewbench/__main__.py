@@ -24,8 +24,18 @@ def _search_foreign_folders_last():
     sys.path.sort(key=lambda folder: os.path.abspath(folder) in foreign)
 
 
+def _limit_blas_threads():
+    """NumPy and SciPy each start a thread per core on import, which can exceed a login node's process limit.
+
+    putenv() leaves os.environ as it is. Runs get their environment from that, so a user's task keeps its threads.
+    """
+    if not any(os.environ.get(f"{library}_NUM_THREADS") for library in ("OPENBLAS", "GOTO", "OMP")):
+        os.putenv("OPENBLAS_NUM_THREADS", "1")
+
+
 def main() -> None:
     """Runs the command, shielded from the user's import path and locale."""
+    _limit_blas_threads()
     _search_foreign_folders_last()
     codecs.register_error("to_ascii", _to_ascii)
     if isinstance(sys.stdout, io.TextIOWrapper):

@@ -153,7 +153,7 @@ def command(**options: Any) -> None:
 
 def _trained_runs(plan: Plan, request: Request) -> list[LeaderboardRuns] | None:
     """Sets the plan's targets, and trains the missing runs. Returns None if --dry-run leaves some missing."""
-    runner = Runner(Settings(request.jobs or launch.cores(), again="", store=request.store))
+    runner = Runner(Settings(request.jobs or launch.pool_size(), again="", store=request.store))
     if request.find_target:
         groups = plan.target_runs()
         return groups if _train(runner, groups, request.dry_run) else None

@@ -221,7 +221,7 @@ def judge_claims(
     """
     if not run and (jobs or overrides or store):
         raise click.UsageError("--jobs, --set and --store need --run")
-    runner = Runner(Settings(jobs or launch.cores(), store=store))
+    runner = Runner(Settings(jobs or launch.pool_size(), store=store))
     if run:
         papers.run_claims(runner, claims.files(names), overrides)
     if runner.signal:

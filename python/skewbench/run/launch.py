@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 from skewbench import Error, spinner
 from skewbench.run.cleanup import guard, process_folder, temporary_base
 from skewbench.run.mpi_launcher import MPICH, OPENMPI, Launcher, find_launcher, is_one_host, mpi_library  # noqa: F401
-from skewbench.run.processors import cached_output, cores, cpu_quota, default_ranks, gpus  # noqa: F401
+from skewbench.run.processors import cached_output, cores, cpu_quota, default_ranks, gpus, pool_size  # noqa: F401
 
 CHECKPOINT_TIMEOUT = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
 NOTICE_DELAY = 5  # seconds after which a command reports that it is waiting for checkpoints

@@ -207,7 +207,7 @@ def core_seconds(trials: list[Trial]) -> float:
     probes: dict[tuple[str, str, str], Case] = {}
     for trial in trials:
         probes.setdefault((trial.entry.name, trial.case.config["model"], trial.case.config["workers"]), trial.case)
-    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(launch.pool_size()) as pool:
         costs = dict(zip(probes, spinner.over(pool.map(_probe, probes.values()), len(probes))))
     seconds = 0.0
     for trial in trials:
@@ -299,6 +299,6 @@ def _simulate(
         for timed, seconds in zip(successful, times):
             timed.seconds[network] = seconds
 
-    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.cores()) as pool:
+    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.pool_size()) as pool:
         list(spinner.over(pool.map(time_on, networks), len(networks)))
     return report.WorkloadResult(workload, networks, list(entries.values()), rules)

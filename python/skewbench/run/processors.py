@@ -7,9 +7,12 @@ import functools
 import math
 import os
 import re
+import resource
 import subprocess
 import sys
 from pathlib import Path
+
+THREADS_PER_JOB = 16  # a generous count for a pool's worker, the program that it starts, and MPI's helpers
 
 
 def cores() -> int:
@@ -20,6 +23,14 @@ def cores() -> int:
     per_node = re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))  # "72(x2),36"
     allocated = max(map(int, per_node), default=math.inf)
     return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), allocated)))
+
+
+def pool_size() -> int:
+    """Returns how many jobs to run in parallel by default: one per core, within the process limit (ulimit -u)."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_NPROC)
+    if limit == resource.RLIM_INFINITY:
+        return cores()
+    return max(1, min(cores(), limit // THREADS_PER_JOB))
 
 
 _COUNT_GPUS = """import ctypes

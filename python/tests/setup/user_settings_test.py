@@ -2,6 +2,7 @@
 
 import os
 import re
+import resource
 import subprocess
 import sys
 
@@ -9,6 +10,7 @@ import pytest
 
 from skewbench import user_sources
 from skewbench.cli import COMMANDS
+from skewbench.run import processors
 from tests.fixture import write_file
 from tests.report.example_results import write_example
 
@@ -86,3 +88,27 @@ def test_a_sweep_file_from_windows_gives_the_same_command_in_an_ascii_locale(ske
     printed = skewbench(*arguments, **ASCII_LOCALE)
     assert "grün".encode() in printed
     assert printed == skewbench(*arguments, PYTHONUTF8="1")
+
+
+@pytest.mark.parametrize(("stated", "expected"), [({}, "1 None"), ({"OMP_NUM_THREADS": "2"}, "None None")])
+def test_blas_has_one_thread_by_default_but_not_in_a_run(stated, expected):
+    script = """
+import ctypes
+from skewbench import __main__, cli
+from skewbench.run import launch
+cli.main = lambda: None
+__main__.main()
+getenv = ctypes.CDLL(None).getenv
+getenv.restype = ctypes.c_char_p
+own = getenv(b"OPENBLAS_NUM_THREADS")
+print(own and own.decode(), launch.environment().get("OPENBLAS_NUM_THREADS"))
+"""
+    environment = {name: value for name, value in os.environ.items() if not name.endswith("_NUM_THREADS")} | stated
+    assert subprocess.check_output([sys.executable, "-c", script], env=environment, text=True).strip() == expected
+
+
+@pytest.mark.parametrize(("limit", "jobs"), [(10, 1), (50, 3), (4096, 128), (resource.RLIM_INFINITY, 128)])
+def test_parallel_jobs_stay_within_the_process_limit(monkeypatch, limit, jobs):
+    monkeypatch.setattr(processors, "cores", lambda: 128)
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
+    assert processors.pool_size() == jobs
