@@ -49,12 +49,17 @@ class TaskChecksums:
         return self._checksums[key]
 
     def _build(self, case: Case) -> str:
-        """Goes through the driver, because a task may ask it for --dataset. Returns "" after a warning if it fails."""
+        """Goes through the driver, because a task may ask it for --dataset. Returns "" after a warning if it fails.
+
+        It never starts the `build` that a sweep file names, because status and dry runs come here too.
+        """
+        if not case.runs_user_code:  # the driver would train it
+            return ""
         options = {name: value for name, value in case.options.items() if name not in _LAUNCH_OPTIONS}
         with tempfile.TemporaryDirectory() as scratch:
             answer = Path(scratch, "checksum")
             process = subprocess.run(
-                [str(case.train), *driver.arguments(options), f"--out={scratch}/unused.h5"],
+                [str(paths.program("train")), *driver.arguments(options), f"--out={scratch}/unused.h5"],
                 cwd=self._folder,
                 env={**os.environ, **self._environment, user_sources.ANSWER_FILE: str(answer)},
                 stdin=subprocess.DEVNULL,

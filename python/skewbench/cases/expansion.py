@@ -142,8 +142,11 @@ def _check_launch(file: SweepFile, launch: dict, workers: int) -> None:
         if type(count) is not int or not 1 <= count <= limit:
             raise Error(f"{file.path}: '{name}' must be from 1 to {limit} for {workers} workers, not {count}")
     settings = file.content.get("mpi", {})
-    if "mpi" in launch and launch["mpi"] not in settings:
-        raise unknown(f"[mpi.NAME] table in {file.path}:", launch["mpi"], settings)
+    name = launch.get("mpi", "")
+    if not isinstance(name, str):
+        raise Error(f"{file.path}: 'mpi' must be the name of an [mpi.NAME] table, in quotes, not {name}")
+    if "mpi" in launch and name not in settings:
+        raise unknown(f"[mpi.NAME] table in {file.path}:", name, settings)
 
 
 def _check_option_names(file: SweepFile) -> None:

@@ -50,7 +50,7 @@ def _split_file(options: dict) -> Path:
         raise Error(f"the skew split:{name} needs a sweep file that states 'dataset', 'seed' and 'workers'")
     dataset = str(options["dataset"]).lower().partition("@")[0]
     try:
-        workers, seed = int(options["workers"]), int(options["seed"])
+        workers, seed = int(str(options["workers"])), int(str(options["seed"]))
         path = paths.WORK / f"results/splits/{dataset}/n{workers}" / input_names.split_file(name, seed)
         if not path.exists():
             published_splits.write(path, name, dataset, workers, seed, options.get("data"))

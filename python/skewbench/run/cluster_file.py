@@ -125,7 +125,9 @@ class Cluster:
 
     def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
         """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
-        words = shlex.split(self.launcher)
+        words = _words(self.launcher, "'launcher'")
+        if not words:
+            raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
         threads = self.threads_per_rank
         if Path(words[0]).name == "srun":
             words.append(f"--ntasks={ranks}")
@@ -183,6 +185,10 @@ def read_cluster(path: str | Path) -> Cluster:
     cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
     if not cluster.time:
         raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
+    for text in (cluster.time, cluster.partition, cluster.account, *cluster.sbatch):
+        _words(text, f"{path}: an option of sbatch", comments=True)
+    if "/" in cluster.march:
+        raise Error(f"{path}: 'march' must name a processor, such as znver3, not '{cluster.march}'")
     needed, available = cluster.gb_per_case, cluster.gb_per_node
     if (needed or available) and not 0 < needed <= available:
         raise Error(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({available})")
@@ -214,6 +220,14 @@ def _limit_seconds(time: str) -> int:
     begins_with_hours = days or len(fields) == 3
     units = (3600, 60, 1) if begins_with_hours else (60, 1)
     return 86400 * int(days or 0) + sum(int(number) * unit for number, unit in zip(fields, units))
+
+
+def _words(text: str, what: str, comments: bool = False) -> list[str]:
+    """Splits a text as a shell does. Raises Error."""
+    try:
+        return shlex.split(text, comments)
+    except ValueError:
+        raise Error(f"{what} has an unclosed quote or ends with a backslash: {text}") from None
 
 
 def _has_type(value: object, kind: type) -> bool:

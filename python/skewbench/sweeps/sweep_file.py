@@ -13,7 +13,7 @@ from skewbench.names import unknown
 from skewbench.sweeps import rates_file
 from skewbench.sweeps.file_names import LAUNCH
 from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
-from skewbench.sweeps.toml_file import as_list, read_toml, with_lower_keys
+from skewbench.sweeps.toml_file import as_list, read_toml, reject_control_characters, with_lower_keys
 
 KEYS: dict[str, type | tuple[type, ...]] = {
     "name": str,
@@ -66,6 +66,7 @@ class SweepFile:
         self.current_defaults: dict[str, dict[str, str]] = {}  # the values of all that the case leaves unstated
         self.current_tasks: dict[str, str] = {}  # the checksum of the user's task, or "" if it cannot be built
         self.path = path or content.get("name", "the sweep")
+        reject_control_characters(content, self.path)  # it need not come from a file
         _check_structure(content, self.path)
         self.name = content["name"]
         self.overrides = dict(_parse_override(text) for text in overrides)
@@ -241,6 +242,7 @@ def combinations(grid: dict) -> list[dict]:
 
 def _parse_override(text: str) -> tuple[str, str]:
     text = os.fsencode(text).decode(errors="surrogateescape")  # the same bytes in every locale
+    reject_control_characters(text, "--set")
     name, equals, value = text.partition("=")
     if not equals:
         raise Error(f"--set needs OPTION=VALUE, not '{text}'")

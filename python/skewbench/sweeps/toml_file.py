@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from pathlib import Path
 
@@ -12,15 +13,30 @@ if sys.version_info >= (3, 11):
 else:
     import tomli as tomllib
 
+CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
+
 
 def read_toml(path: Path | str) -> dict:
     """Returns the contents of a TOML file. Raises Error if it is unreadable or invalid."""
     try:
-        return tomllib.loads(Path(path).read_bytes().decode("utf-8-sig"))
+        content = tomllib.loads(Path(path).read_bytes().decode("utf-8-sig"))
     except OSError as error:
         raise Error(f"{path} cannot be read: {error.strerror}") from None
     except ValueError as error:  # not UTF-8, or not TOML
         raise Error(f"{path} is not valid TOML: {error}") from None
+    reject_control_characters(content, path)
+    return content
+
+
+def reject_control_characters(value: object, where: Path | str) -> None:
+    """Raises Error if any key or string within `value` has one. In a job script, a newline would start a command."""
+    if isinstance(value, dict):
+        value = list(value.items())
+    if isinstance(value, (list, tuple)):
+        for item in value:
+            reject_control_characters(item, where)
+    elif isinstance(value, str) and CONTROL_CHARACTER.search(value):
+        raise Error(f"{where}: {value!r} contains a control character, such as a newline or tab")
 
 
 def with_lower_keys(table: dict) -> dict:

@@ -9,6 +9,7 @@ from skewbench.cases import current_task, sweep_cases
 from skewbench.cases.expansion import ask_defaults, check_tasks, expand
 from skewbench.papers import published
 from skewbench.sweeps import input_names, sweep_file
+from tests.fixture import write_file
 
 TUNED = {
     "name": "s",
@@ -135,6 +136,18 @@ def test_a_learning_rate_ends_when_its_task_returns_other_samples(half_tuned, mo
         monkeypatch.setattr(current_task.TASKS, "checksum", lambda case, present=present: present)
         with pytest.raises(Error, match="has changed"):
             expand(half_tuned.with_overrides([]))
+
+
+@pytest.mark.parametrize("options", [{"dataset": "quadratics"}, {"task": "mine.py"}])
+def test_checking_a_task_does_not_start_the_driver_that_a_sweep_names(tmp_path, monkeypatch, options):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SKEWBENCH_PYTHON", "false")
+    write_file(tmp_path / "mine.py", "")
+    write_file(tmp_path / "other/bin/train", f"#!/bin/sh\ntouch {tmp_path}/started\n", executable=True)
+    content = {"name": "s", "mpi": {"a": {"build": f"{tmp_path}/other"}}, "grid": [options | {"mpi": "a"}]}
+    (case,) = expand(sweep_file.SweepFile(content)).cases
+    assert current_task.TaskChecksums().checksum(case) == ""
+    assert not (tmp_path / "started").exists()
 
 
 def test_a_learning_rate_without_the_drivers_defaults_is_refused(half_tuned):

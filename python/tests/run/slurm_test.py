@@ -413,6 +413,9 @@ def test_variables_of_the_shell_do_not_override_the_cluster_file(work):
     "text, message",
     [
         ('tme = "1:00"', "unknown option in .* 'tme'; did you mean 'time'"),
+        ('time = "1:00\\ntouch x"', "contains a control character"),
+        ('time = "1:00"\nsbatch = ["--comment=it\'s"]', "has an unclosed quote"),
+        ('time = "1:00"\nmarch = "a/b"', "'march' must name a processor"),
         ("nodes = 1", "needs 'time'"),
         ('time = "1:00"\nnodes = "two"', "'nodes' must be a non-negative integer, not 'two'"),
         ('time = "1:00"\nranks-per-node = 0', "'ranks-per-node' must be at least 1"),

@@ -173,6 +173,7 @@ def test_bad_options_are_named(work):
     assert "sweep.toml matches 'nothing'" in work.sweep("run", "--only", "nothing", code=1)
     assert "'(' is not a regular expression" in work.sweep("run", "--only", "(", code=2)
     assert "expected OPTION=VALUE" in work.sweep("run", "--set", "lr", code=2)
+    assert "contains a control character" in work.sweep("run", "--set", "skew=a\nb", code=1)
     work.environment["MPIRUN"] = "no_such_mpirun"
     assert work.sweep("run", code=1).endswith("skewbench: MPIRUN=no_such_mpirun is not a command\n")
 
@@ -282,6 +283,9 @@ GRID = '[[grid]]\nskew = "iid"\n'
         (HEAD + '[[grid]]\nranks = "two"\n', "not two"),
         (HEAD + "[[grid]]\nranks = 2\nnodes = 3\n", "'nodes' must be from 1 to 2"),
         (HEAD + '[mpi.tcp]\n[[grid]]\nmpi = "tcpp"\n', "'tcpp'; did you mean 'tcp'"),
+        (HEAD + "[mpi.1]\n[[grid]]\nmpi = 1\n", "'mpi' must be the name of an .* in quotes, not 1"),
+        (HEAD + '[[grid]]\nskew = ["iid", "a\\nb"]\n', "contains a control character"),
+        (HEAD + '[mpi.tcp]\n"A\\rB" = "1"\n' + GRID, "contains a control character"),
         (HEAD + "[tune]\nlr = 0.1\n" + GRID, "'lr' must be a grid"),
         (HEAD + "[tune]\nlr = [0.2, 0.1]\n" + GRID, "'lr' must be a grid"),
         (HEAD + "[tune]\nlr = [0.1, 0.2]\nepoch = 1\n" + GRID, "did you mean 'epochs'"),
