@@ -90,7 +90,10 @@ class TypedCaseRunner : public CaseRunner {
     const auto next = std::ranges::lower_bound(evaluations_, step_);
     const bool is_due = step_ == *next || elapsed_intervals() > intervals_before_;
     const std::string divergence = is_due ? measurements_.first_divergence() : measurements_.known_divergence(step_);
-    if (!divergence.empty()) return evaluate_as_diverged(divergence);
+    if (!divergence.empty()) {
+      evaluate(/*full=*/false);
+      return diverged(divergence);
+    }
     if (is_due) {
       const bool full = step_ == *next && evaluations_.end() - next <= settings_.eval_full;
       // No training loss has seen the latest update, so the evaluation checks for divergence too.
@@ -139,11 +142,9 @@ class TypedCaseRunner : public CaseRunner {
   void save_if_due() {
     const CheckpointAction action = restarts_.action_after_step();
     if (action == CheckpointAction::none) return;
+    // A diverged run needs no checkpoint. It goes on to its next check, so that its end depends on the case alone.
+    if (!measurements_.first_divergence().empty()) return;
     const bool is_end = action == CheckpointAction::write_and_stop;
-    if (const std::string divergence = measurements_.first_divergence(); !divergence.empty()) {
-      if (is_end) evaluate_as_diverged(divergence);  // or else it ends at its next check, and needs no checkpoint
-      return;
-    }
     restarts_.save(step_, is_end, timers_, progress_);
     if (!is_end) return;
     if (result_.file()) result_.file()->expire_lock();
@@ -171,11 +172,6 @@ class TypedCaseRunner : public CaseRunner {
     finish("PASSED", "", warning);
     progress_.result(last_row());
     progress_.file(run_.out);
-  }
-
-  void evaluate_as_diverged(const std::string& reason) {
-    evaluate(/*full=*/false);
-    diverged(reason);
   }
 
   void diverged(const std::string& reason) {

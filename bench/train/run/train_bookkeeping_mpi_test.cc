@@ -164,12 +164,12 @@ TEST(Bookkeeping, ADivergedRunEndsAtTheSameStepOnAnyRanks) {
 }
 
 // It comes last, because the signal stays pending.
-TEST(Bookkeeping, ARequestToStopEndsADivergedRunAtOnce) {
+TEST(Bookkeeping, ARequestToStopDoesNotChangeWhereADivergedRunEnds) {
   listen_for_requests();
   const Settings settings = settings_of("ring/n7/iid/d_psgd", "/lr=1e38/epochs=999steps/eval-every=999steps");
   const Ending ending = run_case(settings, *exchange::test_communicator(), /*signal_after=*/5);
   EXPECT_EQ(ending.verdict, "DIVERGED");
-  EXPECT_LT(ending.collectives.size(), 51);
+  EXPECT_EQ(ending.collectives.size(), 51);
 }
 
 }  // namespace
