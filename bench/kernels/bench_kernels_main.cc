@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <optional>
+#include <set>
 
 #include "bench/harness/environment.h"
 #include "bench/kernels/operations.h"
@@ -95,7 +96,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--limit", line.run.limit, "Max multiply-adds + words per emulated kernel")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--out", line.out, "Write OUT.jsonl and OUT.h5");
+  app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
   app.add_option("--counts", line.counts, "File for the counts that make cuda-report reads");
   app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
   app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
@@ -149,7 +150,9 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
   for (const Shape& shape : shapes) {
     if (!line.models.empty() && std::find(line.models.begin(), line.models.end(), shape.model) == line.models.end())
       continue;
-    for (const int64_t n : line.batches)
+    std::set<int64_t> batches(line.batches.begin(), line.batches.end());
+    if (make_benchmarks(shape, *batches.begin()).empty()) batches = {1};  // the operation has no batch
+    for (const int64_t n : batches)
       for (Benchmark& bench : make_benchmarks(shape, n)) runner.add(std::move(bench));
   }
 }
@@ -168,8 +171,6 @@ int run(CommandLine line, const std::string& argv) {
   if (!line.is_list && line.run.on_device && no_gpu.empty()) on_device = train::device_peaks();
   const std::string device_name = !no_device.empty() ? no_device : device::properties().name;
   std::optional<harness::Results> results;
-  if (!line.out.empty() && !line.is_list)
-    results.emplace(line.out, result_attributes(host, on_device, device_name, argv));
   std::vector<Row> rows;
   Runner runner(line.run, host, on_device, [&](const Row& row) {
     rows.push_back(row);
@@ -181,6 +182,7 @@ int run(CommandLine line, const std::string& argv) {
     for (const std::string& name : runner.names()) fmt::print("{}\n", name);
     return 0;
   }
+  if (!line.out.empty()) results.emplace(line.out, result_attributes(host, on_device, device_name, argv));
   print_peaks(line, host, on_device, device_name);
   fmt::print("# {} rows; --only HEADING/ROW reruns one\n", runner.names().size());
   const bool is_correct = runner.run();

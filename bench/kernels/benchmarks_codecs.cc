@@ -22,7 +22,7 @@ std::vector<T> sawtooth(int64_t count) {
 
 void qsgd_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   if (n != 1) return;
-  const Qsgd p{s.extent("count"), s.extent("bucket"), static_cast<int32_t>(s.extent("levels")), Norm::two};
+  const Qsgd p{s.extent("count"), s.extent("bucket"), static_cast<int32_t>(s.extent("levels", INT32_MAX)), Norm::two};
   benchmarks.add("encode", [=](Arrays& a) {
     return QsgdEncode{p, kDraws, a.in("x", p.count), a.exact_out<uint32_t>("message", p.message_words())};
   });
@@ -64,7 +64,8 @@ void ternary_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
 }
 
 void image_levels_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
-  const ImageLevels p{n * s.extent("count"), static_cast<int32_t>(s.extent("bits")), 0, 255, Rounding::stochastic};
+  const ImageLevels p{n * s.extent("count"), static_cast<int32_t>(s.extent("bits", INT32_MAX)), 0, 255,
+                      Rounding::stochastic};
   benchmarks.add("encode", [=](Arrays& a) {
     return ImageLevelsEncode{p, kDraws, a.in<uint8_t>("images", p.count),
                              a.exact_out<uint32_t>("message", p.message_words())};

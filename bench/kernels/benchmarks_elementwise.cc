@@ -77,15 +77,17 @@ void augment_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
 void pooling_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace pooling;
   Problem p{Kind::global_average, s.extent("h"), s.extent("w"), s.extent("c")};
-  if (!s.extent("global", 0))
-    p = {s.extent("max") ? Kind::max : Kind::average,
+  if (s.extents.contains("global") && s.flag("global"))
+    REQUIRE(!s.extents.contains("max") || !s.flag("max"), "pooling {}: global pooling only averages", s.name());
+  else
+    p = {s.flag("max") ? Kind::max : Kind::average,
          p.h,
          p.w,
          p.c,
          s.extent("window"),
          s.extent("stride"),
          s.extent("pad"),
-         s.extent("ceil") == 1};
+         s.flag("ceil")};
   benchmarks.add("forward", [=](Arrays& a) {
     return Forward{p, n, a.in("x", p.x_size(n)), a.out("y", p.y_size(n), sum_tolerance(p.h * p.w)),
                    a.exact_out<uint8_t>("winners", p.workspace_bytes(n))};

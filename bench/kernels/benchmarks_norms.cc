@@ -18,8 +18,8 @@ void make_positive(const float* variance, int64_t count) {
 
 void group_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace group_norm;
-  const Problem p{s.extent("pixels"),      s.extent("c"),         s.extent("groups"),  1e-5f,
-                  s.extent("affine") == 1, s.extent("relu") == 1, s.extent("add") == 1};
+  const Problem p{s.extent("pixels"), s.extent("c"),  s.extent("groups"), 1e-5f,
+                  s.flag("affine"),   s.flag("relu"), s.flag("add")};
   const int64_t size = n * p.pixels * p.c, groups = n * p.groups, residual = p.add ? size : 0,
                 parameters = p.affine ? p.c : 0;
   benchmarks.add("forward", [=](Arrays& a) {
@@ -56,7 +56,7 @@ void group_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n)
 
 void batch_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   using namespace batch_norm;
-  const Problem p{.c = s.extent("c"), .relu = s.extent("relu") == 1};
+  const Problem p{.c = s.extent("c"), .relu = s.flag("relu")};
   const int64_t rows = n * s.extent("pixels"), size = rows * p.c;
   const double column_sum = sum_tolerance(rows);
   const auto forward = [=](Arrays& a) {

@@ -12,6 +12,7 @@ std::vector<Benchmark> make_benchmarks(const Shape& shape, int64_t n) {
     if (!table->contains(shape.operation)) continue;
     BenchmarkList benchmarks{shape, n};
     table->at(shape.operation)(benchmarks, shape, n);
+    if (!benchmarks.all.empty()) shape.require_all_used();
     return std::move(benchmarks.all);
   }
   fail("{}: unknown operation {}", shape.name(), shape.operation);

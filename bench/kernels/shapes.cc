@@ -1,10 +1,11 @@
 #include "bench/kernels/shapes.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cctype>
 #include <charconv>
 #include <filesystem>
-#include <set>
 #include <sstream>
 
 #include "kernels/base/error.h"
@@ -33,15 +34,19 @@ std::map<std::string, int64_t> parse_extents(const std::string& text, const std:
 
 }  // namespace
 
-int64_t Shape::extent(const std::string& key) const {
+int64_t Shape::extent(const std::string& key, int64_t maximum) const {
   const auto found = extents.find(key);
   REQUIRE(found != extents.end(), "{} {} has no {}: {}", operation, name(), key, dimensions);
+  REQUIRE(found->second <= maximum, "{} {}: {} must be at most {}, not {}", operation, name(), key, maximum,
+          found->second);
+  used.insert(key);
   return found->second;
 }
 
-int64_t Shape::extent(const std::string& key, int64_t otherwise) const {
-  const auto found = extents.find(key);
-  return found == extents.end() ? otherwise : found->second;
+void Shape::require_all_used() const {
+  for (const auto& [key, value] : extents)
+    REQUIRE(used.contains(key), "{} {}: {}{} is not supported; this layer takes {}", operation, name(), key, value,
+            fmt::join(used, ", "));
 }
 
 std::vector<Shape> parse_shapes(const std::string& text, const std::string& file) {

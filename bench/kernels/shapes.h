@@ -5,11 +5,12 @@
 //     group_norm  norm1   pixels784c32groups2
 //
 // A line has an operation, a layer name, and extents as name-number pairs without separators.
-// --batches sets the batch sizes.
+// --batches sets the batch sizes. An operation without a batch, such as a codec, is measured once, as batch size 1.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,10 +20,14 @@ struct Shape {
   std::string model, operation, layer;
   std::string dimensions;  ///< as in the file
   std::map<std::string, int64_t> extents;
+  mutable std::set<std::string> used;  ///< the extents that have been asked for
 
   std::string name() const { return model + "." + layer; }
-  int64_t extent(const std::string& key) const;  ///< throws if the extent is missing
-  int64_t extent(const std::string& key, int64_t otherwise) const;
+  /// Throws if the extent is missing or exceeds `maximum`.
+  int64_t extent(const std::string& key, int64_t maximum = INT64_MAX) const;
+  bool flag(const std::string& key) const { return extent(key, /*maximum=*/1) == 1; }
+  /// Throws if the line has an extent that nobody has asked for, so that the measurement would ignore it.
+  void require_all_used() const;
 };
 
 /// Throws with file and line number for a malformed line, a repeated extent or a repeated layer.

@@ -19,7 +19,6 @@ TEST(Shapes, Lines) {
   EXPECT_EQ(shapes[0].name(), "net.conv1");
   EXPECT_EQ(shapes[0].extent("h"), 28);
   EXPECT_EQ(shapes[0].extent("stride"), 1);
-  EXPECT_EQ(shapes[1].extent("pad", 5), 5);
   EXPECT_EQ(skewbench::refusal([&] { shapes[1].extent("pad"); }), "relu net.r has no pad: count7");
 }
 

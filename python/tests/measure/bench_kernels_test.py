@@ -61,9 +61,21 @@ class BenchKernelsTest(FolderTest):
     def test_refusals(self):
         self.assertIn("no row matches", self.refused("--only", "no such row"))
         self.assertIn("there is no folder", self.refused("--shapes", str(self.folder / "none")))
-        (self.folder / "a.txt").write_text("fold x count3\n")
-        self.assertIn("a.x: unknown operation fold", self.refused("--shapes", str(self.folder)))
         self.assertIn("cannot be written", self.refused("--only", ROW, "--out", "/proc/none/rows"))
+
+    def test_everything_in_a_shape_file_is_measured_or_rejected(self):
+        options = ("--shapes", str(self.folder), "--batches", "8", "--list")
+        for line, message in {
+            "fold x count3": "a.x: unknown operation fold",
+            "conv2d x h4w4c2k2r3s3stride1pad1groups2": "groups2 is not supported",
+            "sgd x count3momentum1": "momentum1 is not supported",
+            "batch_norm x pixels4c2relu2": "relu must be at most 1, not 2",
+            "pooling x max1global1h4w4c2": "global pooling only averages",
+        }.items():
+            (self.folder / "a.txt").write_text(line)
+            self.assertIn(message, self.refused(*options))
+        (self.folder / "a.txt").write_text("sgd x count3")
+        self.assertIn("a.x/n:1/", run("bin/bench_kernels", *options).stdout)
 
     @pytest.mark.cuda
     def test_translated_kernels_give_counts_but_no_timings(self):
