@@ -1,10 +1,9 @@
 # Builds, tests and installs skewbench. The command `skewbench` does everything else.
 # `make help` lists the targets, docs/install.md explains the variables, and jobs/setup/build.mk compiles and links.
 
-# Conda's compilers export BUILD as the name of a platform.
-ifneq ($(and $(filter environment,$(origin BUILD)),$(filter %-linux-gnu,$(BUILD))),)
-undefine BUILD
-endif
+# Sites, modules and conda export such common names for their own ends, so only the command line sets them.
+OWN_VARIABLES := BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PACKAGES PREFIX REVISION SANITIZE UNITY V WERROR
+$(foreach name,$(OWN_VARIABLES),$(if $(filter environment,$(origin $(name))),$(eval undefine $(name))))
 BUILD  ?= $(if $(SANITIZE),build-sanitize,build)
 MPICXX ?= mpicxx
 MARCH  ?= native
@@ -26,6 +25,13 @@ SET_PATH    := PATH=$(call quote,$(PATH));
 $(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a link to the folder will do)
+endif
+# What make creates in BUILD beside bin/ and lib/. It replaces and deletes these, so they must not be somebody else's.
+BUILT := bit_identical cuda cuda_found cuda_on_cpu gpu mypy obj setup.log simgrid site skewbench.tar.xz stamps tests units venv
+IS_OURS := $(if $(findstring /,$(BUILD)),,$(filter build%,$(BUILD)))$(wildcard $(addprefix $(BUILD)/stamps/,compile setup sources))
+FOREIGN := $(if $(IS_OURS),,$(wildcard $(addprefix $(BUILD)/,bin lib $(filter-out cuda_found,$(BUILT)))))
+ifneq ($(FOREIGN),)
+$(error BUILD=$(BUILD) is not a build folder of skewbench, and holds $(firstword $(FOREIGN)); name an empty or a new folder)
 endif
 
 # The clone's own Python, which must not see the packages of another.
@@ -124,10 +130,8 @@ setup: ## install missing packages, make the Python environment
 	$(call set_up) development
 	echo 'setup: ready'
 
-# Environment modules may export these names, so only the command line counts.
-given = $(if $(filter command,$(origin $(1))),$($(1)))
 deps: ## install the dependencies with conda; CUDA=12.8 adds CUDA
-	CUDA='$(call given,CUDA)' PACKAGES='$(call given,PACKAGES)' $(call set_up) --conda
+	CUDA='$(CUDA)' PACKAGES='$(PACKAGES)' $(call set_up) --conda
 
 build: ## build all programs into build/bin, with CUDA if possible
 	$(call set_up,gtest fashion_mnist python tools)
@@ -175,8 +179,11 @@ site: ## build the searchable manual into build/site
 site-tools: ## install what test-more needs to test the site
 	$(call set_up,all_but_python) development site browser
 
-clean: ## remove the build folder
-	rm -rf $(BUILD)
+clean: ## remove what make has built
+	rm -f $(PROGRAMS) $(patsubst $(BUILD)/bin/%,$(BUILD)/bin/.%.sources,$(PROGRAMS)) $(SKEWBENCH) $(BUILD)/bin/python \
+	  $(call library,$(LIBRARIES) nccl_on_mpi)
+	rm -rf $(addprefix $(BUILD)/,$(BUILT))
+	rmdir $(BUILD)/bin $(BUILD)/lib $(BUILD) 2>/dev/null || true
 
 # --- Not in the help: more tools for developers, beside compile_commands.json and those of kernels/cuda.mk ---
 .PHONY: answers bit-identical same-bits
@@ -197,7 +204,7 @@ same-bits: bit-identical  # the former name
 programs: $(PROGRAMS) $(SKEWBENCH)
 tests: $(TEST_LINKS)
 
-$(SKEWBENCH): jobs/setup/start.sh
+$(SKEWBENCH): jobs/setup/start.sh | $(BUILD)/stamps/sources
 	install -D $< $@
 
 venv:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
+import subprocess
 from pathlib import Path
 
 from skewbench import Error
@@ -23,13 +25,27 @@ _EXAMPLE = re.compile(r"(?:bench/)?(?P<path>python/examples/\w+\.py)")
 
 
 def program(name: str) -> Path:
-    """Returns the path of a compiled program, such as "train". Raises Error if it is not built."""
+    """Returns the path of a compiled program, such as "train". Raises Error if it is missing or out of date."""
     path = BUILD / "bin" / name
     if os.access(path, os.X_OK):
+        require_current(path)
         return path
     if name == "bench_kernels" and not IN_CLONE:
         raise Error("Google Benchmark was missing when skewbench was installed; add it and install skewbench again")
     raise Error(f"{path} is not built; run `make build`")
+
+
+@functools.cache  # once is enough, and an edit must not end a sweep that is under way
+def require_current(program: Path) -> None:
+    """Raises Error if make has built BUILD/bin/NAME from other sources than the clone has now."""
+    build = program.parents[1]
+    if not IN_CLONE or not program.exists() or not (build / "stamps").is_dir():
+        return
+    record = program.with_name(f".{program.name}.sources")
+    current = subprocess.run([ROOT / "jobs/setup/checksum_sources.sh"], stdout=subprocess.PIPE).stdout
+    if not record.exists() or record.read_bytes() != current:
+        options = "" if build.resolve() == (ROOT / "build").resolve() else f" BUILD={build}"
+        raise Error(f"the sources have changed since {relative(program)} was built; run `make build{options}` first")
 
 
 def find(path: str | os.PathLike) -> Path:

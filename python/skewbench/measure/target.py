@@ -51,6 +51,7 @@ class Target:
         path = self.build / "bin" / name
         if self.cluster:
             self.cluster.require(path, self.dry_run)
+            paths.require_current(path)
         elif not self.dry_run:
             paths.program(name)
         return path

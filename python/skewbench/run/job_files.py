@@ -81,6 +81,7 @@ def _allows_exec(folder: Path) -> bool:
 
 def _revision(train: Path) -> str:
     """Returns the content of bin/revision, which a driver reads instead of asking git."""
+    paths.require_current(train)
     installed = train.with_name("revision")
     return installed.read_text() if installed.exists() else " ".join(repository.state()) + "\n"
 

@@ -191,12 +191,13 @@ class Runner:
     def _command(self, task: Task, slot: int) -> list[str]:
         """Returns the launch command. Only a case that has all cores to itself is pinned to them."""
         case = replace(task.case)
+        paths.require_current(case.train)
         if case.build == paths.BUILD and self._driver_copy:
             case.build = self._driver_copy
         if self._may_replace(case.name) or (task.again and case.runs_user_code):
             case.options = {"if-changed": "restart"} | case.options
         parallel_jobs = 1 if task.is_timed else self.settings.jobs
-        threads = int(case.options.get("threads", 1))
+        threads = int(case.options.get("threads") or 1)
         available = launch.default_ranks(case.on_device, threads)
         ranks_per_job = max(1, available // parallel_jobs)
         default = task.ranks or (1 if case.on_device else ranks_per_job)

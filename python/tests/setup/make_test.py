@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from skewbench import __version__
-from tests.fixture import write_file
+from skewbench.results.results_file import read_run
+from tests.fixture import BUILD, write_file
 
 pytestmark = pytest.mark.usefixtures("clone")
 
@@ -144,9 +145,51 @@ def test_the_database_lists_every_source_and_quotes_paths(clone, call):
     assert f"{clone}/.deps/include" in shlex.split(commands["bench/train/algorithms/d_psgd.cc"])
 
 
-def test_the_platform_that_conda_exports_is_no_build_folder(call):
-    assert call("make", "-n", "clean", BUILD="x86_64-conda-linux-gnu") == "rm -rf build\n"
-    assert call("make", "-n", "clean", BUILD="mine") == "rm -rf mine\n"
+def test_common_variables_of_the_environment_change_nothing(call):
+    site = dict.fromkeys("BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PREFIX REVISION SANITIZE UNITY V".split(), "/site")
+    command = "make -n PARALLEL_MAKE=true run test deps docs install bit-identical clean".split()
+    assert call(*command, **site) == call(*command)
+
+
+def test_clean_removes_only_what_make_has_built(clone, call):
+    theirs = write_file(clone / "other/venv/notes.txt", "")
+    assert "is not a build folder" in call("make", "clean", "BUILD=other", fails=True)
+    assert theirs.exists()
+    kept = {write_file(clone / "mine/notes.txt", "")}
+    call("make", "BUILD=mine", "mine/bin/skewbench", "mine/obj/kernels/base/processor.o")
+    kept |= {write_file(clone / "mine/bin/tool", ""), clone / "mine/bin"}
+    call("make", "clean", "BUILD=mine")
+    assert set((clone / "mine").rglob("*")) == kept
+
+
+def test_a_moved_or_copied_clone_says_what_to_run(clone, call, python):
+    call("make", "build/bin/skewbench")
+    copy = shutil.copytree(clone, clone.with_name("copy"), symlinks=True)
+    assert "run 'make build'" in call(copy / "build/bin/skewbench", "--version", fails=True)
+    moved = clone.rename(clone.with_name("moved"))
+    assert "run 'make build'" in call("build/bin/skewbench", "--version", cwd=moved, fails=True)
+    call("make", "venv", cwd=moved)  # a part of `make build`
+    call("build/bin/skewbench", "--version", cwd=moved)
+
+
+@pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
+def test_a_program_of_other_sources_is_refused_and_names_no_commit(clone, call, python):
+    call("make", "build/bin/skewbench")
+    for name in ("train", ".train.sources"):
+        shutil.copy(BUILD / "bin" / name, clone / "build/bin")
+    for words in ("init", "add bench", "-c user.name=a -c user.email=a@example.org commit -m first"):
+        call("git", *words.split())
+
+    def recorded_revision(out):
+        call("build/bin/train", "--dataset=quadratics", "--epochs=1steps", f"--out={out}")
+        return read_run(clone / out).environment["git_revision"]
+
+    write_file(clone / "bench/another_test.cc", "")
+    call("build/bin/skewbench", "list", "algorithms")
+    assert recorded_revision("a.h5") == call("git", "rev-parse", "HEAD").strip()
+    write_file(clone / "bench/train/algorithms/another.cc", "")
+    assert "run `make build` first" in call("build/bin/skewbench", "train", fails=True)
+    assert recorded_revision("b.h5") == "unknown"
 
 
 @pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])

@@ -50,6 +50,8 @@ def compile_programs(build: str) -> None:
     if not shutil.which("make"):
         sys.exit("skewbench: building needs GNU make, which is not on the PATH")
     make = ["make", "--no-print-directory", f"BUILD={build}"]
+    if os.environ.get("DEPS"):  # make takes it from its command line only
+        make.append(f"DEPS={os.environ['DEPS']}")
     probes = subprocess.run([*make, "missing", "V="], cwd=ROOT, stdout=subprocess.PIPE, text=True)
     if probes.returncode:
         sys.exit(probes.returncode)  # make has printed the error
