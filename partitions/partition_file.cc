@@ -16,45 +16,6 @@ using hdf5::Handle;
 constexpr const char* kSchema = "skewbench-partition";
 constexpr int64_t kSchemaVersion = 1;
 
-/// Returns a negative value on failure. The default format of HDF5 2 would give the root group a timestamp.
-hid_t create_in_earliest_format(const std::string& path) {
-  const hdf5::Handle access = hdf5::access_without_lock();
-  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_EARLIEST, H5F_LIBVER_LATEST), "cannot choose the file format");
-  return H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, access);
-}
-
-class Writer {
- public:
-  explicit Writer(const std::string& path)
-      : path_(path), file_(create_in_earliest_format(path), H5Fclose),
-        properties_(H5Pcreate(H5P_DATASET_CREATE), H5Pclose) {
-    // Without timestamps, the same partition gives the same bytes and therefore the same name in a case string.
-    check(file_ >= 0 && properties_ >= 0 && H5Pset_obj_track_times(properties_, false) >= 0);
-  }
-
-  void dataset(const char* name, const std::vector<hsize_t>& dims, const std::vector<int64_t>& values) {
-    Handle space(H5Screate_simple(static_cast<int>(dims.size()), dims.data(), nullptr), H5Sclose);
-    Handle set(H5Dcreate2(file_, name, H5T_STD_I64LE, space, H5P_DEFAULT, properties_, H5P_DEFAULT), H5Dclose);
-    check(space >= 0 && set >= 0 && H5Dwrite(set, H5T_NATIVE_INT64, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()) >= 0);
-  }
-
-  void attribute(const char* name, hid_t stored, hid_t memory, const void* value) {
-    Handle space(H5Screate(H5S_SCALAR), H5Sclose);
-    Handle attribute(H5Acreate2(file_, name, stored, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose);
-    check(space >= 0 && attribute >= 0 && H5Awrite(attribute, memory, value) >= 0);
-  }
-
-  void attribute(const char* name, const std::string& text) { hdf5::write_text(file_, name, text); }
-
-  void close() { check(H5Fflush(file_, H5F_SCOPE_GLOBAL) >= 0 && file_.close() >= 0); }
-
- private:
-  void check(bool is_good) { REQUIRE(is_good, "{} cannot be written", path_); }
-
-  std::string path_;
-  Handle file_, properties_;
-};
-
 class Reader {
  public:
   explicit Reader(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
@@ -67,11 +28,11 @@ class Reader {
               H5Sget_simple_extent_ndims(space) == static_cast<int>(dims.size()) &&
               H5Sget_simple_extent_dims(space, dims.data(), nullptr) >= 0,
           name);
-    // A corrupt extent does not match the storage size.
-    check(H5Dget_storage_size(set) == static_cast<hsize_t>(H5Sget_simple_extent_npoints(space)) * H5Tget_size(type),
+    // In a file without checksums, a corrupt extent could ask for any amount of memory.
+    check(H5Dget_storage_size(set) >= static_cast<hsize_t>(H5Sget_simple_extent_npoints(space)) * H5Tget_size(type),
           name);
     std::vector<int64_t> values(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
-    check(H5Dread(set, H5T_NATIVE_INT64, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()) >= 0, name);
+    hdf5::check(H5Dread(set, H5T_NATIVE_INT64, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "{} is damaged", path_);
     return values;
   }
 
@@ -109,18 +70,19 @@ void write_contents(const std::string& path, const PartitionFile& file) {
     offsets.push_back(std::ssize(indices));
   }
   for (const auto& row : file.histogram) histogram.insert(histogram.end(), row.begin(), row.end());
-  Writer writer(path);
-  writer.dataset("indices", {indices.size()}, indices);
-  writer.dataset("offsets", {offsets.size()}, offsets);
-  writer.dataset("histogram", {file.histogram.size(), file.histogram.front().size()}, histogram);
+  Handle out = hdf5::create_file(path);
+  hdf5::write_dataset(out, "indices", {indices.size()}, H5T_NATIVE_INT64, indices.data());
+  hdf5::write_dataset(out, "offsets", {offsets.size()}, H5T_NATIVE_INT64, offsets.data());
+  hdf5::write_dataset(out, "histogram", {file.histogram.size(), file.histogram.front().size()}, H5T_NATIVE_INT64,
+                      histogram.data());
   const int64_t workers = std::ssize(file.partition);
-  writer.attribute("schema", kSchema);
-  writer.attribute("schema_version", H5T_STD_I64LE, H5T_NATIVE_INT64, &kSchemaVersion);
-  writer.attribute("dataset", file.dataset);
-  writer.attribute("spec", file.spec);
-  writer.attribute("seed", H5T_STD_U64LE, H5T_NATIVE_UINT64, &file.seed);
-  writer.attribute("workers", H5T_STD_I64LE, H5T_NATIVE_INT64, &workers);
-  writer.close();
+  hdf5::write_text(out, "schema", kSchema);
+  hdf5::write_attribute(out, "schema_version", H5T_NATIVE_INT64, &kSchemaVersion);
+  hdf5::write_text(out, "dataset", file.dataset);
+  hdf5::write_text(out, "spec", file.spec);
+  hdf5::write_attribute(out, "seed", H5T_NATIVE_UINT64, &file.seed);
+  hdf5::write_attribute(out, "workers", H5T_NATIVE_INT64, &workers);
+  hdf5::check(out.close(), "closing the file");
 }
 
 }  // namespace
@@ -132,9 +94,12 @@ void write_partition_file(const std::string& path, const PartitionFile& file) {
   REQUIRE(!fs::exists(path), "{} already exists and will not be overwritten", path);
   const auto folder = fs::absolute(path).parent_path();
   REQUIRE(fs::is_directory(folder), "{} cannot be written: there is no folder {}", path, folder.string());
-  hdf5::silence();
   const PartialFile partial(folder);
-  write_contents(partial.path(), file);
+  try {
+    write_contents(partial.path(), file);
+  } catch (const Error& error) {
+    fail("{} cannot be written: {}", path, error.what());
+  }
   sync_to_disk(partial.path());
   rename_without_overwriting(partial.path(), path);
 }

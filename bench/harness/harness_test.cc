@@ -47,11 +47,13 @@ TEST(Share, OnlyPaddingMayExceedThePeak) {
 }
 
 TEST(Results, EveryFormatHasTheColumns) {
-  const std::string name = ::testing::TempDir() + "harness/rows";
+  const TemporaryFolder folder;
+  const std::string name = folder.path("deeper/rows");
   const double none = std::numeric_limits<double>::quiet_NaN();
   Results results(name, {{"host", "here"}, {"latency_s", 0.5}});
   results.add({{"case", "a \"quoted\" row"}, {"samples", int64_t{3}}, {"t_p50_s", 0.1}});
   results.add({{"case", "b"}, {"samples", int64_t{0}}, {"t_p50_s", none}});
+  EXPECT_EQ(hdf5::read_text(hdf5::open_input(name + ".h5"), "incomplete"), "yes") << "what a kill would leave";
   results.finish();
   EXPECT_EQ(file_bytes(name + ".jsonl"),
             "{\"schema\": 1, \"host\": \"here\", \"latency_s\": 0.5}\n"
@@ -67,7 +69,26 @@ TEST(Results, EveryFormatHasTheColumns) {
   hdf5::check(H5Dread(column, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, times), "reading");
   EXPECT_EQ(times[0], 0.1);
   EXPECT_TRUE(std::isnan(times[1]));
+  EXPECT_FALSE(hdf5::read_text(file, "incomplete"));
   EXPECT_THROW(Results("/proc/no/such/folder/x", {}), Error);
+}
+
+TEST(Results, OverwriteNothing) {
+  for (const std::string suffix : {".h5", ".csv", ".jsonl", ".running.txt"}) {
+    TemporaryFolder folder;
+    const std::string path = folder.write("rows" + suffix, "mine");
+    EXPECT_THROW(Results(folder.path("rows"), {}), Error) << suffix;
+    EXPECT_EQ(file_bytes(path), "mine");
+  }
+}
+
+TEST(Results, KeepATextThatIsTooLongForAnAttribute) {
+  const TemporaryFolder folder;
+  const std::string text(70'000, 'x');
+  Results(folder.path("rows"), {{"argv", text}}).finish();
+  const hdf5::Handle file = hdf5::open_input(folder.path("rows.h5"));
+  const hdf5::Handle set = hdf5::take(H5Dopen2(file, "argv", H5P_DEFAULT), H5Dclose, "opening the text");
+  EXPECT_EQ(H5Tget_size(hdf5::Handle(H5Dget_type(set), H5Tclose)), text.size() + 1);
 }
 
 }  // namespace skewbench::harness::harness_test

@@ -9,6 +9,7 @@
 
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/base/partial_file.h"
 
 namespace skewbench::harness {
 namespace {
@@ -52,29 +53,23 @@ std::string to_csv(const Columns& columns, bool is_heading) {
 }
 
 std::FILE* open(const std::string& path) {
-  std::FILE* const file = std::fopen(path.c_str(), "w");
+  std::FILE* const file = std::fopen(path.c_str(), "wx");
   REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
   return file;
 }
 
-using hdf5::check;
-using hdf5::Handle;
-using hdf5::take;
-
-/// Writes one column as a dataset. `values` must have the memory layout of `type`.
+/// Writes the values at one position of all rows as a dataset.
 template <class T>
-void write_column(hid_t group, const std::string& name, const Handle& type, const std::vector<T>& values) {
-  const hsize_t extent = values.size();
-  const Handle space = take(H5Screate_simple(1, &extent, nullptr), H5Sclose, "the extent of {}", name);
-  const Handle column = take(H5Dcreate2(group, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT),
-                             H5Dclose, "the column {}", name);
-  check(H5Dwrite(column, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "writing {}", name);
-}
-
-template <class T>
-Handle number_type() {
-  return take(H5Tcopy(std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64), H5Tclose,
-              "cannot create a numeric type");
+void write_column(hid_t group, const std::vector<Columns>& rows, std::size_t position) {
+  const std::string& name = rows[0][position].first;
+  std::vector<T> values;
+  for (const Columns& row : rows) values.push_back(std::get<T>(row[position].second));
+  if constexpr (std::is_same_v<T, std::string>) {
+    hdf5::write_texts(group, name, values);
+  } else {
+    const hid_t type = std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64;
+    hdf5::write_dataset(group, name, {values.size()}, type, values.data());
+  }
 }
 
 }  // namespace
@@ -89,14 +84,20 @@ std::string to_json(const Columns& columns) {
   return fmt::format("{{{}}}", body);
 }
 
+void require_unused_name(const std::string& name) {
+  std::error_code ignored;  // writing reports what is wrong with the folder
+  for (const char* suffix : {".h5", ".csv", ".jsonl", ".running.txt"})
+    REQUIRE(!std::filesystem::exists(std::filesystem::symlink_status(name + suffix, ignored)),
+            "{}{} exists already and will not be overwritten; delete it, or give another --out", name, suffix);
+}
+
 Results::Results(std::string name, Columns attributes) : name_(std::move(name)), attributes_(std::move(attributes)) {
   attributes_.insert(attributes_.begin(), {"schema", int64_t{1}});
   const std::filesystem::path folder = std::filesystem::absolute(name_).parent_path();
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "the folder {} cannot be written: {}", folder.string(), error.message());
-  // The HDF5 file is written last, so an interrupted run would otherwise leave a stale one.
-  std::filesystem::remove(name_ + ".h5", error);
+  require_unused_name(name_);
   lines_ = open(name_ + ".jsonl");
   table_ = open(name_ + ".csv");
   fmt::print(lines_, "{}\n", to_json(attributes_));
@@ -114,31 +115,26 @@ void Results::add(Columns row) {
   const bool is_written = std::fflush(lines_) == 0 && std::fflush(table_) == 0;
   REQUIRE(is_written, "{}.jsonl and .csv cannot be written: {}", name_, std::strerror(errno));
   rows_.push_back(std::move(row));
+  write_hdf5(/*is_complete=*/false);
 }
 
-void Results::finish() const {
-  hdf5::silence();
+void Results::finish() const { write_hdf5(/*is_complete=*/true); }
+
+void Results::write_hdf5(bool is_complete) const {
   const std::string path = name_ + ".h5";
-  const Handle file = take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, hdf5::access_without_lock()), H5Fclose,
-                           "{} cannot be written", path);
-  for (const auto& [name, value] : attributes_) hdf5::write_text(file, name, format_value(value));
-  const Handle group =
-      take(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "the group rows");
-  for (std::size_t c = 0; !rows_.empty() && c < rows_[0].size(); ++c)
-    std::visit(
-        [&]<class T>(const T&) {
-          std::vector<std::conditional_t<std::is_same_v<T, std::string>, const char*, T>> values;
-          for (const Columns& row : rows_)
-            if constexpr (std::is_same_v<T, std::string>)
-              values.push_back(std::get<T>(row[c].second).c_str());
-            else
-              values.push_back(std::get<T>(row[c].second));
-          if constexpr (std::is_same_v<T, std::string>)
-            write_column(group, rows_[0][c].first, hdf5::text_type(), values);
-          else
-            write_column(group, rows_[0][c].first, number_type<T>(), values);
-        },
-        rows_[0][c].second);
+  const PartialFile partial(std::filesystem::absolute(path).parent_path());
+  try {
+    hdf5::Handle file = hdf5::create_file(partial.path()), group = hdf5::create_group(file, "rows");
+    for (const auto& [name, value] : attributes_) hdf5::write_text(file, name, format_value(value));
+    if (!is_complete) hdf5::write_text(file, "incomplete", "yes");
+    for (std::size_t c = 0; !rows_.empty() && c < rows_[0].size(); ++c)
+      std::visit([&]<class T>(const T&) { write_column<T>(group, rows_, c); }, rows_[0][c].second);
+    hdf5::check(group.close(), "closing the rows");
+    hdf5::check(file.close(), "closing the file");
+  } catch (const Error& error) {
+    fail("{} cannot be written: {}", path, error.what());
+  }
+  std::filesystem::rename(partial.path(), path);
 }
 
 }  // namespace skewbench::harness

@@ -1,6 +1,6 @@
-// Writes benchmark rows in three formats with the same columns. NAME.jsonl (a line of global attributes,
-// then one per row) and NAME.csv are flushed after each row, so they survive a kill. NAME.h5 is written at the end,
-// with string attributes on the root and a one-dimensional dataset per column in the group "rows".
+// Writes benchmark rows in three formats with the same columns. NAME.jsonl has a line of global attributes, then one
+// per row. NAME.h5 has string attributes on the root, and a one-dimensional dataset per column in the group "rows".
+// These and NAME.csv are brought up to date after each row, so a crash or a kill loses only the row under way.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +19,12 @@ using Columns = std::vector<std::pair<std::string, Value>>;
 /// {"name": value, ...} on one line; doubles as %.17g, so that they can be read back exactly.
 std::string to_json(const Columns& columns);
 
+/// Throws if a benchmark or a training run has already written a result of this name.
+void require_unused_name(const std::string& name);
+
 class Results {
  public:
-  /// Creates the folder of `name` and throws if it is not writable.
+  /// Creates the folder of `name`. Throws if it is not writable, or as require_unused_name() does.
   /// `attributes` are the global attributes, such as the environment.
   Results(std::string name, Columns attributes);
   ~Results();
@@ -30,10 +33,12 @@ class Results {
 
   /// Every row has the same columns in the same order.
   void add(Columns row);
-  /// Writes NAME.h5.
+  /// Call it after the last row. Until then, NAME.h5 has the attribute `incomplete`.
   void finish() const;
 
  private:
+  void write_hdf5(bool is_complete) const;
+
   std::string name_;
   Columns attributes_;
   std::vector<Columns> rows_;

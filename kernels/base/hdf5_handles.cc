@@ -1,10 +1,75 @@
 #include "kernels/base/hdf5_handles.h"
 
+#include <algorithm>
 #include <array>
 #include <climits>
 #include <cstring>
+#include <functional>
+#include <numeric>
 
 namespace skewbench::hdf5 {
+namespace {
+
+Handle access_without_lock() {
+  Handle access = take(H5Pcreate(H5P_FILE_ACCESS), H5Pclose, "cannot create file access properties");
+#if H5_VERSION_GE(1, 12, 1) || (H5_VERSION_GE(1, 10, 7) && !H5_VERSION_GE(1, 11, 0))
+  check(H5Pset_file_locking(access, /*use_file_locking=*/false, /*ignore_when_disabled=*/true),
+        "cannot turn off locks");
+#endif
+  return access;
+}
+
+/// The format of HDF5 1.10 is the first in which all metadata have checksums.
+Handle output_access() {
+  Handle access = access_without_lock();
+  check(H5Pset_libver_bounds(access, H5F_LIBVER_V110, H5F_LIBVER_V110), "cannot choose the file format");
+  return access;
+}
+
+/// For a file, group or dataset. Its attributes stay in its header, because long ones have no checksum elsewhere.
+Handle creation_properties(hid_t kind) {
+  Handle properties = take(H5Pcreate(kind), H5Pclose, "cannot create properties");
+  check(H5Pset_obj_track_times(properties, false), "cannot turn off timestamps");
+  check(H5Pset_attr_phase_change(properties, /*max_compact=*/USHRT_MAX, /*min_dense=*/0), "cannot place attributes");
+  return properties;
+}
+
+/// For a file or group. Its links stay in its header too: HDF5 can crash while it lists a damaged heap of links.
+Handle group_properties(hid_t kind) {
+  Handle properties = creation_properties(kind);
+  check(H5Pset_link_phase_change(properties, /*max_compact=*/USHRT_MAX, /*min_dense=*/0), "cannot place links");
+  return properties;
+}
+
+Handle create_parents() {
+  Handle properties = take(H5Pcreate(H5P_LINK_CREATE), H5Pclose, "cannot create properties");
+  check(H5Pset_create_intermediate_group(properties, 1), "cannot create parent groups");
+  return properties;
+}
+
+hsize_t element_count(const std::vector<hsize_t>& dims) {
+  return std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies());
+}
+
+/// A filter works on chunks, each of which passes through memory as a whole.
+std::vector<hsize_t> chunk_shape(std::vector<hsize_t> dims) {
+  constexpr hsize_t kMaxElements = 1 << 20;
+  while (element_count(dims) > kMaxElements) {
+    hsize_t& longest = *std::ranges::max_element(dims);
+    longest = (longest + 1) / 2;
+  }
+  return dims;
+}
+
+/// UTF-8 strings of `bytes` bytes, including a final null.
+Handle text_type(std::size_t bytes) {
+  Handle type = take(H5Tcopy(H5T_C_S1), H5Tclose, "cannot create a string type");
+  check(H5Tset_size(type, bytes), "cannot set the string length to {}", bytes);
+  check(H5Tset_cset(type, H5T_CSET_UTF8), "cannot set the string encoding to UTF-8");
+  return type;
+}
+
+}  // namespace
 
 void silence() { H5Eset_auto2(H5E_DEFAULT, nullptr, nullptr); }
 
@@ -24,13 +89,14 @@ std::string error_text() {
   return text.empty() ? "unknown HDF5 error" : "HDF5: " + text;
 }
 
-Handle access_without_lock() {
-  Handle access = take(H5Pcreate(H5P_FILE_ACCESS), H5Pclose, "cannot create file access properties");
-#if H5_VERSION_GE(1, 12, 1) || (H5_VERSION_GE(1, 10, 7) && !H5_VERSION_GE(1, 11, 0))
-  check(H5Pset_file_locking(access, /*use_file_locking=*/false, /*ignore_when_disabled=*/true),
-        "cannot turn off locks");
-#endif
-  return access;
+Handle create_file(const std::string& path) {
+  silence();
+  return take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, group_properties(H5P_FILE_CREATE), output_access()), H5Fclose,
+              "creating the file");
+}
+
+Handle open_output(const std::string& path) {
+  return take(H5Fopen(path.c_str(), H5F_ACC_RDWR, output_access()), H5Fclose, "opening the file");
 }
 
 Handle open_input(const std::string& path) {
@@ -58,20 +124,47 @@ std::string file_name(hid_t object) {
   return name.data();
 }
 
-Handle text_type() {
-  Handle type = take(H5Tcopy(H5T_C_S1), H5Tclose, "cannot create a string type");
-  check(H5Tset_size(type, H5T_VARIABLE), "cannot make the string type variable-length");
-  check(H5Tset_cset(type, H5T_CSET_UTF8), "cannot set the string encoding to UTF-8");
-  return type;
+Handle create_group(hid_t parent, const std::string& name) {
+  const Handle properties = group_properties(H5P_GROUP_CREATE);
+  check(H5Pset_link_creation_order(properties, H5P_CRT_ORDER_TRACKED | H5P_CRT_ORDER_INDEXED), "group '{}'", name);
+  return take(H5Gcreate2(parent, name.c_str(), create_parents(), properties, H5P_DEFAULT), H5Gclose, "group '{}'",
+              name);
+}
+
+void write_dataset(hid_t parent, const std::string& name, const std::vector<hsize_t>& dims, hid_t type,
+                   const void* values) {
+  const int rank = static_cast<int>(dims.size());
+  const Handle properties = creation_properties(H5P_DATASET_CREATE);
+  if (element_count(dims) > 0) {
+    check(H5Pset_chunk(properties, rank, chunk_shape(dims).data()), "dataset '{}'", name);
+    check(H5Pset_fletcher32(properties), "dataset '{}'", name);
+  }
+  const Handle space = take(H5Screate_simple(rank, dims.data(), nullptr), H5Sclose, "dataset '{}'", name);
+  Handle set = take(H5Dcreate2(parent, name.c_str(), type, space, H5P_DEFAULT, properties, H5P_DEFAULT), H5Dclose,
+                    "dataset '{}'", name);
+  check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values), "dataset '{}'", name);
+  check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
+}
+
+void write_texts(hid_t parent, const std::string& name, const std::vector<std::string>& texts) {
+  std::size_t bytes = 1;
+  for (const std::string& text : texts) bytes = std::max(bytes, text.size() + 1);
+  std::string padded;
+  for (const std::string& text : texts) padded += text + std::string(bytes - text.size(), '\0');
+  write_dataset(parent, name, {texts.size()}, text_type(bytes), padded.data());
+}
+
+void write_attribute(hid_t object, const std::string& name, hid_t type, const void* value) {
+  const Handle space = take(H5Screate(H5S_SCALAR), H5Sclose, "attribute '{}'", name);
+  const Handle attribute =
+      take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose, "attribute '{}'", name);
+  check(H5Awrite(attribute, type, value), "attribute '{}'", name);
 }
 
 void write_text(hid_t object, const std::string& name, const std::string& text) {
-  const Handle type = text_type(),
-               space = take(H5Screate(H5S_SCALAR), H5Sclose, "attribute '{}' cannot be described", name);
-  const Handle attribute = take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose,
-                                "attribute '{}' cannot be created", name);
-  const char* const start = text.c_str();
-  check(H5Awrite(attribute, type, &start), "attribute '{}' cannot be written", name);
+  constexpr std::size_t kMaxAttributeBytes = 60'000;
+  if (text.size() > kMaxAttributeBytes) return write_texts(object, name, {text});
+  write_attribute(object, name, text_type(text.size() + 1), text.c_str());
 }
 
 std::optional<std::string> read_text(hid_t object, const std::string& name) {

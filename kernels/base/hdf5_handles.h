@@ -1,4 +1,8 @@
 // RAII handles and error checking for HDF5. Failed calls throw an Error that includes HDF5's message.
+//
+// Everything that the functions below write has a checksum: datasets by the Fletcher-32 filter, and attributes as part
+// of their object's header. Strings have a fixed length, because the heap of variable-length strings has no checksum.
+// There are no timestamps, so equal contents give equal bytes.
 #pragma once
 
 #include <hdf5.h>
@@ -6,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "kernels/base/error.h"
 
@@ -40,9 +45,12 @@ void silence();
 /// e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
-/// Returns file access properties that take no lock, since some shared file systems have none.
-/// HDF5_USE_FILE_LOCKING overrides them, and is the only way before HDF5 1.10.7 and in 1.12.0.
-Handle access_without_lock();
+/// Creates or overwrites a file. Writing takes no lock, since some shared file systems have none.
+/// HDF5_USE_FILE_LOCKING overrides that, and is the only way before HDF5 1.10.7 and in 1.12.0.
+Handle create_file(const std::string& path);
+
+/// Opens a file from create_file() to add to it.
+Handle open_output(const std::string& path);
 
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
@@ -50,10 +58,20 @@ Handle open_input(const std::string& path);
 /// Returns the path of the file that holds an object. An external link leads to another file than the opened one.
 std::string file_name(hid_t object);
 
-/// Variable-length UTF-8 string type. Readers such as h5py would return a fixed-length string as bytes.
-Handle text_type();
+/// Creates a group and its missing parents. Readers get its members in the order of their creation.
+Handle create_group(hid_t parent, const std::string& name);
 
-/// Writes `text` as an attribute of a file, group or dataset.
+/// Writes a dataset of shape `dims`, which must not be empty. `values` have the memory layout of `type`.
+void write_dataset(hid_t parent, const std::string& name, const std::vector<hsize_t>& dims, hid_t type,
+                   const void* values);
+
+/// Writes a one-dimensional dataset of strings.
+void write_texts(hid_t parent, const std::string& name, const std::vector<std::string>& texts);
+
+/// Writes a scalar attribute of a file, group or dataset. `value` has the memory layout of `type`.
+void write_attribute(hid_t object, const std::string& name, hid_t type, const void* value);
+
+/// Writes a string attribute. A text of over 60,000 bytes fits in no header, and becomes a dataset of one string.
 void write_text(hid_t object, const std::string& name, const std::string& text);
 
 /// Reads a fixed- or variable-length string attribute. Returns nullopt if there is none.

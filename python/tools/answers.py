@@ -19,6 +19,7 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.paths import ROOT, program
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 
 RESULTS = ROOT / "results"
@@ -127,7 +128,9 @@ def train(problem: dict, options: dict) -> Trajectory:
             arguments += [f"--{name}", str(value)]
         run_driver(*arguments)
         with h5py.File(f"{folder}/run.h5") as file:
-            return Trajectory(file["trajectory"][1:], file["topology/edges"][()], file["config"].attrs["topology"])
+            return Trajectory(
+                file["trajectory"][1:], file["topology/edges"][()], read_attributes(file["config"])["topology"]
+            )
 
 
 def mixing_matrices(workers: int, graph: str) -> list:

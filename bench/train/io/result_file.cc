@@ -67,17 +67,18 @@ void append_to(const File& file, const Values& values, const std::string& name) 
 
 ResultFile::ResultFile(const std::string& path, const RunDescription& description,
                        const std::vector<EvaluationRow>& rows)
-    : paths_(path), run_(description), attributes_(initial_attributes(description)), rows_(rows) {
+    : paths_(path), run_(description), attributes_(initial_attributes(description)),
+      header_(format_header(attributes_, run_)), rows_(rows) {
   require_startable(paths_);
   if (run_.trajectory) {
     const PartialFile scratch(paths_.folder);
     trajectory_.reset(std::fopen(scratch.path().c_str(), "w+"));
     REQUIRE(trajectory_, "cannot write {}: {}", scratch.path(), std::strerror(errno));
   }
-  std::string text = format_header(attributes_, run_);
+  std::string text = header_;
   for (const EvaluationRow& row : rows) {
     require_shape(row, run_);
-    text += format_row(row);
+    text += format_row(header_, row);
   }
   const PartialFile partial(paths_.folder);  // the lock must never be visible without its owner
   text_.reset(std::fopen(partial.path().c_str(), "w"));
@@ -115,7 +116,7 @@ void ResultFile::expire_lock() {
 void ResultFile::append(const EvaluationRow& row) {
   require_lock();
   require_shape(row, run_);
-  append_to(text_, format_row(row), paths_.running);
+  append_to(text_, format_row(header_, row), paths_.running);
   rows_.push_back(row);
 }
 

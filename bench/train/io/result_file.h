@@ -97,6 +97,7 @@ class ResultFile {
   ResultPaths paths_;
   RunDescription run_;
   Attributes attributes_;
+  std::string header_;  // of the text file
   std::vector<EvaluationRow> rows_;
   File text_{nullptr, std::fclose};
   File trajectory_{nullptr, std::fclose};  // an unlinked scratch file, because a trajectory may not fit in memory

@@ -45,7 +45,7 @@ TEST_F(ResultFileTest, IgnoresATornLastLineButRejectsDamageAndOtherBuilds) {
   const fs::path running = in("run.running.txt");
   ResultFile(in("run.h5"), example_run(), {make_row(0)}).append(make_row(1));
   EXPECT_EQ(check_text_rows(running), 2);
-  for (std::size_t left = result_formats::format_row(make_row(1)).size(); left > 0; --left) {
+  for (std::size_t left = result_formats::format_row("", make_row(1)).size(); left > 0; --left) {
     fs::resize_file(running, fs::file_size(running) - 1);
     ASSERT_EQ(check_text_rows(running), 1);
   }

@@ -65,7 +65,8 @@ std::vector<Number> as_vector(const std::vector<Number>& values) {
 std::string format_header(const Attributes& attributes, const RunDescription& run);
 
 /// Returns one line of a text file. Each number has the fewest digits that parse back to the same value.
-std::string format_row(const EvaluationRow& row);
+/// The line ends with a checksum, which also covers the file's `header`.
+std::string format_row(const std::string& header, const EvaluationRow& row);
 
 /// Reads a text file up to its empty line. Values stay escaped.
 Attributes read_header(std::istream& file);

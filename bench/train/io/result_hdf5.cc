@@ -20,12 +20,7 @@ template <class Values>
 void write_dataset(hid_t file, const std::string& name, const Dims& dims, const Values& values) {
   const hsize_t count = std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies());
   REQUIRE(values.size() == count, "dataset '{}' has {} values instead of {}", name, values.size(), count);
-  const hid_t type = native_type(values.data());
-  const Handle space(H5Screate_simple(static_cast<int>(dims.size()), dims.data(), nullptr), H5Sclose);
-  Handle set = hdf5::take(H5Dcreate2(file, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
-                          "dataset '{}'", name);
-  hdf5::check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "dataset '{}'", name);
-  hdf5::check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
+  hdf5::write_dataset(file, name, dims, native_type(values.data()), values.data());
 }
 
 /// Concatenates project(row) over all rows.
@@ -58,33 +53,19 @@ void write_attribute(hid_t file, const std::filesystem::path& path, const std::s
       hdf5::take(H5Oopen(file, path.parent_path().c_str(), H5P_DEFAULT), H5Oclose, "attribute '{}'", name);
   if (path != "/schema" && path != "/pid") return hdf5::write_text(parent, name, text);
   const int64_t number = std::stoll(text);
-  const Handle space(H5Screate(H5S_SCALAR), H5Sclose);
-  const Handle attribute(H5Acreate2(parent, name.c_str(), H5T_NATIVE_INT64, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose);
-  hdf5::check(H5Awrite(attribute, H5T_NATIVE_INT64, &number), "attribute '{}'", name);
-}
-
-/// The latest format has metadata checksums.
-Handle latest_format() {
-  hdf5::silence();
-  Handle access = hdf5::access_without_lock();
-  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_LATEST, H5F_LIBVER_LATEST), "selecting the format");
-  return access;
+  hdf5::write_attribute(parent, name, H5T_NATIVE_INT64, &number);
 }
 
 }  // namespace
 
-void create_hdf5(const std::string& path) {
-  Handle file =
-      hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, latest_format()), H5Fclose, "creating the file");
-  hdf5::check(file.close(), "creating the file");
-}
+void create_hdf5(const std::string& path) { hdf5::check(hdf5::create_file(path).close(), "creating the file"); }
 
 void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run,
                 const std::vector<EvaluationRow>& rows, const std::vector<EdgeRow>& edges,
                 std::span<const double> trajectory) {
-  Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, latest_format()), H5Fclose, "opening the file");
+  Handle file = hdf5::open_output(path);
   for (const char* group : {"config", "environment", "model", "partition", "recorded", "topology"})
-    hdf5::take(H5Gcreate2(file, group, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "group '{}'", group);
+    hdf5::create_group(file, group);
 
   const auto workers = static_cast<hsize_t>(run.workers), length = static_cast<hsize_t>(run.vector_length);
   write_dataset(file, "topology/edges", {run.edges.size(), 4}, flatten(run.edges));

@@ -1,6 +1,7 @@
 // Writes and parses the text file of an unfinished run. python/skewbench/results/results_file.py reads the same format.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <zlib.h>
 
 #include <charconv>
 #include <fstream>
@@ -43,6 +44,15 @@ bool parse_row(const std::string& line, EvaluationRow& row) {
   return true;
 }
 
+uLong continue_crc(uLong crc, const std::string& text) {
+  return crc32_z(crc, reinterpret_cast<const Bytef*>(text.data()), text.size());
+}
+
+/// Returns the line of a row, whose last field is the CRC-32 of the header and the other fields.
+std::string with_checksum(const std::string& header, const std::string& fields) {
+  return fmt::format("{}\t{:08x}\n", fields, continue_crc(continue_crc(0, header), fields));
+}
+
 }  // namespace
 
 std::string escape_newlines(const std::string& text) {
@@ -61,15 +71,15 @@ std::string format_header(const Attributes& attributes, const RunDescription& ru
   std::vector<std::string> names;
   for (const Column& column : kColumns) names.emplace_back(column.name);
   for (const auto& [name, description] : run.recorded) names.push_back("recorded/" + name);
-  return fmt::format("{}\n\n{}\n", text, fmt::join(names, "\t"));
+  return fmt::format("{}\n\n{}\tcrc32\n", text, fmt::join(names, "\t"));
 }
 
-std::string format_row(const EvaluationRow& row) {
+std::string format_row(const std::string& header, const EvaluationRow& row) {
   std::vector<std::string> fields;
   const auto add = [&](const auto& values) { fields.push_back(fmt::format("{}", fmt::join(values, " "))); };
   for (const Column& column : kColumns) std::visit([&](auto field) { add(as_vector(row.*field)); }, column.field);
   for (const auto& values : row.recorded) add(values);
-  return fmt::format("{}\n", fmt::join(fields, "\t"));
+  return with_checksum(header, fmt::format("{}", fmt::join(fields, "\t")));
 }
 
 Attributes read_header(std::istream& file) {
@@ -84,9 +94,13 @@ std::optional<std::vector<EvaluationRow>> read_rows(const std::string& path, con
   std::ifstream file(path);
   std::string column_names;
   if (read_header(file)["environment/build"] != build || !read_whole_line(file, column_names)) return std::nullopt;
+  std::string header(static_cast<std::size_t>(file.tellg()), '\0');
+  file.seekg(0).read(header.data(), std::ssize(header));
   std::vector<EvaluationRow> rows;
-  for (std::string line; read_whole_line(file, line);)
-    if (!parse_row(line, rows.emplace_back())) return std::nullopt;
+  for (std::string line; read_whole_line(file, line);) {
+    const std::string fields = line.substr(0, line.rfind('\t'));
+    if (with_checksum(header, fields) != line + "\n" || !parse_row(fields, rows.emplace_back())) return std::nullopt;
+  }
   return rows;
 }
 

@@ -79,23 +79,11 @@ std::vector<T> vector_on_host(Context<T>& ctx, const T* vector) {
 template <class T>
 void write_saved_tensors(const std::string& path, const std::string& name, const std::vector<SavedTensor>& tensors,
                          const std::vector<T>& vector) {
-  using hdf5::Handle;
-  Handle file =
-      hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, hdf5::access_without_lock()), H5Fclose, "cannot write {}", name);
-  const Handle with_parents(H5Pcreate(H5P_LINK_CREATE), H5Pclose), ordered(H5Pcreate(H5P_GROUP_CREATE), H5Pclose);
-  H5Pset_create_intermediate_group(with_parents, 1);
-  H5Pset_link_creation_order(ordered, H5P_CRT_ORDER_TRACKED | H5P_CRT_ORDER_INDEXED);
-  Handle group =
-      hdf5::take(H5Gcreate2(file, name.c_str(), with_parents, ordered, H5P_DEFAULT), H5Gclose, "cannot write {}", name);
+  hdf5::Handle file = hdf5::open_output(path), group = hdf5::create_group(file, name);
   for (const SavedTensor& tensor : tensors) {
     std::vector<T> values;
     for (int64_t i = 0; i < tensor.length; ++i) values.push_back(vector[tensor.flat_index(i)]);
-    const Handle space(H5Screate_simple(static_cast<int>(tensor.shape.size()), tensor.shape.data(), nullptr), H5Sclose);
-    Handle set = hdf5::take(
-        H5Dcreate2(group, tensor.name.c_str(), saved_type<T>(), space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose,
-        "cannot write {}", name);
-    hdf5::check(H5Dwrite(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "cannot write {}", name);
-    hdf5::check(set.close(), "cannot write {}", name);
+    hdf5::write_dataset(group, tensor.name, tensor.shape, saved_type<T>(), values.data());
   }
   hdf5::check(group.close(), "cannot write {}", name);
   hdf5::check(file.close(), "cannot write {}", name);

@@ -136,7 +136,7 @@ inline int check_text_rows(const fs::path& path) {
   using namespace result_formats;
   const auto rows = read_rows(path, "1234").value();
   int count = 0;
-  for (const EvaluationRow& row : rows) EXPECT_EQ(format_row(row), format_row(make_row(count++)));
+  for (const EvaluationRow& row : rows) EXPECT_EQ(format_row("", row), format_row("", make_row(count++)));
   return count;
 }
 

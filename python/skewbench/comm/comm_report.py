@@ -17,14 +17,17 @@ def findings(result: CommResult) -> list[str]:
     return [
         codec_costs.finding(codec_costs.compute_costs(result)),
         host_links.finding(result, host_links.read(result)),
-        _trust_finding(result.rows),
+        _trust_finding(result),
     ]
 
 
-def _trust_finding(rows: list[dict]) -> str:
+def _trust_finding(result: CommResult) -> str:
+    rows = result.rows
     timed = [row for row in rows if has_times(row)]
     noisy = [row for row in timed if why_noisy(row)]
     sentences = [f"{len(timed)} of {len(rows)} rows were timed and verified."]
+    if "incomplete" in result.facts:
+        sentences.append("The benchmark has not finished, so later rows are missing.")
     others = collections.Counter(row["verdict"] for row in rows if not has_times(row))
     sentences += [f"{verdict}: {count}." for verdict, count in others.items()]
     if noisy:

@@ -10,7 +10,7 @@ from pathlib import Path
 import h5py
 
 from skewbench import Error
-from skewbench.pytorch.hdf5_file import open_hdf5
+from skewbench.pytorch.hdf5_file import open_hdf5, read_attributes
 from skewbench.report.layout import bytes_text, time_text
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
@@ -59,15 +59,16 @@ def read(path: str | Path) -> CommResult:
     columns = {}
     try:
         with open_hdf5(path, "r") as file:
-            facts = {name: str(value) for name, value in file.attrs.items()}
-            for name, data in file["rows"].items():
-                values = data.asstr() if h5py.check_string_dtype(data.dtype) else data
+            facts = {name: str(value) for name, value in read_attributes(file).items()}
+            if "rows" not in file:
+                raise Error(f"{path} is not a result of comm_bench; `skewbench report` compares training runs")
+            for name in file["rows"]:
+                data = file["rows"][name]
+                values = data.asstr("utf-8", "replace") if h5py.check_string_dtype(data.dtype) else data
                 columns[name] = values[:].tolist()
     except FileNotFoundError:
         raise Error(f"there is no file {path}") from None
-    except KeyError:
-        raise Error(f"{path} is not a result of comm_bench; `skewbench report` compares training runs") from None
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError, KeyError, RuntimeError) as error:
         raise Error(f"{path} cannot be read as a result of comm_bench: {error}") from None
     missing = sorted(COLUMNS - set(columns))
     if missing:

@@ -20,7 +20,7 @@ from numpy.random import RandomState
 
 from skewbench import Error, paths
 from skewbench.data import fetch
-from skewbench.pytorch.hdf5_file import open_hdf5
+from skewbench.pytorch.hdf5_file import open_hdf5, write_attributes, write_dataset
 
 CLASSES = 10
 GROUP = 10  # workers that share a pool of samples in DPA's splits
@@ -174,8 +174,11 @@ def write_shards(path: Path, shards: Shards, labels: np.ndarray | None, dataset:
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent) as folder:
         with open_hdf5(Path(folder, path.name), "w") as file:
-            file.update(indices=indices, offsets=offsets, histogram=histogram)
-            file.attrs.update(
+            write_dataset(file, "indices", indices)
+            write_dataset(file, "offsets", offsets)
+            write_dataset(file, "histogram", np.array(histogram))
+            write_attributes(
+                file,
                 schema="skewbench-partition",
                 schema_version=1,
                 dataset=dataset,

@@ -209,6 +209,7 @@ def drawable(text: str) -> str:
 def tight_box(figure: plt.Figure) -> transforms.Bbox:
     """Makes a figure's texts drawable, and returns its extent in inches, with the labels outside the axes."""
     for text in figure.findobj(plt.Text):
+        assert isinstance(text, plt.Text)
         text.set_text(drawable(text.get_text()))
     return figure.get_tightbbox()
 

@@ -21,7 +21,7 @@ try:
     import h5py
     import torch
 
-    from skewbench.pytorch.hdf5_file import open_hdf5
+    from skewbench.pytorch.hdf5_file import create_group, open_hdf5, read_attributes, write_attributes, write_dataset
 except ImportError as error:
     raise Error(f"saved models need the package {error.name}; install it, or run `make python` in a clone") from None
 
@@ -63,7 +63,7 @@ def load(
             if of_loss and LOSS not in group:
                 raise Error(f"the loss of {path} has no parameters or buffers")
             return _read(group[LOSS] if of_loss else group)
-    except (OSError, KeyError) as error:
+    except (OSError, KeyError, RuntimeError) as error:
         raise Error(f"{path} cannot be read as a result: {' '.join(str(error).split())}") from None
 
 
@@ -103,7 +103,7 @@ def _require_last_evaluation(rows: pandas.DataFrame | pandas.Series, file: h5py.
 
 
 def _model_group(file: h5py.File, worker: int | None) -> h5py.Group:
-    if file.attrs.get("verdict") == "DIVERGED":
+    if read_attributes(file).get("verdict") == "DIVERGED":
         raise Error(f"{file.filename} holds no model, because its run diverged")
     if MODELS not in file:
         raise Error(f"{file.filename} holds no model; a run stores one with --save-model average")
@@ -119,11 +119,13 @@ def _model_group(file: h5py.File, worker: int | None) -> h5py.Group:
 
 def _read(group: h5py.Group) -> dict[str, torch.Tensor]:
     state = collections.OrderedDict()
-    for name, dataset in group.items():
+    for name in group:
         if name in (REST, LOSS):
             continue
+        dataset = group[name]
         tensor = torch.as_tensor(dataset[...])
-        state[unquote(name)] = tensor.bfloat16() if dataset.attrs.get("dtype") == "torch.bfloat16" else tensor
+        is_bfloat16 = read_attributes(dataset).get("dtype") == "torch.bfloat16"
+        state[unquote(name)] = tensor.bfloat16() if is_bfloat16 else tensor
     if REST in group:
         others, versions = _unpack(group[REST][...].tobytes())
         state.update(others)
@@ -189,7 +191,7 @@ class Writer:
             raise Error(f"cannot write {name}: {' '.join(str(error).split())}") from None
 
     def _write_group(self, parent: h5py.Group, name: str, state: Mapping) -> h5py.Group:
-        group = parent.create_group(name, track_order=True)
+        group = create_group(parent, name)
         for key, value in state.items():
             if _is_dense(value):
                 self._write_tensor(group, quote(key, safe=""), value)
@@ -204,8 +206,8 @@ class Writer:
         if content in self._stored:
             group[name] = group[self._stored[content]]  # a hard link
             return
-        dataset = group.create_dataset(name, data=values)
-        dataset.attrs["dtype"] = dtype
+        dataset = write_dataset(group, name, values)
+        write_attributes(dataset, dtype=dtype)
         self._stored[content] = dataset.name
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import multiprocessing
 import re
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,7 +17,7 @@ import h5py
 import numpy as np
 
 from skewbench import Error, paths, user_sources
-from skewbench.pytorch.hdf5_file import open_hdf5
+from skewbench.pytorch.hdf5_file import open_hdf5, read_attributes
 from skewbench.results.liveness import writer_may_live
 from skewbench.sweeps.file_names import full_name, run_id
 
@@ -48,6 +49,8 @@ COLUMNS = {
 }
 RECORDED = (float, "workers")  # the same for every dataset in the group `recorded`
 GROUPS = ("config", "environment", "topology", "model")
+MAIN_OPTIONS = ("dataset", "model", "norm", "topology", "workers", "skew", "algorithm", "seed", "lr", "batch", "epochs")
+CASE_START = "train:{dataset}/{model}/{norm}/{topology}/n{workers}/{skew}/{algorithm}/seed{seed}"
 HISTOGRAM = "partition/class_histogram"
 EDGES = "topology/edges"
 BY_CLASS = "accuracy_by_class"  # [E, classes]. Older files lack it, so it is not among the COLUMNS, which digests cover
@@ -356,18 +359,20 @@ def _read_hdf5(path: Path) -> Run:
     if not h5py.is_hdf5(path):
         raise ValueError("it is not an HDF5 file")
     with open_hdf5(path, "r") as file:
-        attributes = {key: _text(value) for key, value in file.attrs.items()}
+        attributes = {key: str(value) for key, value in read_attributes(file).items()}
         _check_format(attributes)
         if attributes["status"] != "complete":
             raise ValueError(f"it has the name of a complete run but its status is '{attributes['status']}'")
         recorded = [f"recorded/{name}" for name in file.get("recorded", ())]
+        attributes |= {f"{name}/sentence": name.removeprefix("recorded/") for name in recorded}  # unless it has one
         for name in (*GROUPS, *recorded):
-            attributes |= {f"{name}/{key}": _text(value) for key, value in file[name].attrs.items()}
+            attributes |= {f"{name}/{key}": str(value) for key, value in read_attributes(file[name]).items()}
         return _make_run(path, "complete", attributes, file)
 
 
 def _read_text(path: Path) -> Run:
-    header, _, table = path.read_bytes().decode(errors="replace").partition("\n\n")
+    content = path.read_bytes()
+    header, _, table = content.decode(errors="replace").partition("\n\n")
     attributes: dict[str, str] = {}
     for line in header.split("\n"):
         key, _, escaped = line.partition("\t")
@@ -378,6 +383,9 @@ def _read_text(path: Path) -> Run:
     names, *rows, _torn_row = (line.split("\t") for line in table.split("\n"))
     if any(len(row) != len(names) for row in rows):
         raise ValueError("a row has the wrong number of columns")
+    if names[-1] == "crc32":  # older files lack it
+        _verify_checksums(content)
+        names.pop()
 
     datasets = {"evaluated_workers": np.array(attributes["evaluated_workers"].split(), int)}
     if attributes[HISTOGRAM]:
@@ -389,6 +397,16 @@ def _read_text(path: Path) -> Run:
     writer = attributes["pid_space"], int(attributes["pid"]), attributes["started_utc"]
     is_running = path.name.endswith(".running.txt") and writer_may_live(path, *writer)
     return _make_run(path, "running" if is_running else "interrupted", attributes, datasets)
+
+
+def _verify_checksums(content: bytes) -> None:
+    """The last field of a row is the CRC-32 of everything before the first row, followed by the row's other fields."""
+    first_row = content.index(b"\n", content.index(b"\n\n") + 2) + 1
+    of_header = zlib.crc32(content[:first_row])
+    for line in content[first_row:].split(b"\n")[:-1]:
+        fields, _, checksum = line.rpartition(b"\t")
+        if checksum != b"%08x" % zlib.crc32(fields, of_header):
+            raise ValueError("it is damaged (a checksum does not match)")
 
 
 def _check_format(attributes: dict[str, str]) -> None:
@@ -446,9 +464,34 @@ def _make_run(path: Path, state: str, attributes: dict[str, str], datasets) -> R
         run.file_edges = _checked(EDGES, datasets[EDGES], int, [None, 4])
     if BY_CLASS in datasets:
         run.accuracy_by_class = column(BY_CLASS, float, "classes")
+    check_config(run.config, run.case)
+    _check_attributes(run)
     # A variant such as ranks=4,mpi=tcp counts like options of the driver.
-    run.config.update(re.findall(r"([^,=]+)=?([^,]*)", run.environment.get("variant", "")))
+    variant = re.findall(r"([^,=]+)=?([^,]*)", run.environment.get("variant", ""))
+    run.config.update((name, value) for name, value in variant if name not in MAIN_OPTIONS)
     return run
+
+
+def check_config(config: dict[str, str], case: str) -> None:
+    """Raises ValueError unless a run's options include the main ones, and agree with its case string."""
+    missing = [name for name in MAIN_OPTIONS if name not in config]
+    if missing:
+        raise ValueError(f"its options are incomplete: {', '.join(missing)}")
+    expected = CASE_START.format_map(config)
+    for part in case.split("/")[expected.count("/") + 1 :]:
+        name = part.partition("=")[0]
+        expected += f"/{name}={config.get(name)}"
+    if expected != case:
+        raise ValueError(f"its options give {expected}, but its case is {case}")
+
+
+def _check_attributes(run: Run) -> None:
+    """Parses the attributes that are otherwise parsed on first use."""
+    for name in ("user_sources", "lowest_loss"):
+        try:
+            getattr(run, name)
+        except (TypeError, ValueError):
+            raise ValueError(f"its attribute '{name}' is malformed") from None
 
 
 def _checked(name: str, dataset, kind: type, shape: list[int | None]) -> np.ndarray:
@@ -467,9 +510,3 @@ def _checked(name: str, dataset, kind: type, shape: list[int | None]) -> np.ndar
     if impossible.size:
         raise ValueError(f"its dataset '{name}' holds {impossible[0]:g}, outside the range 0 to {highest:g}")
     return values
-
-
-def _text(value) -> str:
-    if isinstance(value, bytes):
-        value = value.decode("utf-8", "replace")
-    return str(value).rstrip("\0")

@@ -57,7 +57,6 @@ COLUMNS = [
 STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
 WORST_CLASS = "accuracy_worst_class"  # another; older rows lack it
 WORST_TO_END = "accuracy_worst_to_end"  # likewise
-MAIN_OPTIONS = {"dataset", "model", "norm", "algorithm", "epochs", "workers"}
 
 
 class StoredRun(Run):
@@ -332,9 +331,7 @@ def _config(row: dict[str, str]) -> dict[str, str]:
     text = row["options"]
     words = shlex.split(text) if "'" in text else text.split()  # shlex is slow
     config = dict(word.split("=", 1) for word in words)
-    # A row ends with the number of workers, so a truncated row could pass for another case.
-    if not MAIN_OPTIONS <= set(config) or f"n{config['workers']}" not in row["case"].split("/"):
-        raise ValueError("its options are incomplete")
+    results_file.check_config(config, row["case"])  # or else a truncated row could pass for another case
     return config
 
 

@@ -16,6 +16,7 @@ from skewbench import Error
 from skewbench.cli import skewbench
 from skewbench.convert import partition
 from skewbench.graphs import programs
+from skewbench.pytorch.hdf5_file import read_attributes
 
 DATASET = "synthetic:4x4x1,4,40,8"
 PINGS = "--unit ms --round-trip --bandwidth 1Gbit/s"
@@ -362,7 +363,7 @@ def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(
     cli("train", "--ranks", "1", *options.split(), "--out", "x.h5")
     unused = "only 2 of the 3 sites of links.csv have a worker (unused: c/2)"
     with h5py.File("x.h5") as file:
-        warning = file["environment"].attrs["warning"]
+        warning = read_attributes(file["environment"])["warning"]
         assert "uses 7 of 40 training samples, some of them repeatedly" in warning and unused in warning
         assert file["step"][-1] == 3
     assert unused in run("graph tree --network links.csv --workers 2 --out tree.txt")

@@ -14,6 +14,7 @@ import pytest
 from skewbench import Error, paths
 from skewbench.cases.expansion import expand
 from skewbench.data import published_splits
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.results import results_file
 from skewbench.sweeps.sweep_file import SweepFile
 
@@ -101,7 +102,7 @@ def test_the_command_writes_the_same_split_once(cli, tmp_path):
     command = ["data", "split", "--published", "dpa-0.1", "--seed", 1, "--out", "split.h5"]
     cli(*command)
     with h5py.File(tmp_path / "split.h5") as file:
-        assert file.attrs["content_crc32"] == "dcf3bd57"
+        assert read_attributes(file)["content_crc32"] == "dcf3bd57"
     assert "already exists" in cli(*command, code=1).stderr
 
 

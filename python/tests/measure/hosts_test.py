@@ -17,6 +17,7 @@ from pathlib import Path
 import h5py
 
 from skewbench.measure import hosts
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.fixture import BUILD, ROOT, capture, wait_for
 from tests.train.helpers import (
@@ -47,7 +48,7 @@ SCHEMES = {
 
 def environment_of(path):
     with h5py.File(path, "r") as file:
-        return dict(file["environment"].attrs)
+        return read_attributes(file["environment"])
 
 
 def workers_in(report):

@@ -13,6 +13,7 @@ import pytest
 from skewbench import Error
 from skewbench.paths import BUILD
 from skewbench.pytorch import rank, user_file
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.fixture import TIMEOUT, capture, wait_for, write_file
 from tests.train.helpers import RunTest, contents
@@ -201,7 +202,7 @@ class Training(TaskTest):
         self.assertLess(want["loss_of_average"][-1], 0.7 * want["loss_of_average"][0])
         with h5py.File(self.out) as file:
             for name in ("python", "pytorch"):
-                self.assertRegex(file["environment"].attrs[name], r"^\d+\.\d+")
+                self.assertRegex(read_attributes(file["environment"])[name], r"^\d+\.\d+")
         again = {"case": self.attributes["case"], "task": str(TASK)}
         signal_both = (
             "import signal, time; [os.kill(p, signal.SIGUSR1) for p in (os.getpid(), os.getppid())]; "

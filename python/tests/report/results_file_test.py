@@ -50,6 +50,13 @@ def test_recorded_values_may_have_any_name_and_range(write):
     np.testing.assert_allclose(run.seconds("virtual"), [0, 2, 4])  # of the slower worker
 
 
+def test_a_recorded_value_without_a_description_is_kept(write):
+    path = write()
+    with h5py.File(path, "a") as file:
+        del file["recorded/virtual_seconds"].attrs["sentence"]
+    np.testing.assert_allclose(read_run(path).seconds("virtual"), [0, 2, 4])
+
+
 def test_label_skew_of_equal_and_of_disjoint_classes(write):
     assert read_run(write(histogram=np.full((2, 10), 5))).label_skew() == 0
     assert read_run(write(histogram=np.array([[8, 0], [0, 8]]))).label_skew() == pytest.approx(0.5)
@@ -111,6 +118,11 @@ def test_damaged_and_foreign_files_are_rejected(write, tmp_path):
         ("'running'", lambda file: file.attrs.modify("status", "running")),
         ("'accuracy'", lambda file: file.pop("accuracy")),
         ("'model'", lambda file: file.pop("model")),
+        ("incomplete: skew", lambda file: file["config"].attrs.pop("skew")),
+        ("/seedx, but its case is", lambda file: file["config"].attrs.modify("seed", "x")),
+        ("but its case is", lambda file: file.attrs.modify("case", file.attrs["case"] + "/codec=sign")),
+        ("'user_sources' is malformed", lambda file: file["environment"].attrs.create("user_sources", "x")),
+        ("'lowest_loss' is malformed", lambda file: file["model"].attrs.create("lowest_loss", "x")),
         ("epochs are not increasing", lambda file: file["epoch"].write_direct(np.array([0.0, 2, 1]))),
     ],
 )

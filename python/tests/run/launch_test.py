@@ -14,6 +14,7 @@ from unittest import mock
 import h5py
 
 from skewbench import Error
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.fixture import ROOT, FolderTest, write_file
 from tests.train.helpers import COMMAND, SECONDS, SMALL, TRAIN, words
@@ -41,7 +42,7 @@ class Machines(FolderTest):
         )
         self.assertEqual(done.returncode, 0, done.stderr)
         with h5py.File(out, "r") as file:
-            return tuple(file["environment"].attrs[name] for name in ("ranks", "cores", "oversubscribed"))
+            return tuple(read_attributes(file["environment"])[name] for name in ("ranks", "cores", "oversubscribed"))
 
     def assert_one_core(self, **machine):
         self.assertEqual(self.train(**machine), ("1", "1", "no"))

@@ -12,6 +12,7 @@ import h5py
 import pytest
 
 from skewbench import Error, paths, repository
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
 from skewbench.run import launch, runner
@@ -253,18 +254,19 @@ def test_the_real_driver_lists_its_sources():
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 @pytest.mark.parametrize("changed, dirty", [("results/stored/mine.csv", "no"), ("Makefile", "yes")])
 def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, monkeypatch, changed, dirty):
-    write_file(tmp_path / "bench/harness/environment.cc", "")  # by this file the driver recognises a clone
+    write_file(tmp_path / "jobs/setup/checksum_sources.sh", "#!/bin/sh\necho same", executable=True)
     write_file(tmp_path / ".gitignore", "build\n")
     git(tmp_path, "init")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "-m", "first")
     write_file(tmp_path / changed, "")
     train = repository.copy_build(paths.program("train"), tmp_path / "build")
+    write_file(train.with_name(".train.sources"), "same\n")
     out = tmp_path / "build/run.h5"
     code, output = capture([train, "--dataset", "quadratics", "--epochs", "1steps", "--out", out])
     assert code == 0, output
     with h5py.File(out) as result:
-        assert result["environment"].attrs["git_dirty"] == dirty
+        assert read_attributes(result["environment"])["git_dirty"] == dirty
     monkeypatch.setattr(repository, "ROOT", tmp_path)
     assert repository.state()[1] == dirty, "Slurm jobs record this answer instead of the driver's"
 

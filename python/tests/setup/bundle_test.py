@@ -13,6 +13,7 @@ import h5py
 import pytest
 
 from skewbench.paths import BUILD, ROOT
+from skewbench.pytorch.hdf5_file import read_attributes
 from tests.fixture import capture, write_file
 from tools import gtest_programs
 from tools.bundle import pack
@@ -56,7 +57,7 @@ class BundleTest(unittest.TestCase):
         with h5py.File(self.bundle / "first.h5") as file:
             self.assertLess(file["loss"][-1].mean(), file["loss"][0].mean())
             self.assertIn(
-                (self.bundle / "libexec/bin/revision").read_text().split()[0], str(dict(file["environment"].attrs))
+                (self.bundle / "libexec/bin/revision").read_text().split()[0], str(read_attributes(file["environment"]))
             )
         (self.bundle / "first.h5").unlink()
 

@@ -11,6 +11,7 @@ import pytest
 
 from skewbench import __version__
 from skewbench.paths import BUILD
+from skewbench.pytorch.hdf5_file import read_attributes
 
 TINY_SWEEP = """name = "tiny"
 reason = "a test"
@@ -77,8 +78,8 @@ def use_elsewhere(call, command, work, revision):
     skewbench("sweep run tiny.toml --ranks 1")
     (result,) = work.glob("results/runs/tiny/*.h5")
     with h5py.File(result) as file:
-        assert file["environment"].attrs["version"] == __version__
-        assert file["environment"].attrs["git_revision"] == revision
+        assert read_attributes(file["environment"])["version"] == __version__
+        assert read_attributes(file["environment"])["git_revision"] == revision
     assert "results/runs/tiny/report.html" in skewbench("report tiny.toml")
     assert "relaysum-table2" in skewbench("paper list")
 

@@ -15,6 +15,7 @@ import h5py
 
 from skewbench.cases.driver import EVALUATION_ROW, unwrapped
 from skewbench.paths import BUILD, ROOT
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 
 TRAIN = BUILD / "bin/train"
@@ -71,7 +72,7 @@ def words(options):
 def contents(path):
     """Returns the datasets and the attributes of the root group."""
     with h5py.File(path, "r") as file:
-        return {name: item[()] for name, item in file.items() if isinstance(item, h5py.Dataset)}, dict(file.attrs)
+        return {name: item[()] for name, item in file.items() if isinstance(item, h5py.Dataset)}, read_attributes(file)
 
 
 def is_evaluation(line):

@@ -1,5 +1,6 @@
-"""Cases are named by the content of their data."""
+"""Cases are named by the content of their data, and damage to the files that we write is detected."""
 
+import contextlib
 import gzip
 import hashlib
 import os
@@ -14,7 +15,8 @@ import pytest
 from skewbench import paths, user_sources
 from skewbench.cases import driver, expansion, inputs
 from skewbench.cases.case import Case
-from skewbench.data import fetch
+from skewbench.data import fetch, published_splits
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.sweeps import sweep_file
 from tests.fixture import capture, write_file
 from tests.train.helpers import TRAIN, TrainTest, contents, idx, small
@@ -221,3 +223,41 @@ def test_a_waiting_case_rejects_other_files_of_a_named_dataset(tmp_path, is_publ
 
 def test_every_published_dataset_is_pinned():
     assert set(inputs.PUBLISHED_DATASETS) == set(fetch.DATASETS)
+
+
+def everything_in(path):
+    """Returns all attributes and arrays of an HDF5 file."""
+    with h5py.File(path) as file:
+        names = ["/"]
+        file.visit(names.append)
+        arrays = [file[name][()].tobytes() for name in names if isinstance(file[name], h5py.Dataset)]
+        return names, [read_attributes(file[name]) for name in names], arrays
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "train --dataset synthetic:3x3x1,3,64,8 --model logistic --workers 2 --epochs 2steps --save-model average",
+        "partition --dataset synthetic:3x3x1,3,60,12 --workers 4",
+        "comm_bench --workers 2 --sizes 4,8 --iterations 1",
+        "python",
+    ],
+    ids=lambda command: command.split()[0],
+)
+def test_a_flipped_bit_gives_an_error_or_the_same_contents(tmp_path, command):
+    path = tmp_path / "x.h5"
+    program, *options = command.split()
+    if program == "python":
+        published_splits.write_shards(path, np.split(np.arange(60), 4), np.arange(60) % 3, "mine", "mine", seed=1)
+    else:
+        out = path.with_suffix("") if program == "comm_bench" else path
+        code, output = capture([paths.program(program), *options, "--out", out])
+        assert code == 0, output
+    good, expected = path.read_bytes(), everything_in(path)
+    positions = np.flatnonzero(np.frombuffer(good, np.uint8))  # most zeros are padding
+    for position in positions[:: max(1, len(positions) // 100)]:
+        damaged = bytearray(good)
+        damaged[position] ^= 1 << position % 8
+        path.write_bytes(damaged)
+        with contextlib.suppress(OSError, KeyError, RuntimeError):
+            assert everything_in(path) == expected, f"byte {position}"

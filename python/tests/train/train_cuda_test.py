@@ -5,6 +5,7 @@ import numpy as np
 import pytest
 
 from skewbench.paths import BUILD
+from skewbench.pytorch.hdf5_file import read_attributes
 from tests.train.helpers import TRAIN, TrainTest, words
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
@@ -55,7 +56,7 @@ class CudaTest(TrainTest):
             bits = {name: file[name][()].tobytes() for name in BITS}
             environment = {
                 name: value.decode() if isinstance(value, bytes) else value
-                for name, value in file["environment"].attrs.items()
+                for name, value in read_attributes(file["environment"]).items()
             }
         (self.folder / "x.h5").unlink()
         return bits, environment

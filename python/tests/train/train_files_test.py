@@ -11,6 +11,7 @@ import numpy as np
 
 from skewbench.figures import worker_graphs
 from skewbench.paths import BUILD, ROOT
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.results.results_file import read_run
 from tests.train.helpers import TrainTest, small
 
@@ -76,7 +77,9 @@ class UserImages(FilesTest):
             self.assertEqual(result.name[-11:], f"{zlib.crc32(case.encode()):08x}.h5")
             with h5py.File(result) as file:
                 self.assertEqual(file["partition/class_histogram"][()].sum(axis=0).tolist(), [8, 8, 8])
-                self.assertNotIn(str(self.folder), str([dict(file[group].attrs) for group in ("config", "topology")]))
+                self.assertNotIn(
+                    str(self.folder), str([read_attributes(file[group]) for group in ("config", "topology")])
+                )
             result.unlink()
 
     def test_errors_name_the_malformed_part(self):
@@ -148,7 +151,7 @@ class UserImages(FilesTest):
         _, output, errors = self.run_train(*small(**OWN, dataset=f"file:{path}"), "--out", str(self.out / "x.h5"))
         self.assertIn(f"WARNING: {expected_message}", output, errors)
         with h5py.File(self.out / "x.h5") as file:
-            self.assertIn(expected_message, file["environment"].attrs["warning"])
+            self.assertIn(expected_message, read_attributes(file["environment"])["warning"])
 
     @unittest.skipIf(
         os.environ.get("HDF5_USE_FILE_LOCKING") in ("FALSE", "0"), "HDF5_USE_FILE_LOCKING switches locks off"

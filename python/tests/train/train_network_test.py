@@ -7,6 +7,7 @@ import subprocess
 
 import h5py
 
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.train.helpers import (
     ALL_REDUCE,
@@ -38,7 +39,7 @@ def clocks(path):
 
 def route(path):
     with h5py.File(path) as file:
-        return file["topology"].attrs.get("mean_route", "")
+        return read_attributes(file["topology"]).get("mean_route", "")
 
 
 class Times(RunTest):

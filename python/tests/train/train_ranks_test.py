@@ -5,6 +5,7 @@ import subprocess
 
 import h5py
 
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, is_evaluation
 
@@ -111,8 +112,8 @@ class Start(RunTest):
         self.assertEqual(code, 0, output)
         self.assertRegex(output, f"WARNING: {expected_message}")
         with h5py.File(out, "r") as file:
-            self.assertRegex(file["environment"].attrs["instruction_set"], r"^AVX.*: 0 2, SSE4.1: 1$")
-            self.assertRegex(file["environment"].attrs["warning"], expected_message)
+            self.assertRegex(read_attributes(file["environment"])["instruction_set"], r"^AVX.*: 0 2, SSE4.1: 1$")
+            self.assertRegex(read_attributes(file["environment"])["warning"], expected_message)
 
         code, output, out = self.run_with("ONEDNN_MAX_CPU_ISA=SSE41", SMALL | {"preflight": ""})
         self.assertNotEqual(code, 0)

@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 from skewbench.cases.driver import unwrapped
-from skewbench.results.results_file import read_run
+from skewbench.results.results_file import UnreadableResult, read_run
 from skewbench.run import launch
 from tests.fixture import wait_for
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation, rank_of, rows_of
@@ -114,6 +114,18 @@ class Restart(RunTest):
     def test_a_stop_request(self):
         self.stop()
         self.assertNotIn("another instruction set", self.restart())
+
+    def test_damaged_rows_are_neither_reported_nor_reused(self):
+        self.stop()
+        self.kill(self.begin(ON_REQUEST), "job")  # leaves rows after the checkpoint
+        path = self.out.with_suffix(".running.txt")
+        content = bytearray(path.read_bytes())
+        last_row = content.rindex(b"\n", 0, content.rindex(b"\n"))
+        content[content.index(b".", last_row) + 1] ^= 1  # another digit
+        path.write_bytes(content)
+        self.assertRaisesRegex(UnreadableResult, "checksum", read_run, path)
+        self.run_train(ON_REQUEST, 1, self.out)
+        self.assert_bit_identical(contents(self.out)[0], self.want)
 
     def test_another_instruction_set_gets_a_warning(self):
         if os.uname().machine != "x86_64":

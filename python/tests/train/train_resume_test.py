@@ -8,6 +8,7 @@ import subprocess
 import h5py
 import pytest
 
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.results import liveness
 from skewbench.results.results_file import read_run
 from skewbench.run import launch
@@ -155,7 +156,7 @@ def test_a_sampled_replica_check_does_not_resume_as_a_full_one(tmp_path):
     assert_resumes_bit_identically(tmp_path / "full.h5", full)
     for name, recorded in ("sampled.h5", None), ("full.h5", "all"):
         with h5py.File(tmp_path / name) as file:
-            assert file["environment"].attrs.get("replica_check") == recorded
+            assert read_attributes(file["environment"]).get("replica_check") == recorded
     assert read_run(tmp_path / "sampled.h5").force_resumed
     assert not read_run(tmp_path / "full.h5").force_resumed
 

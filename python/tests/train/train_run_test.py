@@ -15,6 +15,7 @@ import h5py
 import numpy as np
 
 from skewbench.paths import ROOT
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.fixture import wait_for
 from tests.train.helpers import (
@@ -59,7 +60,7 @@ class Length(RunTest):
                 path = self.folder / f"{algorithm}.h5"
                 output = self.run_train({**SMALL, "topology": "complete", "algorithm": algorithm}, 1, path)
                 with h5py.File(path, "r") as file:
-                    warning = file["environment"].attrs.get("warning", "")
+                    warning = read_attributes(file["environment"]).get("warning", "")
                 self.assertRegex(warning, pattern)
                 self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
 
@@ -92,7 +93,7 @@ class Length(RunTest):
             path = self.folder / f"{is_collapsed}.h5"
             output = self.run_train({**case, "algorithm": "no_communication", "skew": skew}, 2, path)
             with h5py.File(path, "r") as file:
-                warning = file["environment"].attrs.get("warning", "")
+                warning = read_attributes(file["environment"]).get("warning", "")
                 self.assertEqual(file["payload_bytes"][()].max(), 0)
             self.assertEqual("ended at chance level" in warning, is_collapsed, output)
             self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
@@ -104,7 +105,7 @@ class Contents(RunTest):
         arrays, texts = contents(self.result(r, ("trajectory", "")))
         with h5py.File(self.result(r, ("trajectory", "")), "r") as file:
             d = int(file["model"].attrs["parameters"])
-            groups = {name: dict(item.attrs) for name, item in file.items() if isinstance(item, h5py.Group)}
+            groups = {name: read_attributes(item) for name, item in file.items() if isinstance(item, h5py.Group)}
             inner = {f"{group}/{name}": item[()] for group in groups for name, item in file[group].items()}
         f8, i8, i4 = np.float64, np.int64, np.int32
         expected = {
@@ -298,7 +299,7 @@ class SameBits(RunTest):
         self.assertEqual(got["payload_bytes"].tolist(), want["payload_bytes"].tolist())
         self.assertIn("/all-reduce=library/", texts["case"])
         with h5py.File(path, "r") as file:
-            self.assertIn("not bit-identical across rank counts", file["environment"].attrs["warning"])
+            self.assertIn("not bit-identical across rank counts", read_attributes(file["environment"])["warning"])
 
     def test_on_any_number_of_threads(self):
         batches = ("workers", "2"), ("batch", "40")  # 32 samples are taken at a time
@@ -314,7 +315,7 @@ class SameBits(RunTest):
         self.assert_bit_identical(arrays, contents(first)[0])
         self.assertEqual(texts["case"], case)
         with h5py.File(again, "r") as file, h5py.File(first, "r") as other:
-            self.assertEqual(dict(file["config"].attrs), dict(other["config"].attrs))
+            self.assertEqual(read_attributes(file["config"]), read_attributes(other["config"]))
 
     def test_another_seed_gives_different_bits(self):
         self.assertNotEqual(
@@ -403,7 +404,7 @@ class Quadratics(RunTest):
             {**QUADRATICS, "algorithm": "choco", "topology": "ring", "codec": "ternary", "as-published": ""}, 2, path
         )
         with h5py.File(path, "r") as file:
-            warning = file["environment"].attrs["warning"]
+            warning = read_attributes(file["environment"])["warning"]
         self.assertIn("not contractive", warning)
         self.assertIn(f"WARNING: {warning}", output)
 
@@ -428,7 +429,7 @@ class Preflight(RunTest):
             r"[\d.]+ .B free$",
         )
         with h5py.File(path, "r") as file:
-            self.assertEqual(file["environment"].attrs["preflight"], seen)
+            self.assertEqual(read_attributes(file["environment"])["preflight"], seen)
         arrays, _ = contents(path)
         want, _ = contents(self.result(2))
         self.assert_bit_identical(arrays, want)

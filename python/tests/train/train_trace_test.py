@@ -7,6 +7,7 @@ import subprocess
 
 import h5py
 
+from skewbench.pytorch.hdf5_file import read_attributes
 from skewbench.run import launch
 from tests.fixture import FolderTest
 from tests.train.helpers import TRAIN
@@ -53,7 +54,7 @@ class TraceTest(FolderTest):
         names = {event["args"]["name"]: event.get("tid") for event in events if event["ph"] == "M"}
         with h5py.File(self.folder / "traced.h5") as traced, h5py.File(self.folder / "plain.h5") as plain:
             self.assertEqual(traced["loss"][:].tobytes(), plain["loss"][:].tobytes())
-            self.assertEqual(list(names), [plain.attrs["case"], "rank 0", "rank 1"])
+            self.assertEqual(list(names), [read_attributes(plain)["case"], "rank 0", "rank 1"])
             for rank in range(2):
                 spans = [event for event in events if event["ph"] == "X" and event["tid"] == names[f"rank {rank}"]]
                 self.assertEqual({span["args"]["step"] for span in spans}, set(range(7)))
