@@ -1,5 +1,7 @@
 #include "bench/comm/case.h"
 
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <cmath>
 #include <fstream>
@@ -8,6 +10,7 @@
 #include "bench/comm/limits.h"
 #include "bench/comm/operation.h"
 #include "comm/exchange/placement.h"
+#include "kernels/base/compare.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "kernels/device/device.h"
@@ -18,10 +21,10 @@ namespace {
 bool is_all_reduce(const std::string& operation) { return operation.starts_with("all_reduce"); }
 
 constexpr Unit kBinarySizes[] = {{"B", 1}, {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}};
-/// A single letter is binary, as in nccl-tests.
-constexpr Unit kTypedSizes[] = {{"B", 1},        {"KB", 1e3},   {"MB", 1e6},     {"GB", 1e9},
-                                {"TB", 1e12},    {"PB", 1e15},  {"KiB", 0x1p10}, {"MiB", 0x1p20},
-                                {"GiB", 0x1p30}, {"K", 0x1p10}, {"M", 0x1p20},   {"G", 0x1p30}};
+/// A single letter is binary, as in nccl-tests and OSU.
+constexpr Unit kTypedSizes[] = {{"B", 1},      {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},     {"TB", 1e12},
+                                {"PB", 1e15},  {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}, {"K", 0x1p10},
+                                {"M", 0x1p20}, {"G", 0x1p30},   {"k", 0x1p10},   {"m", 0x1p20},   {"g", 0x1p30}};
 
 int64_t parse_bytes(const std::string& text) {
   const bool is_plain_number = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
@@ -55,6 +58,14 @@ double available_memory() {
   for (const char* limit : {"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"})
     if (std::ifstream(limit) >> value) bytes = std::min(bytes, value);
   return bytes;
+}
+
+/// Bytes that `ulimit -v` and `ulimit -d` allow.
+double process_memory_limit() {
+  rlimit addresses{}, data{};
+  getrlimit(RLIMIT_AS, &addresses);
+  getrlimit(RLIMIT_DATA, &data);
+  return static_cast<double>(std::min(addresses.rlim_cur, data.rlim_cur));
 }
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
@@ -93,6 +104,15 @@ topology::Topology Case::make_topology() const {
   const std::size_t at = topology.rfind('@');
   return at == std::string::npos ? topology::make_topology(topology, workers)
                                  : topology::make_topology(topology.substr(0, at), workers, topology.substr(at + 1));
+}
+
+std::string graph_checksum(const topology::Topology& topology) {
+  uint64_t sum = 0;
+  for (const topology::Graph& graph : topology.graphs) {
+    const auto& edges = graph.edges();
+    sum = sum * 31 + fingerprint(std::as_bytes(std::span(edges)));
+  }
+  return fmt::format("{:016x}", sum);
 }
 
 Case parse_case(const std::string& name) {
@@ -235,6 +255,8 @@ void validate_case(const Case& config, int launched) {
     REQUIRE(config.memory == "host", "the baseline needs vectors on the host");
   else
     exchange::require_transport(config.transport, config.memory == "device");
+  REQUIRE(!is_all_reduce(config.operation) || config.topology == "complete",
+          "an all-reduce runs on the topology complete, not {}", config.topology);
   const topology::Topology topology = config.make_topology();
   require_compatible(config, topology);
   REQUIRE(config.count() >= topology.lanes || is_all_reduce(config.operation),
@@ -247,8 +269,10 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
   const exchange::Placement placement(config.workers, communicator.size(), communicator.rank());
   const topology::Graph graph = config.make_topology().graph(0);
   const exchange::Communicator& host = communicator.host();
-  double needed = static_cast<double>(min_host_vectors(config, placement, graph)) * static_cast<double>(config.bytes);
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
+  const double own =
+      static_cast<double>(min_host_vectors(config, placement, graph)) * static_cast<double>(config.bytes);
+  double needed = 0;
+  MPI_CALL(MPI_Allreduce(&own, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
   try {
     exchange::agree(communicator, [&] {
       if (config.is_baseline())
@@ -257,6 +281,8 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
       const double available = available_memory();
       REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
               quantity_text(needed, kSizes), quantity_text(available, kSizes));
+      REQUIRE(own <= process_memory_limit(), "a rank needs at least {} of memory, and ulimit allows {}",
+              quantity_text(own, kSizes), quantity_text(process_memory_limit(), kSizes));
     });
   } catch (const Error& limit) {
     return limit.what();

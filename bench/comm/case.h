@@ -29,11 +29,14 @@ struct Case {
   topology::Topology make_topology() const;
 };
 
+/// Returns 16 hex digits that identify a topology's edges. The name of an edge list does not.
+std::string graph_checksum(const topology::Topology& topology);
+
 /// Parses a case name. Throws if it is malformed.
 Case parse_case(const std::string& name);
 
 /// Parses a size, or a range MIN:MAX[:FACTOR] whose factor defaults to 2, into bytes. A plain number is bytes.
-/// KB, MB and GB are decimal. KiB, MiB, GiB, K, M and G are binary.
+/// kB or KB, MB and GB are decimal. KiB, MiB, GiB and a single letter in either case are binary.
 /// Throws unless the sizes are positive multiples of 4 B.
 std::vector<int64_t> parse_sizes(const std::string& text);
 

@@ -72,7 +72,7 @@ void add_options(CLI::App& app, CommandLine& line) {
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--iterations", line.budget.iterations,
-                 "Time this many single rounds per row, whatever\n--seconds says; p99 needs 100")
+                 "Time this many single rounds per row, or periods\nof a changing graph; p99 needs 100 rounds")
       ->check(CLI::Range(1, 100'000'000).description("POSITIVE"));
   app.add_option("--out", line.out,
                  "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
@@ -156,7 +156,7 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
     const auto see = [&](const auto& values) { seen = seen * 31 + fingerprint(std::as_bytes(std::span(values))); };
     try {
       validate_case(each, communicator.size());
-      for (const topology::Graph& graph : each.make_topology().graphs) see(graph.edges());
+      see(graph_checksum(each.make_topology()));
     } catch (const Error& error) {
       row.verdict = "SKIPPED";
       row.reason = error.what();
@@ -214,6 +214,9 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
     for (const std::string& memory : line.axes.memory)
       for (const Case& each : survey_cases(communicator.size(), memory)) cases.push_back(each);
   std::vector<Row> rows = plan_rows(cases, communicator);
+  exchange::agree(communicator, [&] {
+    if (communicator.rank() == 0 && !line.out.empty()) harness::require_unused_name(line.out);
+  });
 
   std::unique_ptr<device::Queue> queue;
   if (std::ranges::any_of(rows,

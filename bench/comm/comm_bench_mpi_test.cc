@@ -8,6 +8,7 @@
 #include <map>
 #include <regex>
 #include <set>
+#include <thread>
 
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
@@ -251,6 +252,7 @@ TEST(Sizes, AreTakenAsOsuAndNcclTestsTakeThem) {
   using Sizes = std::vector<int64_t>;
   EXPECT_EQ(parse_sizes("4:32"), (Sizes{4, 8, 16, 32}));
   EXPECT_EQ(parse_sizes("1K:1MB:32"), (Sizes{1024, 32768}));
+  EXPECT_EQ(parse_sizes("4 kB:8k"), (Sizes{4000, 8000}));
   EXPECT_EQ(parse_sizes("1MiB:1G:1024"), (Sizes{1 << 20, 1 << 30}));
   for (const char* text : {"", "6", "8:4", "4:8:1", "4:", "4:8:2:2", "1Mb"})
     EXPECT_THROW(parse_sizes(text), Error) << text;
@@ -290,25 +292,46 @@ TEST(LinearFit, ReportsOnlyWhatTheSizesShow) {
   EXPECT_FALSE(fit_series(rows));
 }
 
-/// Applies `corrupt` to the last worker's result in round 5.
-class Corrupted : public Operation {
+/// Replaces each round of the case's operation with `replacement`, which may call the original.
+using Replacement = std::function<void(Operation& original, CaseFixture& fixture, int64_t round, int slot)>;
+class Altered : public Operation {
  public:
-  Corrupted(CaseFixture& fixture, std::function<void(float*)> corrupt)
-      : fixture_(fixture), inner_(make_operation(fixture)), corrupt_(std::move(corrupt)) {}
-  void prepare(int64_t round, int slot) override { inner_->prepare(round, slot); }
-  void run(int64_t round, int slot) override {
-    const int last = fixture_.config.workers - 1;
-    inner_->run(round, slot);
-    if (round == 5 && fixture_.placement.hosts(last)) corrupt_(fixture_.results(slot)(last));
-  }
+  Altered(CaseFixture& fixture, Replacement replacement)
+      : fixture_(fixture), inner_(make_operation(fixture)), replacement_(std::move(replacement)) {}
+  void run(int64_t round, int slot) override { replacement_(*inner_, fixture_, round, slot); }
   std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
   int64_t touched_bytes() const override { return inner_->touched_bytes(); }
 
  private:
   CaseFixture& fixture_;
   std::unique_ptr<Operation> inner_;
-  std::function<void(float*)> corrupt_;
+  Replacement replacement_;
 };
+
+Row altered_gossip(const std::string& topology, int64_t bytes, const Replacement& replacement) {
+  return row_of(topology, "auto", "gossip", bytes,
+                [&](CaseFixture& fixture) { return std::make_unique<Altered>(fixture, replacement); });
+}
+
+TEST(Measure, ASampleCoversWholePeriods) {
+  static constexpr double kDelay = 0.01;  // in one round of four, so the median round has none
+  const Row row = altered_gossip("base", kBytes, [](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
+    gossip.run(round, slot);
+    if (round % 4 == 0) std::this_thread::sleep_for(std::chrono::duration<double>(kDelay));
+    fixture.meter.seconds.decode += round % 4 == 0 ? 4 : 0;
+  });
+  EXPECT_EQ(row.rounds_per_sample, 4);
+  EXPECT_GE(row.seconds.minimum, kDelay / 4);
+  EXPECT_DOUBLE_EQ(row.decode, 1);
+}
+
+TEST(Measure, AnExceptionOnAllRanksCostsOnlyItsRow) {
+  const Row failed = altered_gossip("ring", kBytes, [](Operation&, CaseFixture&, int64_t, int) { fail("broken"); });
+  EXPECT_EQ(failed.verdict + " " + failed.reason, "FAILED broken");
+  const Row large =
+      altered_gossip("ring", kBytes, [](Operation&, CaseFixture&, int64_t, int) { throw std::bad_alloc(); });
+  EXPECT_EQ(large.verdict + " " + large.reason, "SKIPPED out of memory");
+}
 
 TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
   const std::pair<const char*, std::function<void(float*)>> corruptions[] = {
@@ -316,9 +339,11 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
       {"element 7 is nan", [](float* x) { x[7] = NAN; }},
       {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // shifted by one element
   for (const auto& [description, corrupt] : corruptions) {
-    const Row row = row_of("ring", "auto", "gossip", kBytes, [&how = corrupt](CaseFixture& fixture) {
-      return std::make_unique<Corrupted>(fixture, how);
-    });
+    const Row row = altered_gossip("ring", kBytes,
+                                   [&how = corrupt](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
+                                     gossip.run(round, slot);
+                                     if (round == 5 && fixture.placement.hosts(15)) how(fixture.results(slot)(15));
+                                   });
     EXPECT_EQ(row.verdict, "INCORRECT");
     EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(description)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {
@@ -330,20 +355,9 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
 
 /// A skipped round leaves the previous result in place. The changing inputs must expose this.
 TEST(Measure, StaleDataAreFound) {
-  class Stale : public Operation {
-   public:
-    explicit Stale(CaseFixture& fixture) : inner_(make_operation(fixture)) {}
-    void run(int64_t round, int slot) override {
-      if (round != 6) inner_->run(round, slot);  // on all ranks
-    }
-    std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
-    int64_t touched_bytes() const override { return inner_->touched_bytes(); }
-
-   private:
-    std::unique_ptr<Operation> inner_;
-  };
-  const Row row = row_of("ring", "auto", "gossip", 4 * 100'000,
-                         [](CaseFixture& fixture) { return std::make_unique<Stale>(fixture); });
+  const Row row = altered_gossip("ring", 4 * 100'000, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
+    if (round != 6) gossip.run(round, slot);  // on all ranks
+  });
   EXPECT_EQ(row.verdict, "INCORRECT");
   EXPECT_NE(row.reason.find("round 6"), std::string::npos) << row.reason;
 }

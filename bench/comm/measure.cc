@@ -1,8 +1,11 @@
 #include "bench/comm/measure.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cmath>
 #include <ctime>
+#include <numeric>
 #include <optional>
 #include <span>
 
@@ -71,7 +74,7 @@ Load bytes_per_round(const CaseFixture& fixture, const Operation& operation, con
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
-/// Collective. Returns the maximum over hosts of the bytes sent to other hosts in an average round.
+/// Collective. Returns the maximum over hosts of the bytes sent to other hosts in a period of the topology.
 /// `hosts` names the host of each rank.
 int64_t max_host_bytes(const CaseFixture& fixture, const exchange::Communicator& communicator,
                        const std::vector<std::string>& hosts, int64_t rounds) {
@@ -91,11 +94,10 @@ int64_t max_host_bytes(const CaseFixture& fixture, const exchange::Communicator&
   std::vector<int64_t> sent(used.size());  // [first rank of a host]
   sent[static_cast<std::size_t>(std::ranges::find(used, own) - used.begin())] = on_edges + to_all;
   reduce(sent, MPI_INT64_T, MPI_SUM, communicator);
-  return std::ranges::max(sent) / rounds;
+  return std::ranges::max(sent) / (rounds / fixture.topology.period);
 }
 
-/// Takes timing samples. A sample fills the inputs, synchronises the ranks,
-/// runs one round per slot and verifies the results.
+/// Takes timing samples. The graphs of a topology carry different loads, so a sample covers whole periods.
 class Sampler {
  public:
   Sampler(CaseFixture& fixture, Operation& operation, const exchange::Communicator& communicator)
@@ -112,8 +114,22 @@ class Sampler {
     fixture_.memory().wait();
   }
 
-  /// Takes a sample and returns the seconds per round on this rank.
+  /// Collective. Takes a sample, and returns the mean seconds per round on the slowest rank.
   double sample() {
+    std::vector<double> seconds;  // [batch]
+    for (int done = 0; done < rounds_per_sample(); done += fixture_.slots) seconds.push_back(time_batch());
+    reduce(seconds, MPI_DOUBLE, MPI_MAX, communicator_);
+    return std::accumulate(seconds.begin(), seconds.end(), 0.0) / rounds_per_sample();
+  }
+
+  int rounds_per_sample() const { return std::lcm(fixture_.slots, fixture_.topology.period); }
+  int64_t rounds() const { return rounds_; }
+  const std::string& mismatch() const { return mismatch_; }
+
+ private:
+  /// Fills the inputs, synchronises the ranks, runs one round per slot and verifies the results.
+  /// Returns the seconds of those rounds on this rank.
+  double time_batch() {
     fill();
     MPI_CALL(MPI_Barrier(communicator_.handle()));
     const double start = MPI_Wtime();
@@ -126,13 +142,9 @@ class Sampler {
       if (mismatch_.empty()) mismatch_ = found;
     }
     rounds_ += fixture_.slots;
-    return seconds / fixture_.slots;
+    return seconds;
   }
 
-  int64_t rounds() const { return rounds_; }
-  const std::string& mismatch() const { return mismatch_; }
-
- private:
   CaseFixture& fixture_;
   Operation& operation_;
   const exchange::Communicator& communicator_;
@@ -158,8 +170,9 @@ class Limit {
     while (other < communicator.size() && hosts[static_cast<std::size_t>(other)] == hosts[0]) ++other;
     constexpr int64_t kMaxMessageBytes = 1 << 30;
     if (other == communicator.size() || sent == 0) return;
-    link_.emplace(communicator, 0, other, std::min(sent, kMaxMessageBytes));
-    messages_ = static_cast<double>(sent) / static_cast<double>(std::min(sent, kMaxMessageBytes));
+    const int64_t message = std::min(sent, kMaxMessageBytes);
+    link_.emplace(communicator, 0, other, message);
+    messages_ = static_cast<double>(sent) / static_cast<double>(message * fixture.topology.period);
   }
 
   void sample() {
@@ -208,27 +221,27 @@ class Limit {
   const bool touches_bytes_;  // on any rank
   int64_t floats_ = 0;        // length of one copy
   double copies_per_round_ = 0;
-  double messages_ = 1;
+  double messages_ = 1;  // per round
   std::optional<PingPong> link_;
   std::vector<double> copy_seconds_, non_temporal_seconds_, link_seconds_;  // [sample]
 };
 
 /// Collective. Times an exchange during a computation of the same length, and computes the overlap as OSU's
-/// benchmarks of non-blocking collectives do. Rounds with and without the computation alternate.
-void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples,
-                  const exchange::Communicator& communicator) {
+/// benchmarks of non-blocking collectives do. Samples with and without the computation alternate.
+/// As in training, every round computes equally long, even if the topology's rounds differ.
+void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples) {
   std::vector<double> first, alone, together;  // [sample]
   for (int k = 0; k < kMinSamples; ++k) first.push_back(sampler.sample());
-  row.compute = slowest_rank_stats(first, communicator).p50;
+  row.compute = harness::summarise(first).p50;
   for (int k = 0; k < samples; ++k) {
     fixture.compute_seconds = 0;
     alone.push_back(sampler.sample());
     fixture.compute_seconds = row.compute;
     together.push_back(sampler.sample());
   }
-  row.seconds = slowest_rank_stats(together, communicator);
+  row.seconds = harness::summarise(together);
   const double exposed = row.seconds.p50 - row.compute;
-  row.hidden_share = std::max(0.0, 1 - exposed / slowest_rank_stats(alone, communicator).p50);
+  row.hidden_share = std::max(0.0, 1 - exposed / harness::summarise(alone).p50);
 }
 
 /// Collective. Returns the limit divided by the `median` time of a round, or NaN if there is no limit.
@@ -256,15 +269,15 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
     processing.push_back(encode.back() + decode.back() + mix.back());
     limit.sample();
   }
-  row.seconds = slowest_rank_stats(seconds, communicator);
+  row.seconds = harness::summarise(seconds);
   if (row.load.touched > 0) row.bandwidth = static_cast<double>(row.load.busiest_worker) / row.seconds.p50;
   row.limit_share = limit_fraction(limit, row.seconds.p50);
   // Kernels run asynchronously, so on a device the phase timers see only their launches.
   if (row.config.is_baseline() || fixture.memory().on_device()) return;
-  row.processing = slowest_rank_stats(processing, communicator).p50 / fixture.slots;
+  row.processing = slowest_rank_stats(processing, communicator).p50 / sampler.rounds_per_sample();
   const auto mean_over_ranks = [&](std::vector<double>& phase) {
     reduce(phase, MPI_DOUBLE, MPI_SUM, communicator);
-    return harness::summarise(phase).p50 / (fixture.slots * communicator.size());
+    return harness::summarise(phase).p50 / (sampler.rounds_per_sample() * communicator.size());
   };
   row.encode = mean_over_ranks(encode);
   row.exchange = mean_over_ranks(communicate);
@@ -278,6 +291,59 @@ int sample_count(const Case& config, Budget budget, double cost) {
   int samples = static_cast<int>(std::min<double>(budget.seconds / cost, kMaxSamples));
   if (config.operation == kOverlap) samples /= 3;  // a pair of rounds takes up to three times as long as one exchange
   return std::max(samples, kMinSamples);
+}
+
+/// Collective. Fills in the row's measurements and its verdict.
+void time_and_verify(Row& row, CaseFixture& fixture, Operation& operation, const exchange::Communicator& communicator,
+                     const std::vector<std::string>& hosts, Budget budget) {
+  Sampler sampler(fixture, operation, communicator);
+  sampler.sample();
+  const double trial_start = MPI_Wtime();
+  sampler.sample();
+  double cost = MPI_Wtime() - trial_start;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &cost, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
+  const int samples = sample_count(row.config, budget, cost);
+  row.rounds_per_sample = sampler.rounds_per_sample();
+  row.load = bytes_per_round(fixture, operation, communicator, sampler.rounds());
+
+  const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
+  if (row.config.operation == kOverlap) {
+    time_overlap(row, fixture, sampler, samples);
+  } else {
+    Limit limit(fixture, sampler, operation, row.load, communicator, hosts);
+    time_rounds(row, fixture, sampler, limit, samples, communicator);
+  }
+  row.cpu_share = (thread_cpu_seconds() - cpu_start) / (MPI_Wtime() - start);
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.cpu_share, 1, MPI_DOUBLE, MPI_MIN, communicator.handle()));
+  try {
+    exchange::agree(communicator, [&] { REQUIRE(sampler.mismatch().empty(), "{}", sampler.mismatch()); });
+  } catch (const Error& error) {
+    row.verdict = "INCORRECT";
+    row.reason = error.what();
+    return;
+  }
+  if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
+  if (row.limit_share > kMaxLimitFraction)
+    row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
+  if (!row.reason.empty()) {
+    row.verdict = "MISTRUSTED";
+    return;
+  }
+  row.reason = why_noisy(row);
+  if (!row.reason.empty()) row.verdict = "NOISY";
+}
+
+/// Only a rank that has failed calls this, on a communicator that is used for nothing else.
+bool have_all_ranks_failed(const exchange::Communicator& failures) {
+  constexpr int kMaxMilliseconds = 10'000;
+  MPI_Request request = MPI_REQUEST_NULL;
+  MPI_CALL(MPI_Ibarrier(failures.handle(), &request));
+  int is_done = 0;
+  for (int waited = 0; !is_done && waited < kMaxMilliseconds; ++waited) {
+    usleep(1000);
+    MPI_CALL(MPI_Test(&request, &is_done, MPI_STATUS_IGNORE));
+  }
+  return is_done != 0;
 }
 
 }  // namespace
@@ -300,53 +366,18 @@ Row measure(const Case& config, const exchange::Communicator& communicator, cons
     row.verdict = "SKIPPED";
     return row;
   }
-  std::unique_ptr<CaseFixture> fixture;
-  std::unique_ptr<Operation> operation;
+  const exchange::Communicator failures(communicator.handle());
   try {
-    fixture = std::make_unique<CaseFixture>(config, communicator, memory, /*may_batch=*/budget.iterations == 0);
-    operation = make(*fixture);
-  } catch (const Error& error) {  // set-up is collective, so every rank gets here
-    row.verdict = "FAILED";
-    row.reason = error.what();
-    return row;
+    CaseFixture fixture(config, communicator, memory, /*may_batch=*/budget.iterations == 0);
+    row.graph = graph_checksum(fixture.topology);
+    time_and_verify(row, fixture, *make(fixture), communicator, hosts, budget);
+  } catch (const std::exception& error) {
+    const bool lacks_memory = dynamic_cast<const std::bad_alloc*>(&error) != nullptr;
+    row.verdict = lacks_memory ? "SKIPPED" : "FAILED";
+    row.reason = lacks_memory ? "out of memory" : error.what();
+    // Otherwise some rank is waiting for this one in the middle of the row, and only an abort can end that.
+    REQUIRE(have_all_ranks_failed(failures), "{}: {}", config.name(), row.reason);
   }
-  Sampler sampler(*fixture, *operation, communicator);
-  sampler.sample();
-  const double trial_start = MPI_Wtime();
-  sampler.sample();
-  double cost = MPI_Wtime() - trial_start;
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &cost, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
-  const int samples = sample_count(config, budget, cost);
-  row.rounds_per_sample = fixture->slots;
-  // The graphs of a period carry different loads.
-  while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();
-  row.load = bytes_per_round(*fixture, *operation, communicator, sampler.rounds());
-
-  const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
-  if (config.operation == kOverlap) {
-    time_overlap(row, *fixture, sampler, samples, communicator);
-  } else {
-    Limit limit(*fixture, sampler, *operation, row.load, communicator, hosts);
-    time_rounds(row, *fixture, sampler, limit, samples, communicator);
-  }
-  row.cpu_share = (thread_cpu_seconds() - cpu_start) / (MPI_Wtime() - start);
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.cpu_share, 1, MPI_DOUBLE, MPI_MIN, communicator.handle()));
-  try {
-    exchange::agree(communicator, [&] { REQUIRE(sampler.mismatch().empty(), "{}", sampler.mismatch()); });
-  } catch (const Error& error) {
-    row.verdict = "INCORRECT";
-    row.reason = error.what();
-    return row;
-  }
-  if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
-  if (row.limit_share > kMaxLimitFraction)
-    row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
-  if (!row.reason.empty()) {
-    row.verdict = "MISTRUSTED";
-    return row;
-  }
-  row.reason = why_noisy(row);
-  if (!row.reason.empty()) row.verdict = "NOISY";
   return row;
 }
 

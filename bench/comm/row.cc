@@ -76,6 +76,7 @@ harness::Columns Row::columns() const {
           {"verdict", verdict},
           {"reason", reason},
           {"topology", config.topology},
+          {"graph", graph},
           {"workers", int64_t{config.workers}},
           {"ranks", int64_t{config.ranks}},
           {"bytes", config.bytes},

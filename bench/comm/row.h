@@ -27,6 +27,7 @@ struct Row {
   Case config;
   /// PASSED, NOISY (correct, but its timing was disturbed), INCORRECT, MISTRUSTED, FAILED or SKIPPED.
   std::string verdict = "PASSED", reason{};
+  std::string graph{};             ///< graph_checksum(), unless the row did not start
   harness::SampleStats seconds{};  ///< time per round on the slowest rank
   double bandwidth = kNone;    ///< at the busiest worker's links, bytes per second; none if only pointers are passed
   double limit_share = kNone;  ///< the time for the bytes that a round must touch, divided by the median

@@ -154,7 +154,10 @@ int64_t parse_integer(std::string_view text, std::string_view what) {
 double parse_quantity(std::string_view text, std::string_view what, std::span<const Unit> units) {
   double number = -1;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const std::string_view name(end, static_cast<std::size_t>(text.data() + text.size() - end));
+  std::string_view name(end, static_cast<std::size_t>(text.data() + text.size() - end));
+  // Reports write "4 kB".
+  if (name.starts_with(' ') && name.ends_with('B')) name.remove_prefix(1);
+  if (name == "kB") name = "KB";
   const auto unit = std::ranges::find(units, name, [](const Unit& each) { return std::string_view(each.name); });
   std::vector<std::string_view> known;
   for (const Unit& each : units) known.emplace_back(each.name);

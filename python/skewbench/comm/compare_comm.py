@@ -27,6 +27,10 @@ from skewbench.report import layout
 
 SAME_WITHIN = 1.05
 WORDS = ("FASTER", "SLOWER", "SAME", "UNCLEAR")
+UNLIKE = {
+    "OTHER GRAPH": "the edge lists differ, or an older result does not record its edges",
+    "OTHER METHOD": "a sample has different numbers of rounds, as with and without --iterations",
+}
 
 
 def ratio_interval(a: dict, b: dict) -> tuple[float, float]:
@@ -47,8 +51,7 @@ def classify_ratio(low: float, high: float) -> str:
 
 def comparison(a: CommResult, b: CommResult) -> str:
     """Returns the differing attributes, the table and a tally, in 80 columns."""
-    rows_of_b = {row["case"]: row for row in b.rows}
-    pairs = [(row, rows_of_b[row["case"]]) for row in a.rows if row["case"] in rows_of_b]
+    pairs = _pairs(a.rows, b.rows)
     heading = f"A  {a.path}\nB  {b.path}"
     if not pairs:
         return f"{heading}\n\nno case is in both files"
@@ -62,6 +65,7 @@ def comparison(a: CommResult, b: CommResult) -> str:
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
     notes.append("the intervals cover variation within a run, not between runs, so repeat a run to see its noise")
     notes += noise_notes([row for pair in pairs for row in pair])
+    notes += [f"{word}: {meaning}" for word, meaning in UNLIKE.items() if any(row[-1] == word for row in rows)]
     if max(len(a.rows), len(b.rows)) > len(pairs):
         notes.append(f"cases in one file only: {len(a.rows) - len(pairs)} in A, {len(b.rows) - len(pairs)} in B")
     table = layout.Block(title, ["/".join(varied), "A", "B", "B / A", ""], rows, notes=notes)
@@ -71,11 +75,30 @@ def comparison(a: CommResult, b: CommResult) -> str:
     return "\n\n".join(filter(None, [heading, _differences(a, b), layout.as_text(table), f"B is {tally}"]))
 
 
+def _pairs(a: list[dict], b: list[dict]) -> list[tuple[dict, dict]]:
+    """Pairs the rows of the same case. Repeats are paired in their order."""
+    unpaired = collections.defaultdict(list)
+    for row in b:
+        unpaired[row["case"]].append(row)
+    return [(row, unpaired[row["case"]].pop(0)) for row in a if unpaired[row["case"]]]
+
+
+def _why_unlike(a: dict, b: dict) -> str:
+    """Returns a key of UNLIKE if two rows of the same name measure different things, or else an empty string."""
+    if "file:" in a["topology"] and a.get("graph") != b.get("graph"):
+        return "OTHER GRAPH"
+    if "rounds_per_sample" in a.keys() & b.keys() and a["rounds_per_sample"] != b["rounds_per_sample"]:
+        return "OTHER METHOD"
+    return ""
+
+
 def _cells(a: dict, b: dict) -> list[str]:
     """Returns both times, their ratio and its word."""
     failures = {row["verdict"] for row in (a, b) if not has_times(row)}
     if failures:
         return ["", "", "", " | ".join(sorted(failures))]
+    if _why_unlike(a, b):
+        return [median_text(a), median_text(b), "-", _why_unlike(a, b)]
     low, high = ratio_interval(a, b)
     word = "UNCLEAR" if why_noisy(a) or why_noisy(b) else classify_ratio(low, high)
     interval = "-" if math.isnan(low) else f"{low:.2f}-{high:.2f}"

@@ -23,6 +23,7 @@ AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations") 
 GPU_TRANSPORTS = ("mpi", "nccl")
 HOST_ONLY_TRANSPORTS = {"shared", "baseline"}
 
+QUICK_RESULT = RESULTS / "comm-quick.h5"
 QUICK_SIZES = ("4KB", "1MB")
 QUICK_ROWS = {  # (topology, transport, operation): its name in the table
     ("ring", "neighbours", "gossip"): "gossip on a ring, MPI neighbour collectives",
@@ -78,22 +79,27 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
 
     stem: str | Path = option_value(options, "--out")
     if not stem:
-        stem = RESULTS / "comm-quick" if quick and not target.cluster else target.stem
+        stem = QUICK_RESULT.with_suffix("") if quick and not target.cluster else target.stem
         options = [*options, "--out", str(stem)]
     result = Path(f"{stem}.h5")
 
     def run_and_show(line: list[str]) -> int:
+        if quick and result.absolute() == QUICK_RESULT:
+            _remove_quick_result()
+        is_new = not result.exists()  # otherwise comm_bench refuses to start
         with Spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
             code = launch.run(line, quiet=quick, on_device=_uses_gpus(options))
-        if code == 0 and quick:
+        if not is_new or not result.exists():
+            return code
+        if quick and code != 0:
+            raise Error(f"comm_bench ended with exit code {code}; `skewbench bench comm` shows each row")
+        if quick:
             measured = comm_results.read(result)
             layout.show(quick_table(measured))
             show_network(measured)
-        elif code == 0:
+        else:  # even after a failure, the result has the other rows
             print()
             report(comm_results.read(result))
-        elif quick:
-            raise Error(f"comm_bench ended with exit code {code}; `skewbench bench comm` shows each row")
         return code
 
     steps = [Step([program, *options], ranks, run=run_and_show)]
@@ -132,6 +138,13 @@ def _quick_options(ranks: int, options: list[str]) -> list[str]:
             cases.append(f"{topology}/n{max(WORKERS, ranks)}/r{ranks}/{memory}/{transport}/{operation}/{size}")
     seconds = [] if option_value(options, "--seconds") else ["--seconds=0.1"]
     return [*(f"--case={case}" for case in cases), *seconds, *options]
+
+
+def _remove_quick_result() -> None:
+    """Removes the files of an earlier --quick. A file of another kind stays, and comm_bench then refuses its name."""
+    if not QUICK_RESULT.exists() or comm_results.find([QUICK_RESULT]):
+        for suffix in (".h5", ".csv", ".jsonl"):
+            QUICK_RESULT.with_suffix(suffix).unlink(missing_ok=True)
 
 
 def quick_table(result: comm_results.CommResult) -> layout.Block:

@@ -6,6 +6,7 @@ import shlex
 import subprocess
 from pathlib import Path
 
+from skewbench.comm import comm_results
 from skewbench.run import launch
 from tests.fixture import BUILD, FolderTest
 
@@ -144,6 +145,13 @@ class BenchCommTest(FolderTest):
             self.assertEqual(codes, [0, 0], output + errors)
             self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
 
+    def test_a_row_beyond_the_address_limit_does_not_cost_the_others(self):
+        options = "--workers 2 --transports mpi --sizes 4KB,300MB,1GB,8KB --iterations 1 --out rows"
+        codes, output, errors = self.run_on(2, *options.split(), before="ulimit -v 1500000")
+        self.assertEqual(codes, [0, 0], output + errors)
+        rows = comm_results.read(self.folder / "rows.h5").rows
+        self.assertEqual([comm_results.has_times(row) for row in rows], [True, False, False, True])
+
     def test_invalid_options(self):
         edges = self.folder / "edges.txt"
         edges.write_text("0 1\n2 3\n")
@@ -158,6 +166,7 @@ class BenchCommTest(FolderTest):
         self.rejected("needs 3 ranks, but 2 were started", "--ranks", "3")
         self.rejected("a rank hosts at least one worker", "--workers", "1")
         self.rejected("did you mean 'gossip'", "--operations", "gosip")
+        self.rejected("topology complete, not ring", "--case", "ring/n2/r2/host/auto/all_reduce/4B")
         self.rejected("is written TOPOLOGY/nWORKERS", "--case", "ring")
 
     def test_edge_lists_that_differ_are_found_before_the_first_exchange(self):

@@ -12,7 +12,7 @@ from skewbench.comm import codec_costs, comm_results
 from skewbench.measure import compute, pytorch
 from skewbench.paths import BUILD
 from skewbench.run import launch
-from tests.fixture import write_file
+from tests.fixture import capture, write_file
 
 ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
 PROGRAMS = {
@@ -33,6 +33,24 @@ def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
     assert "the run was disturbed" in (tmp_path / "results/bench/comm-quick.network.csv").read_text()
     assert max(map(len, output.splitlines())) <= 80
     assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 10
+
+
+def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
+    quick = ("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001")
+    cli(*quick)
+    cli(*quick)
+    for path, options in (("ring.h5", ["--out", "ring"]), ("results/bench/comm-quick.h5", [])):
+        write_file(tmp_path / path, "mine")
+        assert "will not be overwritten" in cli(*quick, *options, code=1).stderr
+        assert (tmp_path / path).read_text() == "mine"
+
+
+def test_only_rows_on_the_same_edges_are_compared(cli, tmp_path):
+    for name, edges in (("a", "0 1\n1 2\n"), ("b", "0 1\n0 2\n")):
+        write_file(tmp_path / "graph.txt", edges)
+        options = f"--topologies file:graph.txt,ring --workers 3 --sizes 4 --iterations 1 --out {name}"
+        assert capture([BUILD / "bin/comm_bench", *options.split()], cwd=tmp_path)[0] == 0
+    assert cli("bench", "compare", "a.h5", "b.h5").stdout.endswith(", 1 OTHER GRAPH\n")
 
 
 def test_a_result_is_drawn_and_can_be_compared(cli):
@@ -58,7 +76,8 @@ def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_i
     assert program == "skewbench"
     assert "16 workers with 40.0 MB each, on my rows.network-2.csv" in cli(*words).stdout
 
-    assert cli("bench", "comm", "--ranks", "1", *rows).stdout.endswith("no network file: a link needs two ranks\n")
+    output = cli("bench", "comm", "--ranks", "1", *rows[:-1], "alone").stdout
+    assert output.endswith("no network file: a link needs two ranks\n")
     assert len(list(tmp_path.glob("*.network*"))) == 2
 
 

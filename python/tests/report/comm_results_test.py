@@ -66,6 +66,11 @@ class CommResultsTest(FolderTest):
         self.assertAlmostEqual(low, 0.9 / 2.2)
         self.assertAlmostEqual(high, 1.1 / 1.8)
 
+    def test_repeats_are_paired_in_order_and_other_methods_not_at_all(self):
+        repeats = [row(time, rounds_per_sample=1) for time in (1e-3, 2e-3, 3e-3)]
+        self.assertRegex(self.compare(repeats, repeats), "B is 3 SAME$")
+        self.assertRegex(self.compare(repeats, [row(rounds_per_sample=64)]), "B is 1 OTHER METHOD$")
+
     def test_rows_are_matched_by_case(self):
         sizes = (4, 1000, 10**6, 64 * 10**6)
         left = [row(bytes=size) for size in sizes]
