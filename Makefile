@@ -28,7 +28,7 @@ $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a lin
 endif
 # What make creates in BUILD beside bin/ and lib/. It replaces and deletes these, so they must not be somebody else's.
 BUILT := bit_identical cuda cuda_found cuda_on_cpu gpu mypy obj setup.log simgrid site skewbench.tar.xz stamps tests units venv
-IS_OURS := $(if $(findstring /,$(BUILD)),,$(filter build%,$(BUILD)))$(wildcard $(addprefix $(BUILD)/stamps/,compile setup sources))
+IS_OURS := $(filter build,$(BUILD))$(wildcard $(addprefix $(BUILD)/stamps/,compile source_list sources))
 FOREIGN := $(if $(IS_OURS),,$(wildcard $(addprefix $(BUILD)/,bin lib $(filter-out cuda_found,$(BUILT)))))
 ifneq ($(FOREIGN),)
 $(error BUILD=$(BUILD) is not a build folder of skewbench, and holds $(firstword $(FOREIGN)); name an empty or a new folder)

@@ -94,6 +94,15 @@ def test_changed_flags_trigger_a_rebuild(call):
     assert "CXX" in call("make", target, "FLAGS_compute=-O1")
 
 
+def test_set_up_notices_an_edit_with_an_old_timestamp(clone, call, python):
+    target, source = "build/obj/kernels/base/processor.o", clone / "kernels/base/processor.cc"
+    call("make", target)
+    source.write_bytes(source.read_bytes() + b"// edited\n")
+    os.utime(source, (0, 0))
+    call("make", "venv")
+    assert "CXX" in call("make", target)
+
+
 def test_the_second_make_keeps_the_objects_of_a_named_compiler(call):
     target = "build/obj/kernels/base/processor.o"
     assert "CXX" in call("make", "CXX=c++", target)
@@ -152,8 +161,8 @@ def test_common_variables_of_the_environment_change_nothing(call):
 
 
 def test_clean_removes_only_what_make_has_built(clone, call):
-    theirs = write_file(clone / "other/venv/notes.txt", "")
-    assert "is not a build folder" in call("make", "clean", "BUILD=other", fails=True)
+    theirs = write_file(clone / "build_notes/venv/notes.txt", "")
+    assert "is not a build folder" in call("make", "clean", "BUILD=build_notes", fails=True)
     assert theirs.exists()
     kept = {write_file(clone / "mine/notes.txt", "")}
     call("make", "BUILD=mine", "mine/bin/skewbench", "mine/obj/kernels/base/processor.o")
