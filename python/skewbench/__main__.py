@@ -29,7 +29,7 @@ def _limit_blas_threads():
 
     putenv() leaves os.environ as it is. Runs get their environment from that, so a user's task keeps its threads.
     """
-    if not any(os.environ.get(f"{library}_NUM_THREADS") for library in ("OPENBLAS", "GOTO", "OMP")):
+    if not os.environ.get("OPENBLAS_NUM_THREADS"):
         os.putenv("OPENBLAS_NUM_THREADS", "1")
 
 

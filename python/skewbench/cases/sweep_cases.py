@@ -100,12 +100,12 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
             outcomes += part.cases
             notes += part.notes
     distinct = {(outcome.required_run.path.resolve(), outcome.name): outcome for outcome in outcomes}
-    by_case = collections.defaultdict(list)
+    by_setting = collections.defaultdict(list)
     for outcome in distinct.values():
-        by_case[outcome.name].append(outcome)
-    for same_case in by_case.values():
-        if len(same_case) > 1:
-            _label_by_file(same_case)
+        by_setting[re.sub(r"/seed\d+", "", outcome.name)].append(outcome)
+    for seeds in by_setting.values():
+        if len({outcome.name for outcome in seeds}) < len(seeds):
+            _label_by_file(seeds)
     outcomes = list(distinct.values())
     return SweepResults("comparison", Path(folder), outcomes, notes + user_code.label_versions(outcomes))
 
@@ -262,11 +262,17 @@ def missing_models(folder: Path, cases: list[Case]) -> list[str]:
 
 
 def _label_by_file(outcomes: list[Outcome]) -> None:
-    """Sets the option "file" to the shortest part of the paths in which all of them differ."""
+    """Sets the option "file" to a part of the paths that separates repeats of a case, into as few rows as possible."""
+    names = [outcome.name for outcome in outcomes]
     files = [outcome.required_run.path for outcome in outcomes]
-    for labels in ([file.stem for file in files], [file.parent.name for file in files], list(map(str, files))):
-        if len(set(labels)) == len(files):
-            break
+    choices = [
+        [file.stem for file in files],
+        [file.parent.name for file in files],
+        [str(file.parent) for file in files],
+        [str(file) for file in files],
+    ]
+    separating = [labels for labels in choices if len(set(zip(labels, names))) == len(outcomes)]
+    labels = min(separating, key=lambda labels: len(set(labels)))
     for outcome, label in zip(outcomes, labels):
         outcome.options["file"] = label
 

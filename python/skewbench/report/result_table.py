@@ -260,7 +260,10 @@ class Grid:
         marks = "".join(map(self.seed_mark, self.cells))
         notes = []
         if "/" in marks:
-            notes.append("(k/n): only k of n seeds have finished, or have started if the value is in brackets")
+            has_started = any(cell.is_in_progress and "/" in self.seed_mark(cell) for cell in self.cells)
+            notes.append(
+                "(k/n): only k of n seeds have finished" + ("; (value) (k/n): k have started" if has_started else "")
+            )
         if "n=" in marks:
             notes.append(f"(n=k): the cell has k seeds; cells without a mark have {self.usual_seeds}")
         return notes

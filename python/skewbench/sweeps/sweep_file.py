@@ -273,6 +273,9 @@ def _check_structure(content: dict, path: Path | str) -> None:
                 f"{path} [mpi]: '{name}' must be a table of strings, [mpi.{name}], "
                 "with a name of letters, digits and _.-"
             )
+        for variable in setting:
+            if not re.fullmatch(r"[A-Za-z_][\w.-]*", variable):  # `env` would take it for an option
+                raise Error(f"{path} [mpi.{name}]: '{variable}' is not the name of an environment variable")
     for skew, percent in content.get("target", {}).items():
         if not isinstance(percent, (int, float)) or not 0 < percent <= 100:
             raise Error(f"{path} [target]: '{skew}' must be an accuracy in %, not {percent}")

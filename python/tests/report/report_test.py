@@ -172,6 +172,15 @@ def test_recorded_values_are_drawn_for_the_first_seed_and_listed_for_all(runs, r
     assert [row["virtual_seconds"] for row in rows] == ["0.0", "2.0"] * 3
 
 
+def test_the_seeds_of_a_folder_stay_together_if_another_repeats_one(runs, tmp_path, no_figures):
+    first = runs.write([[0.1, 0.1], [0.7, 0.7]], {"seed": "1"})
+    runs.write([[0.1, 0.1], [0.9, 0.9]], {"seed": "2"})
+    (tmp_path / "again").mkdir()
+    copy = shutil.copy(first, tmp_path / "again/renamed.h5")
+    text = report(runs.folder, copy, "--out", tmp_path / "out")
+    assert re.search(r"(?m)^s +80.0±14.1$", text) and re.search(r"(?m)^again +70.0 \(n=1\)$", text), text
+
+
 def test_a_comparison_shows_every_option_that_differs(runs, tmp_path, no_figures):
     few = runs.write([[0.1, 0.1], [0.9, 0.7]], {"lr": "0.1"})
     many = ExampleSweep(tmp_path / "elsewhere").write([[0.1] * 4, [0.5] * 4], {"workers": "4", "skew": "label:100"})

@@ -90,7 +90,7 @@ def test_a_sweep_file_from_windows_gives_the_same_command_in_an_ascii_locale(ske
     assert printed == skewbench(*arguments, PYTHONUTF8="1")
 
 
-@pytest.mark.parametrize(("stated", "expected"), [({}, "1 None"), ({"OMP_NUM_THREADS": "2"}, "None None")])
+@pytest.mark.parametrize(("stated", "expected"), [({}, "1 None"), ({"OPENBLAS_NUM_THREADS": "2"}, "2 2")])
 def test_blas_has_one_thread_by_default_but_not_in_a_run(stated, expected):
     script = """
 import ctypes
