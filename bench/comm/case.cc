@@ -49,23 +49,30 @@ int parse_count(const std::string& text, char letter, const std::string& name) {
   return static_cast<int>(std::clamp<int64_t>(parse_integer(text.substr(1), name), 0, 1 << 30));
 }
 
+/// Reads an entry in kB from a file of /proc. Returns `otherwise` if there is none.
+double bytes_in(const char* path, const char* key, double otherwise = 0) {
+  std::ifstream file(path);
+  double value = 0;
+  for (std::string word; file >> word;)
+    if (word == key && file >> value) return 1024 * value;
+  return otherwise;
+}
+
 /// Bytes of available memory, within a container's limit.
 double available_memory() {
-  double bytes = INFINITY, value = 0;
-  std::ifstream meminfo("/proc/meminfo");
-  for (std::string word; meminfo >> word;)
-    if (word == "MemAvailable:" && meminfo >> value) bytes = 1024 * value;
+  double bytes = bytes_in("/proc/meminfo", "MemAvailable:", INFINITY), value = 0;
   for (const char* limit : {"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"})
     if (std::ifstream(limit) >> value) bytes = std::min(bytes, value);
   return bytes;
 }
 
-/// Bytes that `ulimit -v` and `ulimit -d` allow.
-double process_memory_limit() {
+/// Bytes that `ulimit -v` and `ulimit -d` leave to this process.
+double memory_within_ulimit() {
   rlimit addresses{}, data{};
   getrlimit(RLIMIT_AS, &addresses);
   getrlimit(RLIMIT_DATA, &data);
-  return static_cast<double>(std::min(addresses.rlim_cur, data.rlim_cur));
+  return std::min(static_cast<double>(addresses.rlim_cur) - bytes_in("/proc/self/status", "VmSize:"),
+                  static_cast<double>(data.rlim_cur) - bytes_in("/proc/self/status", "VmData:"));
 }
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
@@ -281,8 +288,9 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
       const double available = available_memory();
       REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
               quantity_text(needed, kSizes), quantity_text(available, kSizes));
-      REQUIRE(own <= process_memory_limit(), "a rank needs at least {} of memory, and ulimit allows {}",
-              quantity_text(own, kSizes), quantity_text(process_memory_limit(), kSizes));
+      // With a margin, because a rank that runs out of memory alone ends the whole benchmark.
+      REQUIRE(2 * own <= memory_within_ulimit(), "a rank may need {} of memory, and ulimit leaves it {}",
+              quantity_text(2 * own, kSizes), quantity_text(memory_within_ulimit(), kSizes));
     });
   } catch (const Error& limit) {
     return limit.what();

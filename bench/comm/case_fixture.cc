@@ -31,6 +31,7 @@ CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& commun
       slots(may_batch ? slot_count(given) : 1), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_),
       results_(state.memory(), slots * placement.local() * stride_) {
+  sequence_.reserve(static_cast<std::size_t>(stride_ + kPeriod));
   for (int64_t k = 0; k < stride_ + kPeriod; ++k)
     sequence_.push_back(static_cast<float>(k * 389 % kPeriod - kPeriod / 2));
 }

@@ -101,6 +101,7 @@ Results::Results(std::string name, Columns attributes) : name_(std::move(name)),
   lines_ = open(name_ + ".jsonl");
   table_ = open(name_ + ".csv");
   fmt::print(lines_, "{}\n", to_json(attributes_));
+  std::fflush(lines_);
 }
 
 Results::~Results() {

@@ -160,6 +160,7 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
 int run(CommandLine line, const std::string& argv) {
   const std::string no_gpu = why_no_gpu(), no_device = device::why_unusable();
   REQUIRE(!line.needs_gpu || no_gpu.empty(), "there is no GPU here: {}", no_gpu);
+  REQUIRE(!std::filesystem::exists(line.counts), "{} exists already and will not be overwritten", line.counts);
   line.run.on_host = line.place != "device";
   line.run.on_device = line.place != "host" && no_device.empty();
   line.run.cold = line.cache != "hot";

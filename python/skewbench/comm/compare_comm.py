@@ -85,7 +85,7 @@ def _pairs(a: list[dict], b: list[dict]) -> list[tuple[dict, dict]]:
 
 def _why_unlike(a: dict, b: dict) -> str:
     """Returns a key of UNLIKE if two rows of the same name measure different things, or else an empty string."""
-    if "file:" in a["topology"] and a.get("graph") != b.get("graph"):
+    if "file:" in a["topology"] and not ("graph" in a and a["graph"] == b.get("graph")):
         return "OTHER GRAPH"
     if "rounds_per_sample" in a.keys() & b.keys() and a["rounds_per_sample"] != b["rounds_per_sample"]:
         return "OTHER METHOD"

@@ -141,7 +141,10 @@ def _quick_options(ranks: int, options: list[str]) -> list[str]:
 
 
 def _remove_quick_result() -> None:
-    """Removes the files of an earlier --quick. A file of another kind stays, and comm_bench then refuses its name."""
+    """Removes the files of an earlier --quick. Any other result stays, and comm_bench then refuses its name."""
+    lines = QUICK_RESULT.with_suffix(".jsonl")  # written first, with the command line
+    if not lines.is_file() or not re.search(rb"--case=\S+/all_reduce_library/", lines.read_bytes()):
+        return
     if not QUICK_RESULT.exists() or comm_results.find([QUICK_RESULT]):
         for suffix in (".h5", ".csv", ".jsonl"):
             QUICK_RESULT.with_suffix(suffix).unlink(missing_ok=True)

@@ -146,7 +146,7 @@ class BenchCommTest(FolderTest):
             self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
 
     def test_a_row_beyond_the_address_limit_does_not_cost_the_others(self):
-        options = "--workers 2 --transports mpi --sizes 4KB,300MB,1GB,8KB --iterations 1 --out rows"
+        options = "--workers 3 --transports mpi --sizes 4KB,200MB,1GB,8KB --iterations 1 --out rows"
         codes, output, errors = self.run_on(2, *options.split(), before="ulimit -v 1500000")
         self.assertEqual(codes, [0, 0], output + errors)
         rows = comm_results.read(self.folder / "rows.h5").rows
