@@ -7,7 +7,7 @@ python=$build/venv/bin/python
 
 # The environment imports the package that skewbench.pth names. That must be the one of the clone around the build folder, if any.
 # A copy of a clone may share its build folder by a link, so the path as typed counts too.
-sources=$(cat "$build"/venv/lib/python*/site-packages/skewbench.pth)
+sources=$(head -qn1 "$build"/venv/lib/python*/site-packages/skewbench.pth)
 clone=$build
 while [ "${clone%/*}" != "$clone" ] && [ ! -f "$clone/python/skewbench/__main__.py" ]; do clone=${clone%/*}; done
 for package in "$clone/python" "$(dirname "$(dirname "$(dirname -- "$0")")")/python"; do
