@@ -54,10 +54,7 @@ class CudaTest(TrainTest):
         self.assertIn(code, (0, [0] * ranks), errors)
         with h5py.File(self.folder / "x.h5", "r") as file:
             bits = {name: file[name][()].tobytes() for name in BITS}
-            environment = {
-                name: value.decode() if isinstance(value, bytes) else value
-                for name, value in read_attributes(file["environment"]).items()
-            }
+            environment = read_attributes(file["environment"])
         (self.folder / "x.h5").unlink()
         return bits, environment
 
