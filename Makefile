@@ -63,7 +63,7 @@ set_up = $(TOOLCHAIN) DATA=$(call quote,$(DATA)) OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) jobs/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
-ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.run import launch; print($(1))' 2>/dev/null || nproc)
+ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.launch import launch; print($(1))' 2>/dev/null || nproc)
 CORES = $(call ask_launch,launch.cores())
 CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
 

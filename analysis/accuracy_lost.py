@@ -17,18 +17,17 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.cases import paper_runs
-from skewbench.papers import claims, metrics
+from skewbench.papers import claims, metrics, paper_runs
 from skewbench.papers.verdict import mean_interval
 from skewbench.paths import ROOT
 from skewbench.report import layout, methods
 from skewbench.results.results_file import Run
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_file
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from skewbench.figures.figure_style import LineEnd
+    from skewbench.report.figure_style import LineEnd
 
 SWEEP = ROOT / "jobs/sweeps/accuracy_lost.toml"
 METRICS = {"accuracy": "mean worker", "worst": "worst worker", "average": "averaged model"}
@@ -177,7 +176,7 @@ def _setup_text(chosen: dict[Method, dict[str, Setting]]) -> str:
 
 def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
     """Writes the figure: equal steps on the left, equal bytes on the right, and the sparsest graphs above."""
-    from skewbench.figures import figure_style  # Matplotlib is slow to load
+    from skewbench.report import figure_style  # Matplotlib is slow to load
 
     by_steps, by_bytes = choose(settings, "steps"), choose(settings, "bytes")
     steps = next(iter(by_steps[REFERENCE].values())).steps
@@ -198,7 +197,7 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
 
 def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bool, metric: str) -> list[LineEnd]:
     """Draws the methods on sparse graphs, or the others. Returns the ends of their lines, for name_lines()."""
-    from skewbench.figures import figure_style
+    from skewbench.report import figure_style
 
     exact = chosen[REFERENCE]
     places = range(len(exact))

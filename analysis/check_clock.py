@@ -13,9 +13,9 @@ import numpy as np
 
 from analysis.record_communication import run_program
 from skewbench import Error, paths
-from skewbench.measure import hosts
+from skewbench.launch import launch
 from skewbench.results import results_file
-from skewbench.run import launch
+from tools.network import hosts
 
 COMMON = "--model mlp --batch 4 --eval-samples 10 --eval-full 0 --eval-workers 1"
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import click
 
-from skewbench.comm import codec_costs
-from skewbench.comm.comm_figure import label_log_axis
-from skewbench.comm.comm_results import size_text
-from skewbench.figures.figure_style import QUIET, STYLE, distinct_styles, panels, plt, save
+from skewbench.bench import codec_costs
+from skewbench.bench.comm_figure import label_log_axis
+from skewbench.bench.comm_results import size_text
 from skewbench.paths import ROOT
 from skewbench.report import layout
+from skewbench.report.figure_style import QUIET, STYLE, distinct_styles, panels, plt, save
 from skewbench.report.layout import bytes_text, time_text
 
 RESULTS = ROOT / "results"

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import click
 
+from skewbench.leaderboard import rules_file
+from skewbench.leaderboard.rules_file import Entry, Rules, Target
+from skewbench.leaderboard.scoring import TimedRun, WorkloadResult, score
+from skewbench.leaderboard.training import LeaderboardRuns, drop_incomplete_entries, simulate
 from skewbench.report import layout
-from skewbench.report.leaderboard import TimedRun, WorkloadResult, score
-from skewbench.run.leaderboard import LeaderboardRuns, drop_incomplete_entries, simulate
-from skewbench.sweeps import leaderboard_rules
-from skewbench.sweeps.leaderboard_rules import Entry, Rules, Target
 
 LEADERS = 6
 EASIER_TARGETS = {"mlp16": "86%", "mlp64": "85%", "lenet5": "58%", "gpt": "2.2"}
@@ -48,9 +48,9 @@ def cross_validated(result: WorkloadResult) -> WorkloadResult:
 
 @click.command()
 def main() -> None:
-    """Print the scores as Markdown."""
-    rules = leaderboard_rules.read_rules()
-    entries = leaderboard_rules.leaderboard_entries(rules)
+    """Print the scores."""
+    rules = rules_file.read_rules()
+    entries = rules_file.leaderboard_entries(rules)
     results = replayed(entries, rules)
     others = [entry.name for entry in results[0].entries if entry.name != rules.reference]
     names = sorted(others, key=lambda name: -score(name, results))[:LEADERS]

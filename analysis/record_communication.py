@@ -13,10 +13,10 @@ import numpy as np
 from analysis import communication
 from analysis.communication import Timing
 from skewbench import Error, paths
-from skewbench.comm import comm_results
-from skewbench.measure import hosts
+from skewbench.bench import comm_results
+from skewbench.launch import launch
 from skewbench.results import results_file
-from skewbench.run import launch
+from tools.network import hosts
 
 ONE_HOST = "--workers 4 --transports shared,neighbours,mpi,baseline --sizes 4:16M:4"
 FOUR_HOSTS = "--workers 4 --transports neighbours,mpi,baseline --sizes 4:4M:4 --seconds 0.7"

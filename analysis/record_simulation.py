@@ -13,7 +13,8 @@ import click
 
 from analysis import communication
 from analysis.communication import SimulatedStep
-from skewbench import Error, paths, repository
+from skewbench import Error, paths
+from skewbench.launch import repository
 
 PROGRAM = paths.BUILD / "simgrid/train"
 # A fat tree of full bisection. A message passes two or four links. Those within a host do not slow each other down.

@@ -12,8 +12,8 @@ from skewbench import Error
 from skewbench.papers import published
 from skewbench.report import layout
 from skewbench.results import stored
+from skewbench.results.input_names import stated_skew
 from skewbench.results.results_file import Run
-from skewbench.sweeps.input_names import stated_skew
 
 PUBLISHED = published.PUBLISHED / "relaysum_fig4_curves.csv"
 SWEEPS = {"relaysum-figure4": 20, "relaysum-table2": 200}  # the epochs of their runs
@@ -72,7 +72,7 @@ def table(found: list[Curve], last_epoch: int) -> layout.Block:
 
 def draw(panels: dict[str, list[Curve]], path: Path) -> None:
     """Writes our curves over the published ones, as SVG, PDF or PNG. The keys are the titles of the panels."""
-    from skewbench.figures import figure_style  # Matplotlib is slow to load
+    from skewbench.report import figure_style  # Matplotlib is slow to load
 
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, axes, _ = figure_style.panels(len(panels), "epoch", width=3.2, height=2.8, sharey=True, sharex=False)

@@ -9,8 +9,8 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.figures import figure_style, worker_graphs
-from skewbench.figures.figure_style import COLOURS, QUIET, plt
+from skewbench.report import figure_style, worker_graphs
+from skewbench.report.figure_style import COLOURS, QUIET, plt
 from skewbench.report.result_table import Cell, Grid
 from skewbench.results import stored
 

@@ -10,10 +10,9 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.figures import figure_style
 from skewbench.papers import metrics
 from skewbench.paths import ROOT
-from skewbench.report import layout
+from skewbench.report import figure_style, layout
 from skewbench.results import stored
 from skewbench.results.results_file import Run
 

@@ -1,4 +1,4 @@
-# The body of every job script. N.sh (python/skewbench/run/slurm.py) sets these variables
+# The body of every job script. N.sh (python/skewbench/sweep/slurm.py) sets these variables
 # and sources a copy of this file:
 #   cases        a file with one command line per case
 #   per_job      the number of cases that a job runs in parallel
@@ -8,7 +8,7 @@
 
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
 [[ -z $job && $0 == */slurm_script ]] && job=$SLURM_JOB_ID SLURM_ARRAY_TASK_ID=1  # a site without job arrays
-failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; python/skewbench/cases/case_state.py reads them
+failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; python/skewbench/sweep/case_state.py reads them
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of python/skewbench/results/liveness.py
 count=$(wc -l <"$cases") status=0 warned='' terminated='' launcher='' confine=''
 stopped=42  # exit code of a driver that has written a checkpoint on request
@@ -71,7 +71,7 @@ supervise() {
   (echo >&9)
 }
 
-# Kills the launcher $1 if it outlasts a rank's timeout by 10 s, like watch() of python/skewbench/run/launch.py. Skips $2 bytes of the log.
+# Kills the launcher $1 if it outlasts a rank's timeout by 10 s, like watch() of python/skewbench/launch/launch.py. Skips $2 bytes of the log.
 watch_launcher() {
   grep -qE '^train: (a )?rank .*: timed out$' < <(tail -c +$(($2 + 1)) -F --pid=$1 "$log") || return
   timeout 10 tail -f --pid=$1 /dev/null

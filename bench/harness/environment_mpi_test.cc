@@ -20,7 +20,7 @@ TEST(Environment, CoresAreTheUnionOfWhatTheRanksMayUse) {
   ASSERT_EQ(sched_getaffinity(0, sizeof before, &before), 0);
   const Cores all = count_cores(communicator.handle());
   EXPECT_EQ(all.ranks, communicator.size());
-  EXPECT_GE(all.cores, 1);  // python/tests/run/launch_test.py checks the count on several kinds of machine
+  EXPECT_GE(all.cores, 1);  // python/tests/launch/launch_test.py checks the count on several kinds of machine
   EXPECT_EQ(all.is_oversubscribed, all.ranks > all.cores);
   EXPECT_EQ(all.hosts, std::vector<std::string>(static_cast<std::size_t>(all.ranks), host_name()));
 

@@ -21,7 +21,7 @@
 namespace skewbench::train {
 namespace {
 
-/// The name and the arguments of the function of python/skewbench/measure/pytorch_steps.py that makes a layer,
+/// The name and the arguments of the function of python/skewbench/bench/pytorch_steps.py that makes a layer,
 /// as members of a JSON object.
 template <class Kind>
 std::string pytorch_layer([[maybe_unused]] const Kind& layer) {

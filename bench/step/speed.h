@@ -40,7 +40,7 @@ struct SpeedOptions {
   int64_t micro_batch = 0;  ///< 0: the model's default
   bool layers = false;      ///< also print the time per layer
   int threads = 1;
-  bool is_interactive = false;  ///< alternate with python/skewbench/measure/pytorch.py
+  bool is_interactive = false;  ///< alternate with python/skewbench/bench/pytorch.py
   int workers_per_rank = 8;     ///< compared with one worker per rank
   bool is_oversubscribed = false;
   std::string model = {};  ///< empty: a selection

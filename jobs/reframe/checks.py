@@ -22,8 +22,8 @@ from reframe.core.exceptions import PerformanceError
 TOP = Path(__file__).resolve().parents[2]
 sys.path.append(str(TOP.parents[1] if (TOP.parent / "paths.py").exists() else TOP / "python"))
 
+from skewbench.launch import launch  # noqa: E402
 from skewbench.paths import BUILD, ROOT  # noqa: E402
-from skewbench.run import launch  # noqa: E402
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):

@@ -18,15 +18,15 @@ import numpy
 import pandas
 
 from skewbench import Error
-from skewbench.cases import case_state, current_task, driver, sweep_cases
-from skewbench.comm import comm_results
+from skewbench.bench import comm_results
+from skewbench.launch import launch
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.report import evaluations
 from skewbench.results import results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
-from skewbench.run import grid, launch, runner
-from skewbench.run.grid import Request
+from skewbench.sweep import case_state, current_task, driver, grid, runner, sweep_cases
+from skewbench.sweep.grid import Request
 
 if TYPE_CHECKING:
     from skewbench.pytorch.tasks.torch_task import TorchTask

@@ -20,6 +20,7 @@ BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
 # The current folder at start-up. New results go to results/ below it.
 WORK = Path.cwd()
 
+EXAMPLES = "python/examples/"  # below ROOT
 # Some examples name their former folder, bench/python/examples. They cannot be edited: stored runs have their hashes.
 _EXAMPLE = re.compile(r"(?:bench/)?(?P<path>python/examples/\w+\.py)")
 

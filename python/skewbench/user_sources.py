@@ -98,7 +98,7 @@ def changed(sources: Iterable[Source], folders: dict[str, list[str]] | None = No
 
     `folders` are the search_folders() of a run that would start now. Without them, a file that is absent does not
     count, because the result may have come from another machine. Nor do variables and packages.
-    cases/current_task.py checks TASK.
+    sweep/current_task.py checks TASK.
     """
     found = []
     for source in sources:

@@ -18,9 +18,9 @@ import h5py
 import numpy as np
 
 from skewbench import Error
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.paths import ROOT, program
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
 
 RESULTS = ROOT / "results"
 STEPS = 20

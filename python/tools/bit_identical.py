@@ -16,9 +16,9 @@ import click
 import h5py
 
 from skewbench import Error
+from skewbench.launch import launch
 from skewbench.paths import BUILD, ROOT
 from skewbench.results import results_file
-from skewbench.run import launch
 
 DRIVERS = {"host": "bin/train", "cuda": "cuda_on_cpu/bin/train"}  # below a build folder
 CLOCK = f"recorded/{results_file.CLOCK}"

@@ -18,9 +18,9 @@ from pathlib import Path
 
 import click
 
-from skewbench import Error, repository
+from skewbench import Error
+from skewbench.launch import launch, repository
 from skewbench.paths import ROOT
-from skewbench.run import launch
 
 BLOCK = re.compile(
     r"^<!-- output of: (?P<command>.+) -->\n(?:(?!<!--).*\n)*<!-- end(?P<style> quietly| folded|) -->$", re.MULTILINE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import graphlib
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from fnmatch import fnmatch
 
 # A C++ file may include its own folder and what is listed for it, transitively. The first matching pattern applies.
@@ -36,38 +36,23 @@ INCLUDES = {
 CPP_FOLDERS = ("kernels", "comm", "partitions", "bench")
 INCLUDE = re.compile(r'\s*#\s*include\s*(?P<quote>["<])(?P<header>[^">]+)[">]')
 
-# A module of skewbench may import its own subpackage and what is listed for it, transitively. Tests import anything.
-IMPORTS = {
-    "paths": [],
-    "names": [],
-    "spinner": [],
-    "packages": [],
-    "user_sources": ["paths", "names", "spinner", "packages"],
-    "pytorch": ["user_sources", "worker", "pickled_task"],
-    "worker": ["pytorch"],
-    "graphs": ["paths", "names"],
-    "convert": ["graphs"],
-    "pickled_task": ["pytorch"],
-    "data": ["pytorch"],
-    "sweeps": ["data"],
-    "results": ["sweeps"],
-    "figures": ["results", "report"],
-    "report": ["figures"],
-    "comm": ["report"],
-    "papers": ["report"],
-    "cases": ["papers", "graphs"],
-    "run": ["cases", "repository"],
-    "repository": ["run"],
-    "measure": ["run", "comm"],
-    "api": ["run", "comm"],
-    "commands": ["measure", "convert"],
-    "cli": ["commands"],
-    "__main__": ["cli"],
-}
+# The package from top to bottom. A module may import its own group and all lower rows. Tests import anything.
+IMPORTS = [
+    ["__main__ cli commands api"],
+    ["leaderboard", "bench", "papers"],
+    ["sweep"],
+    ["report"],
+    ["launch", "pytorch worker pickled_task"],
+    ["results"],
+    ["data"],
+    ["file_names hdf5_file names option_values packages paths spinner toml_file user_sources"],
+]
+# {a folder or module of the package: its row and its group}
+PLACES = {name: (row, group) for row, groups in enumerate(IMPORTS) for group in groups for name in group.split()}
 NOT_INSTALLED = ("analysis", "examples", "tests", "tools")
 # These subpackages only process files. The exception runs `topology` for the edges of the graph that it draws.
-NO_SUBPROCESS = ("sweeps", "results", "figures", "report", "comm", "papers")
-SUBPROCESS_EXCEPTION = "skewbench.figures.worker_graphs"
+NO_SUBPROCESS = ("results", "report", "papers")
+SUBPROCESS_EXCEPTION = "skewbench.report.worker_graphs"
 
 
 def _folder_rule(path: str) -> tuple[str, list[str]]:
@@ -81,21 +66,17 @@ def _folder_rule(path: str) -> tuple[str, list[str]]:
     return "", []
 
 
-def _reachable(start: list[str], dependencies: Callable[[str], list[str]]) -> set[str]:
-    """Returns the layers of `start` and their transitive dependencies."""
+def _included_folders(listed: list[str]) -> set[str]:
+    """Returns the folders of `listed`, and all that they may include."""
     found = set()
-    pending = list(start)
+    pending = list(listed)
     while pending:
-        layer = pending.pop()
-        if layer not in found:
-            found.add(layer)
-            pending += dependencies(layer)
+        folder = pending.pop()
+        if folder not in found:
+            found.add(folder)
+            _, allowed = _folder_rule(f"{folder}/file")
+            pending += allowed
     return found
-
-
-def _included_folders(folder: str) -> list[str]:
-    _, allowed = _folder_rule(f"{folder}/file")
-    return allowed
 
 
 def check_includes(path: str, text: str) -> Iterator[str]:
@@ -107,7 +88,7 @@ def check_includes(path: str, text: str) -> Iterator[str]:
         listed = [*listed, "kernels/testing"]
         if folder.startswith("bench/train/"):  # these tests may run the whole driver
             listed.append("bench/train/testing")
-    allowed = _reachable(listed, _included_folders) | {folder}
+    allowed = _included_folders(listed) | {folder}
     for number, line in enumerate(text.splitlines(), 1):
         include = INCLUDE.match(line)
         if not include:
@@ -139,7 +120,7 @@ def _imports(path: str, text: str) -> Iterator[tuple[int, str]]:
 
 
 def _layer(module: str) -> str:
-    """Returns "run" for skewbench.run.launch, and "" for a module that is not below skewbench."""
+    """Returns "launch" for skewbench.launch.launch, and "" for a module that is not below skewbench."""
     return module.split(".")[1] if module.startswith("skewbench.") else ""
 
 
@@ -151,9 +132,11 @@ def _import_violation(module: str, imported: str) -> str:
         return f"skewbench must not import {imported_package}, which is not installed"
     layer, imported_layer = _layer(module), _layer(imported)
     if imported == "subprocess" and layer in NO_SUBPROCESS and module != SUBPROCESS_EXCEPTION:
-        return f"{layer} must not start programs; that belongs in run"
-    if layer and imported_layer in IMPORTS and imported_layer not in _reachable([layer], lambda name: IMPORTS[name]):
-        return f"{layer} must not import {imported_layer}"
+        return f"{layer} must not start programs; that belongs in launch"
+    if layer and imported_layer in PLACES:
+        (row, group), (imported_row, imported_group) = PLACES[layer], PLACES[imported_layer]
+        if imported_row <= row and imported_group != group:
+            return f"{layer} must not import {imported_layer}"
     return ""
 
 
@@ -164,7 +147,7 @@ def check_imports(sources: dict[str, str]) -> list[str]:
     for path, text in sources.items():
         module = _module_name(path)
         graph[module] = set()
-        if _layer(module) and _layer(module) not in IMPORTS:
+        if _layer(module) and _layer(module) not in PLACES:
             violations.add(f"{path}: add {_layer(module)} to IMPORTS in python/tools/layers.py")
             continue
         for line, imported in _imports(path, text):

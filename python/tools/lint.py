@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from skewbench import repository
+from skewbench.launch import repository
 from skewbench.paths import BUILD, ROOT
 from tools import layers
 

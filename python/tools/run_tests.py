@@ -20,8 +20,8 @@ from pathlib import Path
 import click
 
 from skewbench import Error
+from skewbench.launch import launch
 from skewbench.paths import BUILD, ROOT
-from skewbench.run import launch
 from tools import gtest_programs, slower_tests
 from tools.counts import Counts, count_gtest, count_pytest
 

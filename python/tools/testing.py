@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
+from skewbench.launch import launch
 from skewbench.paths import ROOT
-from skewbench.run import launch
 
 # run_tests.py sets both variables. Plain pytest assumes that the kernels were built if nvcc is installed.
 IS_FULL = bool(os.environ.get("SKEWBENCH_TEST_FULL"))

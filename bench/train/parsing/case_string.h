@@ -20,7 +20,7 @@ std::string to_case_string(const Options& options);
 Options from_case_string(const std::string& text);
 
 /// The path of a case's result in `folder`, such as FOLDER/ring-d_psgd-label100-3f2a1c9e.h5.
-/// The ID matches python/skewbench/sweeps/file_names.py. A result or checkpoint with this ID,
+/// The ID matches python/skewbench/file_names.py. A result or checkpoint with this ID,
 /// or with the long name of earlier versions, keeps its name.
 std::string result_path_in(const std::string& folder, const std::string& case_string, const std::string& variant);
 

@@ -11,10 +11,9 @@ from pathlib import Path
 import click
 
 from skewbench import paths
-from skewbench.comm import comm_results, compare_comm
+from skewbench.bench import comm, comm_results, compare_comm, compute
+from skewbench.bench.target import Target
 from skewbench.commands.shared import POSITIVE, Group, ProgramCommand
-from skewbench.measure import comm, compute
-from skewbench.measure.target import Target
 from skewbench.report import layout
 
 TRAIN_PARTS = ("models", "training", "memory", "start-up")

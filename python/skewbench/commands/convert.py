@@ -10,11 +10,11 @@ import click
 
 from skewbench import Error
 from skewbench.commands.shared import Group
-from skewbench.convert import partition, reading
 from skewbench.data import published_splits
-from skewbench.graphs import programs
+from skewbench.data.convert import partition, reading
+from skewbench.data.graphs import programs
+from skewbench.launch.progress import advise, command_text
 from skewbench.report import layout
-from skewbench.run.progress import advise, command_text
 from skewbench.spinner import Spinner
 
 file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
@@ -101,7 +101,7 @@ def convert_topology(
 
     FILE is an edge list, an adjacency matrix or list, GML or GraphML, with any node labels.
     """
-    from skewbench.convert import topology  # NetworkX is slow to load
+    from skewbench.data.convert import topology  # NetworkX is slow to load
 
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
@@ -133,7 +133,7 @@ def convert_network(
 
     FILE is a square matrix (text, JSON or NumPy), a table with a row per link, GML or GraphML.
     """
-    from skewbench.convert import network  # NetworkX is slow to load
+    from skewbench.data.convert import network  # NetworkX is slow to load
 
     out = _new_path(out, file, ".network.csv")
     if unit is None or bandwidth is None or round_trip is None:

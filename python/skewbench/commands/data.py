@@ -13,7 +13,7 @@ import click
 from skewbench import Error, paths
 from skewbench.commands.shared import Group
 from skewbench.data import fetch as fetching
-from skewbench.run import launch
+from skewbench.launch import launch
 from skewbench.spinner import Spinner
 
 PATH = click.Path(path_type=Path, readable=False)

@@ -13,21 +13,20 @@ from typing import Any
 import click
 
 from skewbench import Error, paths
-from skewbench.cases import sweep_cases
 from skewbench.commands import shared
-from skewbench.graphs import programs
+from skewbench.data.graphs import programs
+from skewbench.launch import launch
+from skewbench.launch.progress import duration, say
+from skewbench.leaderboard import replay, rules_file, scoring, training
+from skewbench.leaderboard.rules_file import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
+from skewbench.leaderboard.training import LeaderboardRuns
 from skewbench.names import in_lower_case
 from skewbench.report import layout
-from skewbench.report import leaderboard as report
 from skewbench.report.result_table import number
 from skewbench.results import stored
-from skewbench.run import launch, leaderboard, replay
-from skewbench.run.leaderboard import LeaderboardRuns
-from skewbench.run.progress import duration, say
-from skewbench.run.runner import Runner, Settings
 from skewbench.spinner import Spinner
-from skewbench.sweeps import leaderboard_rules
-from skewbench.sweeps.leaderboard_rules import COMMUNICATION, DIVISIONS, Entry, Rules, Target, Workload
+from skewbench.sweep import sweep_cases
+from skewbench.sweep.runner import Runner, Settings
 
 LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
 BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
@@ -133,7 +132,7 @@ def command(**options: Any) -> None:
     """
     request = Request(**options)
     with Spinner("Preparing the leaderboard"):
-        plan = _plan(request, leaderboard_rules.read_rules())
+        plan = _plan(request, rules_file.read_rules())
     progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
     with contextlib.redirect_stdout(progress):
         groups = _trained_runs(plan, request)
@@ -167,7 +166,7 @@ def _trained_runs(plan: Plan, request: Request) -> list[LeaderboardRuns] | None:
     groups = plan.scored_runs()
     trains_baselines = plan.changes or (request.store and not request.algorithm and not request.entry_file)
     if not trains_baselines:
-        plan.notes += leaderboard.drop_incomplete_entries(groups, plan.rules)
+        plan.notes += training.drop_incomplete_entries(groups, plan.rules)
     return groups if _train(runner, groups, request.dry_run) else None
 
 
@@ -206,7 +205,7 @@ def _reference(entries: list[Entry], rules: Rules) -> Entry:
 
 def _baselines(rules: Rules, only: str, division: str | None) -> list[Entry]:
     """Returns the leaderboard's entries that the options select, and always the reference."""
-    listed = leaderboard_rules.leaderboard_entries(rules)
+    listed = rules_file.leaderboard_entries(rules)
     in_division = [entry.name for entry in listed if division in (None, entry.division)]
     matching = [name for name in in_division if re.search(only, name, re.IGNORECASE)]
     if not matching:
@@ -215,13 +214,13 @@ def _baselines(rules: Rules, only: str, division: str | None) -> list[Entry]:
 
 
 def _user_entries(request: Request, rules: Rules, baselines: list[Entry]) -> list[Entry]:
-    user_entries = leaderboard_rules.read_entries(request.entry_file, rules) if request.entry_file else []
+    user_entries = rules_file.read_entries(request.entry_file, rules) if request.entry_file else []
     division = request.division or COMMUNICATION
     for text in map(in_lower_case, request.algorithm):
         options = {"algorithm": text} | ({"topology": in_lower_case(request.topology)} if request.topology else {})
         file, colon, arguments = text.partition(":")
         user_entries.append(
-            leaderboard_rules.entry_with_learning_rates(Path(file).name + colon + arguments, options, division, rules)
+            rules_file.entry_with_learning_rates(Path(file).name + colon + arguments, options, division, rules)
         )
     names = [entry.name for entry in baselines + user_entries]
     for user_entry in user_entries:
@@ -285,7 +284,7 @@ def _runnable(
         for workload in workloads:
             if entry in baselines and workload == rules.workloads[workload.name]:
                 continue  # known to fit, and asking the driver is slow
-            entry, reasons = leaderboard.without_invalid_settings(entry, workload, rules)
+            entry, reasons = training.without_invalid_settings(entry, workload, rules)
             if reasons and must_fit:
                 raise Error(reasons[0])
             if reasons:
@@ -304,7 +303,7 @@ def _is_custom(workload: Workload, reference: Entry, rules: Rules) -> bool:
 
 
 def _with_found_target(group: LeaderboardRuns) -> Workload:
-    target = report.target_from(group.runs(), group.workload)
+    target = scoring.target_from(group.runs(), group.workload)
     say(f"All-reduce has set the target of {group.workload.name}: {target}.")
     return group.workload.with_target(target)
 
@@ -333,9 +332,9 @@ def _train(
     return True
 
 
-def _print_estimate(trials: list[leaderboard.Trial], runner: Runner) -> None:
+def _print_estimate(trials: list[training.Trial], runner: Runner) -> None:
     parallel = min(len(trials), runner.settings.jobs, launch.cores())
-    seconds = leaderboard.core_seconds(trials) / parallel
+    seconds = training.core_seconds(trials) / parallel
     say(f"Runs to train: {len(trials)}, {parallel} at a time.")
     say(f"Their full sample budgets would take roughly {duration(seconds)}.")
     say("A run ends at its target, which often saves a quarter to a half of that.")
@@ -346,8 +345,8 @@ def _target_table(groups: list[LeaderboardRuns], rules: Rules) -> layout.Block:
     rows = []
     for group in groups:
         runs, samples = group.runs(), group.workload.samples
-        is_loss = report.target_from(runs, group.workload).is_loss
-        values = [report.reached(runs, is_loss, fraction * samples) for fraction in (1 / 4, 1 / 2)]
+        is_loss = scoring.target_from(runs, group.workload).is_loss
+        values = [scoring.reached(runs, is_loss, fraction * samples) for fraction in (1 / 4, 1 / 2)]
         rows.append([group.workload.name, samples, *(str(Target(round(value, 3), is_loss)) for value in values)])
     title = f"{rules.reference} on seed {rules.target_seed}: the best score so far, as the median of its settings"
     return layout.Block(title, ["workload", "budget in samples", "after a quarter", "after a half"], rows)
@@ -362,26 +361,26 @@ def _title(plan: Plan, request: Request) -> str:
 
 
 def _show(groups: list[LeaderboardRuns], plan: Plan, request: Request) -> None:
-    results = [leaderboard.simulate(group, plan.networks, plan.route, plan.rules) for group in groups]
+    results = [training.simulate(group, plan.networks, plan.route, plan.rules) for group in groups]
     if request.format == "csv":
-        layout.show(report.listing(results), format="csv")
+        layout.show(scoring.listing(results), format="csv")
         _print_notes(plan)
         return
-    blocks = [report.times(each) for each in results]
+    blocks = [scoring.times(each) for each in results]
     for block, each in zip(blocks, results):
         if not each.can_be_scored:
             block.notes.append(f"{each.rules.reference} missed the target, so this workload is not scored")
     scored = [each for each in results if each.can_be_scored]
-    score_tables = report.score_tables(scored, _title(plan, request)) if scored else []
+    score_tables = scoring.score_tables(scored, _title(plan, request)) if scored else []
     annotated = score_tables[-1] if score_tables else blocks[0]
     annotated.notes += plan.notes + stored.notes(outcome for group in groups for outcome in group.stored_outcomes())
     layout.show(*score_tables, *blocks, format=request.format)
 
 
 def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:
-    from skewbench.figures import winner_map  # Matplotlib is slow to load
+    from skewbench.leaderboard import winner_map  # Matplotlib is slow to load
 
-    results = [leaderboard.simulate_grid(group, LATENCIES, BANDWIDTHS, plan.route, plan.rules) for group in groups]
+    results = [training.simulate_grid(group, LATENCIES, BANDWIDTHS, plan.route, plan.rules) for group in groups]
     figure.parent.mkdir(parents=True, exist_ok=True)
     with Spinner("Drawing the figure"):
         winner_map.draw(results, LATENCIES, BANDWIDTHS, figure)
@@ -390,12 +389,12 @@ def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:
 
 
 def _write_page(groups: list[LeaderboardRuns], plan: Plan, title: str, path: Path) -> None:
-    from skewbench.report import leaderboard_page as page  # Matplotlib is slow to load
+    from skewbench.leaderboard import page  # Matplotlib is slow to load
 
     path.parent.mkdir(parents=True, exist_ok=True)
     results = []
     for group in groups:
-        results.append(leaderboard.simulate_grid(group, page.LATENCIES, page.BANDWIDTHS, plan.route, plan.rules))
+        results.append(training.simulate_grid(group, page.LATENCIES, page.BANDWIDTHS, plan.route, plan.rules))
     path.write_text(page.render(results, title, plan.notes), encoding="utf-8")
     click.echo(f"Interactive page: {paths.relative(path)}")
     _print_notes(plan)

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from skewbench import Error, names, paths
-from skewbench.run import launch
+from skewbench.launch import launch
 
 
 @dataclass

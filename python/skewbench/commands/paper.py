@@ -8,26 +8,28 @@ from pathlib import Path
 import click
 
 from skewbench import paths
-from skewbench.cases import paper_runs, sweep_cases
 from skewbench.commands import shared
+from skewbench.launch import launch
+from skewbench.launch.progress import advise, say
 from skewbench.papers import (
     agreement,
     claims,
     claims_report,
     comparison,
+    paper_runs,
     published,
     steps_figure,
     summary,
     table_figure,
     tables,
+    training,
     verdict,
 )
 from skewbench.papers.status import ReproductionStatus
 from skewbench.report import layout
-from skewbench.run import launch, papers, slurm
-from skewbench.run.progress import advise, say
-from skewbench.run.runner import Runner, Settings
 from skewbench.spinner import Spinner
+from skewbench.sweep import slurm, sweep_cases
+from skewbench.sweep.runner import Runner, Settings
 
 format_option = click.option(
     "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
@@ -88,12 +90,12 @@ def run(
     files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
     if cluster and slurm.read_cluster(cluster).reserves_gpus:
         files = [file.on_gpus() for file in files]
-    parts = papers.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
+    parts = training.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
     if cluster:
-        papers.submit_table(parts, cluster, dry_run)
+        training.submit_table(parts, cluster, dry_run)
         return
     runner = Runner(Settings(jobs, ranks, store=store))
-    papers.run_table(runner, parts, dry_run)
+    training.run_table(runner, parts, dry_run)
     counts_differ = False
     if not (dry_run or runner.is_stopped):
         if table.is_exact:
@@ -223,7 +225,7 @@ def judge_claims(
         raise click.UsageError("--jobs, --set and --store need --run")
     runner = Runner(Settings(jobs or launch.pool_size(), store=store))
     if run:
-        papers.run_claims(runner, claims.files(names), overrides)
+        training.run_claims(runner, claims.files(names), overrides)
     if runner.signal:
         sys.exit(runner.finish())
     with Spinner("Evaluating the claims") as spinner:

@@ -8,14 +8,13 @@ from pathlib import Path
 import click
 
 from skewbench import Error, names, paths
-from skewbench.cases import sweep_cases
-from skewbench.comm import comm_report, comm_results
-from skewbench.measure import comm
+from skewbench.bench import comm, comm_report, comm_results
 from skewbench.report import answer, layout, table
 from skewbench.report.result_table import CLOCKS, METRICS, Grid
 from skewbench.results.outcome import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
 from skewbench.spinner import Spinner
+from skewbench.sweep import sweep_cases
 
 MAX_LINES = 80  # of tables in the terminal
 

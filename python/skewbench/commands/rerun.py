@@ -8,17 +8,17 @@ import sys
 import click
 
 from skewbench import Error
-from skewbench.cases import sweep_cases
-from skewbench.cases.expansion import expand
 from skewbench.commands import shared
+from skewbench.launch.progress import duration, say
 from skewbench.report import layout
 from skewbench.results import liveness, stored
 from skewbench.results.results_file import Run
 from skewbench.results.stored import StoredRun
-from skewbench.run.progress import duration, say
-from skewbench.run.runner import Runner, Settings, Task
 from skewbench.spinner import Spinner
-from skewbench.sweeps.sweep_file import SweepFile
+from skewbench.sweep import sweep_cases
+from skewbench.sweep.expansion import expand
+from skewbench.sweep.runner import Runner, Settings, Task
+from skewbench.sweep.sweep_file import SweepFile
 
 # {column of a stored run: its name for the user}
 RESULTS = {

@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from skewbench import Error, names, paths
-from skewbench.run import launch
+from skewbench.launch import launch
 
 POSITIVE = click.IntRange(min=1)
 

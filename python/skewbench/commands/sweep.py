@@ -8,14 +8,13 @@ import sys
 import click
 
 from skewbench import Error
-from skewbench.cases.expansion import check_tasks
-from skewbench.cases.sweep_cases import as_submitted
 from skewbench.commands import shared
-from skewbench.run import slurm, sweeps
-from skewbench.run.progress import advise, say
-from skewbench.run.runner import Runner, Settings
-from skewbench.run.tune import add_tune_table, first_trials
-from skewbench.sweeps import sweep_file
+from skewbench.launch.progress import advise, say
+from skewbench.sweep import slurm, sweep_file, sweeps
+from skewbench.sweep.expansion import check_tasks
+from skewbench.sweep.runner import Runner, Settings
+from skewbench.sweep.sweep_cases import as_submitted
+from skewbench.sweep.tune import add_tune_table, first_trials
 
 
 class SweepCommands(shared.Group):

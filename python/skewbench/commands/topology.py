@@ -12,12 +12,12 @@ from pathlib import Path
 import click
 
 from skewbench import Error, paths
-from skewbench.cases import driver
 from skewbench.commands.shared import Group, ProgramCommand, write_program_options
-from skewbench.graphs import by_delay, edge_list, programs, stl_fw
+from skewbench.data.graphs import by_delay, edge_list, programs, stl_fw
+from skewbench.launch.progress import advise
 from skewbench.report import layout
-from skewbench.run.progress import advise
 from skewbench.spinner import Spinner
+from skewbench.sweep import driver
 
 SIZE_PREFIXES = {"": 1, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
 MAX_WORKERS = 512  # `topology --compare` accepts no more with --network

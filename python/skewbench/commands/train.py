@@ -17,11 +17,10 @@ from pathlib import Path
 
 import click
 
-from skewbench import Error, paths
-from skewbench.cases.driver import KEPT_LINES, first_cause
+from skewbench import Error, file_names, paths
 from skewbench.commands.shared import POSITIVE, ProgramCommand, error_text
-from skewbench.run import launch, progress
-from skewbench.sweeps import file_names
+from skewbench.launch import launch, progress
+from skewbench.sweep.driver import KEPT_LINES, first_cause
 
 DEFAULT_FOLDER = paths.WORK / "results/runs/train"
 # The driver answers these by itself, without MPI.

@@ -1,1 +1,1 @@
-"""Tools that fetch and prepare datasets and rebuild published splits."""
+"""Datasets, and other people's graphs, networks and partitions."""

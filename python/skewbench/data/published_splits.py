@@ -20,7 +20,7 @@ from numpy.random import RandomState
 
 from skewbench import Error, paths
 from skewbench.data import fetch
-from skewbench.pytorch.hdf5_file import open_hdf5, write_attributes, write_dataset
+from skewbench.hdf5_file import open_hdf5, write_attributes, write_dataset
 
 CLASSES = 10
 GROUP = 10  # workers that share a pool of samples in DPA's splits

@@ -78,7 +78,7 @@ def summary(points: list[Point]) -> str:
 
 def draw(points: list[Point], path: Path) -> None:
     """Writes the figure as SVG, PDF or PNG. Raises Error if there is no point."""
-    from skewbench.figures import figure_style  # Matplotlib is slow to load
+    from skewbench.report import figure_style  # Matplotlib is slow to load
 
     if not points:
         raise Error("no published accuracy has stored runs at full scale, so there is nothing to draw")

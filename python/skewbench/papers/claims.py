@@ -12,15 +12,15 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.names import choose, unknown
+from skewbench.option_values import same_value
 from skewbench.papers import metrics
 from skewbench.papers.verdict import Interval, mean_interval
 from skewbench.paths import ROOT
 from skewbench.results import stored
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import CLOCK, OLD_CLOCK, Run
-from skewbench.sweeps import sweep_file
-from skewbench.sweeps.option_values import same_value
-from skewbench.sweeps.toml_file import as_list, read_toml
+from skewbench.sweep import sweep_file
+from skewbench.toml_file import as_list, read_toml
 
 CLAIMS = ROOT / "jobs/claims"
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"

@@ -169,7 +169,7 @@ def _number_text(value: float, metric: str) -> str:
 
 def draw(claims: list[Claim], path: Path) -> None:
     """Writes the figure, with one panel for each unit. A hollow mark means that seeds are missing."""
-    from skewbench.figures.figure_style import STYLE, log_ticks, plt, save  # Matplotlib is slow to load
+    from skewbench.report.figure_style import STYLE, log_ticks, plt, save  # Matplotlib is slow to load
 
     panels = defaultdict(list)
     for claim in sorted(claims, key=lambda claim: claim.source):

@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 import numpy as np
 
+from skewbench.option_values import NOT_PART_OF_A_CASE, same_value
 from skewbench.papers import metrics, verdict
 from skewbench.papers.published import PublishedCell, PublishedTable, sweep_names
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.papers.verdict import Judgement
 from skewbench.results import step_counts, stored
 from skewbench.results.outcome import Outcome
-from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE, same_value
 
 SAME, TUNED = "paper", "ours"
 RATES = {SAME: "the paper's learning rates", TUNED: "our own learning rates"}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
+from skewbench.option_values import task_name
 from skewbench.paths import PACKAGE
-from skewbench.sweeps.option_values import task_name
-from skewbench.sweeps.toml_file import read_toml
+from skewbench.toml_file import read_toml
 
 PATH = PACKAGE / "papers/training_costs.toml"
 

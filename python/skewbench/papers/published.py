@@ -13,8 +13,8 @@ from pathlib import Path
 from skewbench import Error, names, paths
 from skewbench.papers import metrics, published_steps
 from skewbench.papers.published_steps import PublishedSteps
-from skewbench.sweeps.sweep_file import SweepFile
-from skewbench.sweeps.toml_file import as_list, read_toml
+from skewbench.sweep.sweep_file import SweepFile
+from skewbench.toml_file import as_list, read_toml
 
 PUBLISHED = paths.ROOT / "results/published"
 TABLES = paths.ROOT / "jobs/papers"

@@ -16,7 +16,7 @@ OURS: dict = {"marker": "o", "markersize": 3.5}
 
 def draw(table: PublishedTable, results: list[CellResult], path: Path) -> None:
     """Writes the figure as SVG, PDF or PNG. Both sets of points are means over the seeds that we have run."""
-    from skewbench.figures import figure_style  # Matplotlib is slow to load
+    from skewbench.report import figure_style  # Matplotlib is slow to load
 
     columns = sorted({cell.column for cell in table.cells}, key=float)
     rows = defaultdict(list)

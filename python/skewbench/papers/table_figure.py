@@ -21,7 +21,7 @@ PUBLISHED, OURS = "#8c959f", "#0b7bc0"
 
 def draw(table: PublishedTable, results: list[CellResult], path: Path) -> None:
     """Writes the figure as SVG, PDF or PNG. Raises Error if the table has no accuracies."""
-    from skewbench.figures import figure_style  # Matplotlib is slow to load
+    from skewbench.report import figure_style  # Matplotlib is slow to load
 
     cells = [cell for cell in table.cells if cell.published and cell.is_accuracy]
     if not cells or table.against:

@@ -21,7 +21,7 @@ try:
     import h5py
     import torch
 
-    from skewbench.pytorch.hdf5_file import create_group, open_hdf5, read_attributes, write_attributes, write_dataset
+    from skewbench.hdf5_file import create_group, open_hdf5, read_attributes, write_attributes, write_dataset
 except ImportError as error:
     raise Error(f"saved models need the package {error.name}; install it, or run `make python` in a clone") from None
 

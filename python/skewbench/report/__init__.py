@@ -1,1 +1,1 @@
-"""Tables and the HTML report."""
+"""Tables, figures, findings and the HTML report of a sweep."""

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 import numpy as np
 
+from skewbench.option_values import KEEP_THE_RATE
 from skewbench.report import methods
 from skewbench.report.result_table import CLOCK_OPTIONS, METRICS, Cell, Grid
 from skewbench.report.table import OUTDATED_MARK
 from skewbench.results.outcome import Outcome, SweepResults
-from skewbench.sweeps.sweep_file import KEEP_THE_RATE
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
 MAX_NAMES = 3  # in a sentence
@@ -103,19 +103,19 @@ def cautions(grid: Grid) -> list[str]:
 def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
     """Returns a warning if the report compares methods at a shared learning rate that is not known to be tuned."""
     rates = _shared_learning_rates(grid)
-    file = sweep.file
-    if not rates or not grid.runs or (file and file.rate_keys()):
+    tuning = sweep.tuning
+    if not rates or not grid.runs or (tuning and tuning.is_tuned):
         return None
     text = f"The methods share one learning rate ({listed(rates)}). Tuning it for each can change their order. "
-    if file is None:
+    if tuning is None:
         text += "If you have not done so, list the cases in a sweep file, and run:"
-    elif any("lr" in choice for choice in file.choices):
+    elif tuning.has_lr_in_grid:
         text += "Remove lr from each [[grid]], and run:"
     else:
         text += "This sweep is untuned. To tune it:"
 
-    command = ["skewbench", "sweep", "tune", str(file.path) if file else "FILE.toml"]
-    if file is None or "tune" not in file.content:
+    command = ["skewbench", "sweep", "tune", tuning.path if tuning else "FILE.toml"]
+    if tuning is None or not tuning.has_table:
         command += ["--holdout", str(_validation_samples(grid))]
     return Advice(text, shlex.join(command))
 

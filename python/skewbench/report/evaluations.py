@@ -5,9 +5,9 @@ from __future__ import annotations
 import csv
 from pathlib import Path
 
+from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.results import results_file
 from skewbench.results.outcome import Outcome
-from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
 
 
 def evaluation_rows(case: Outcome) -> list[dict]:

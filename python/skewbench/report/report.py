@@ -7,8 +7,8 @@ from pathlib import Path
 
 import jinja2
 
-from skewbench.figures import figure_style, figures
-from skewbench.report import answer, evaluations, layout, table
+from skewbench import paths
+from skewbench.report import answer, evaluations, figure_style, figures, layout, table
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.results.outcome import Outcome, SweepResults, state_text
@@ -22,7 +22,7 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
     drawings = figures.draw_figures(grid, folder / "figures")
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
     write_page(
-        "report.html",
+        "report/templates/report.html",
         folder,
         drawings,
         title=sweep.name,
@@ -90,8 +90,8 @@ def _facts(case: Outcome) -> dict[str, str]:
 
 
 def fill_template(name: str, **values: object) -> str:
-    """Renders one of the files in templates/. Values are escaped for HTML."""
-    loader = jinja2.PackageLoader("skewbench.report")
+    """Renders a template, such as "report/templates/table.html". Values are escaped for HTML."""
+    loader = jinja2.FileSystemLoader(paths.PACKAGE)
     environment = jinja2.Environment(
         loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True, undefined=jinja2.StrictUndefined
     )

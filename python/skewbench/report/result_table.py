@@ -10,11 +10,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from skewbench.file_names import LAUNCH
+from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.results.outcome import STATES, Outcome, state_text
 from skewbench.results.results_file import Run
-from skewbench.sweeps.file_names import LAUNCH
-from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
 
 METRICS = {
     "mean": "mean worker",

@@ -8,13 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from skewbench import Error
-from skewbench.sweeps.file_names import full_name
-from skewbench.sweeps.input_names import stated_skew, stated_topology
-from skewbench.sweeps.option_values import same_value
+from skewbench.file_names import full_name
+from skewbench.option_values import same_value
+from skewbench.results.input_names import stated_skew, stated_topology
 
 if TYPE_CHECKING:
     from skewbench.results.results_file import Run
-    from skewbench.sweeps.sweep_file import SweepFile
 
 # The driver's defaults, which a case string does not distinguish from stated values. A test checks them.
 UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
@@ -115,6 +114,16 @@ class Outcome:
 
 
 @dataclass
+class Tuning:
+    """How a sweep file chooses its learning rates."""
+
+    path: str  # of the file
+    has_table: bool  # [tune]
+    is_tuned: bool  # some cases take their learning rate from that search
+    has_lr_in_grid: bool
+
+
+@dataclass
 class SweepResults:
     """The outcomes that one report shows."""
 
@@ -125,4 +134,4 @@ class SweepResults:
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
     problems: list[str] = field(default_factory=list)  # the notes about unreadable files and failed cases
-    file: SweepFile | None = None  # if the report is that of a sweep file
+    tuning: Tuning | None = None  # if the report is that of a sweep file

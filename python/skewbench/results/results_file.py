@@ -17,9 +17,9 @@ import h5py
 import numpy as np
 
 from skewbench import Error, paths, user_sources
-from skewbench.pytorch.hdf5_file import open_hdf5, read_attributes
+from skewbench.file_names import full_name, run_id
+from skewbench.hdf5_file import open_hdf5, read_attributes
 from skewbench.results.liveness import writer_may_live
-from skewbench.sweeps.file_names import full_name, run_id
 
 SCHEMA = 3
 READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths

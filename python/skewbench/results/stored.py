@@ -19,13 +19,12 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
+from skewbench.file_names import LAUNCH
+from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.results import liveness, results_file, step_counts
+from skewbench.results.input_names import stated_skew, stated_topology
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run
-from skewbench.sweeps.file_names import LAUNCH
-from skewbench.sweeps.input_names import stated_skew, stated_topology
-from skewbench.sweeps.option_values import NOT_PART_OF_A_CASE
-from skewbench.sweeps.sweep_file import EXAMPLES
 
 FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
@@ -148,10 +147,10 @@ class StoredRun(Run):
         options["skew"] = stated_skew(self.config)
         options["topology"] = stated_topology(self.config)
         if ".py@" in self.config["algorithm"]:
-            options["algorithm"] = EXAMPLES + self.config["algorithm"]
+            options["algorithm"] = paths.EXAMPLES + self.config["algorithm"]
         if "task" in options:  # a result names the file without its folder, and fills in what the task defines
             is_whole_task = options["dataset"] == "own"
-            task = EXAMPLES + self.config["task"]
+            task = paths.EXAMPLES + self.config["task"]
             del options["task"]
             options = {name: value for name, value in options.items() if name != "model" and value != "own"}
             options["task" if is_whole_task else "model"] = task

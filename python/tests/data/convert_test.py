@@ -14,9 +14,9 @@ from click.testing import CliRunner
 
 from skewbench import Error
 from skewbench.cli import skewbench
-from skewbench.convert import partition
-from skewbench.graphs import programs
-from skewbench.pytorch.hdf5_file import read_attributes
+from skewbench.data.convert import partition
+from skewbench.data.graphs import programs
+from skewbench.hdf5_file import read_attributes
 
 DATASET = "synthetic:4x4x1,4,40,8"
 PINGS = "--unit ms --round-trip --bandwidth 1Gbit/s"

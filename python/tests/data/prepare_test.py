@@ -14,8 +14,8 @@ import pytest
 from PIL import ExifTags, Image, ImageOps, PngImagePlugin
 
 from skewbench import Error
-from skewbench.cases import driver
 from skewbench.data.prepare import Conversion, prepare
+from skewbench.sweep import driver
 from tests.train.helpers import small
 
 IMAGES = Path("images")

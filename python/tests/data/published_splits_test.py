@@ -12,11 +12,11 @@ import numpy as np
 import pytest
 
 from skewbench import Error, paths
-from skewbench.cases.expansion import expand
 from skewbench.data import published_splits
-from skewbench.pytorch.hdf5_file import read_attributes
+from skewbench.hdf5_file import read_attributes
 from skewbench.results import results_file
-from skewbench.sweeps.sweep_file import SweepFile
+from skewbench.sweep.expansion import expand
+from skewbench.sweep.sweep_file import SweepFile
 
 LABELS = np.arange(3200) % 10
 

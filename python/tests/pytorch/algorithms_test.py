@@ -12,11 +12,11 @@ import pytest
 import torch
 
 from skewbench import Error, user_sources
-from skewbench.cases.expansion import expand
 from skewbench.pytorch import algorithm_runner, replica
 from skewbench.report import methods
 from skewbench.results import results_file
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_file
+from skewbench.sweep.expansion import expand
 from skewbench.worker import Run, Worker
 from tests.train.helpers import QUADRATICS, SECONDS, SMALL, RunTest, TrainTest, contents, small, words
 

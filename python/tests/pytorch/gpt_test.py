@@ -7,10 +7,10 @@ import torch
 
 import skewbench
 from examples import gpt
-from skewbench.cases import driver
+from skewbench.leaderboard import rules_file
 from skewbench.paths import program
 from skewbench.results import results_file
-from skewbench.sweeps import leaderboard_rules
+from skewbench.sweep import driver
 from tests.fixture import capture
 
 ENGLISH = "this paragraph was left in English by the translators of the book"
@@ -53,7 +53,7 @@ def test_a_missing_text_names_its_package(tmp_path):
 
 def test_the_leaderboard_workload_gives_each_worker_one_language_and_stops_at_a_loss(tmp_path):
     write_handbook(tmp_path)
-    workload = leaderboard_rules.read_rules().workloads["gpt"]
+    workload = rules_file.read_rules().workloads["gpt"]
     options = workload.case({"algorithm": "all_reduce_sgd", "batch": 4, "lr": 0.02}, seed=1) | {
         "task": f"{gpt.__file__}:context=8,width=16,layers=1",
         "data": tmp_path,

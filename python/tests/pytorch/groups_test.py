@@ -8,12 +8,12 @@ import torch
 from torch import nn
 
 import skewbench
-from skewbench.cases import sweep_cases
 from skewbench.paths import program
 from skewbench.pytorch.tasks.model_inputs import ModelCaller
 from skewbench.pytorch.tasks.task_runner import TaskRunner
 from skewbench.report import table
 from skewbench.report.result_table import Grid
+from skewbench.sweep import sweep_cases
 from tests.fixture import capture
 
 # "eve" writes no test sample, and "zoe" no training sample.

@@ -4,10 +4,10 @@ import csv
 
 import pytest
 
-from skewbench.cases import driver
+from skewbench.launch import launch
 from skewbench.paths import program
 from skewbench.results.results_file import read_run
-from skewbench.run import launch
+from skewbench.sweep import driver
 
 TINY = {"dataset": "synthetic:4x4x1,4,400,40", "workers": 4, "epochs": "9steps", "eval-every": "1steps"}
 # With gradients of zero, it would never gossip.

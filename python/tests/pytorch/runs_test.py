@@ -19,11 +19,11 @@ import pytest
 import torch
 
 import skewbench
-from skewbench.cases.expansion import expand
+from skewbench.launch import launch
 from skewbench.paths import ROOT
 from skewbench.pytorch import pickled_task
-from skewbench.run import launch
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_file
+from skewbench.sweep.expansion import expand
 from tests.fixture import capture, wait_for, write_file
 
 QUADRATICS = dict(dataset="quadratics", workers=2, ranks=1, progress=False)

@@ -11,10 +11,10 @@ import numpy as np
 import pytest
 
 from skewbench import Error
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.paths import BUILD
 from skewbench.pytorch import rank, user_file
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
 from tests.fixture import TIMEOUT, capture, wait_for, write_file
 from tests.train.helpers import RunTest, contents
 

@@ -11,14 +11,13 @@ import pytest
 
 import skewbench
 from skewbench import paths, user_sources
-from skewbench.cases import sweep_cases
-from skewbench.cases.expansion import expand
+from skewbench.launch import launch
 from skewbench.pytorch import serve
 from skewbench.report.result_table import Grid
 from skewbench.results import results_file
-from skewbench.run import launch, sweeps
-from skewbench.run.job_files import JobFiles
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_cases, sweep_file, sweeps
+from skewbench.sweep.expansion import expand
+from skewbench.sweep.job_files import JobFiles
 from tests.fixture import capture, write_file
 
 TASK = """

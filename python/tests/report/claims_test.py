@@ -8,14 +8,13 @@ import pytest
 from pytest import approx
 
 from skewbench import Error
-from skewbench.cases import driver, paper_runs
-from skewbench.papers import claims, claims_report, metrics
+from skewbench.papers import claims, claims_report, metrics, paper_runs
 from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import read_run
-from skewbench.sweeps import sweep_file
-from tests.report.example_results import write_example
+from skewbench.sweep import driver, sweep_file
+from tests.results.example_results import write_example
 
 A, B, C = ({"algorithm": name} for name in "abc")
 KEYS = {"statement": "a is better", "metric": "accuracy", "of": A, "minus": B, "above": 2}

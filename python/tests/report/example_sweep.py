@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from skewbench.cases import sweep_cases
-from skewbench.cases.case import Case
 from skewbench.report import layout, table
 from skewbench.report.result_table import Cell, Grid
 from skewbench.results.outcome import SweepResults
-from tests.report.example_results import BUILD, DEFAULTS, case_string, write_example
+from skewbench.sweep import sweep_cases
+from skewbench.sweep.case import Case
+from tests.results.example_results import BUILD, DEFAULTS, case_string, write_example
 
 NAN = float("nan")
 GOOD = [[0.1, 0.1], [0.9, 0.9]]  # the accuracies of two workers, before and after training

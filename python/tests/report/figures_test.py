@@ -7,12 +7,12 @@ import numpy as np
 import pytest
 
 from skewbench import paths
-from skewbench.figures import curves, figure_style, figures
-from skewbench.figures.figure_style import plt
 from skewbench.papers import agreement
+from skewbench.report import curves, figure_style, figures
+from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
 from skewbench.results import stored
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_file
 from tests.report.example_sweep import NAN, ExampleSweep
 
 
@@ -66,8 +66,8 @@ def test_a_diverged_run_has_no_final_value_and_no_consensus(runs):
 def test_a_name_is_drawn_as_plain_text(runs, tmp_path, name):
     runs.write(options={"algorithm": f"{name}.py@0123abcd"})
     script = """
-from skewbench.cases.sweep_cases import load_folder
-from skewbench.figures import figures
+from skewbench.sweep.sweep_cases import load_folder
+from skewbench.report import figures
 figures.FIGURES = [figures.by_bytes]
 figures.draw_figures(figures.Grid(load_folder("s").cases), figures.Path())
 """

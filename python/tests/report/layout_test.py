@@ -75,9 +75,9 @@ def test_csv_holds_the_cells_alone():
 
 
 def test_html_is_escaped_and_marks_failures():
-    assert "&lt;i&gt;" in report.fill_template("table.html", block=AWKWARD)
+    assert "&lt;i&gt;" in report.fill_template("report/templates/table.html", block=AWKWARD)
     diverged = Block("", ["a", "b"], [["x", "diverged"]])
-    assert '<td class="failed">diverged' in report.fill_template("table.html", block=diverged)
+    assert '<td class="failed">diverged' in report.fill_template("report/templates/table.html", block=diverged)
 
 
 def test_printing_survives_an_ascii_locale():

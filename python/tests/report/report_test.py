@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench import Error, paths
-from skewbench.cases import sweep_cases
 from skewbench.commands.report import command
-from skewbench.figures import figures
+from skewbench.report import figures
+from skewbench.sweep import sweep_cases
 from tests.report.example_sweep import NAN, ExampleSweep
 
 CASES = [{"algorithm": name, "skew": skew} for name in ("d_psgd", "relaysgd") for skew in ("iid", "label:100")]

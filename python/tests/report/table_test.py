@@ -7,10 +7,10 @@ import numpy as np
 import pytest
 
 from skewbench import paths
-from skewbench.cases import sweep_cases
 from skewbench.report import layout, methods, result_table, table
 from skewbench.report.result_table import Grid
 from skewbench.results.outcome import Outcome
+from skewbench.sweep import sweep_cases
 from tests.report.example_sweep import GOOD, NAN, ExampleSweep
 
 RISING = [[0.1, 0.1], [0.5, 0.7], [0.8, 0.9]]

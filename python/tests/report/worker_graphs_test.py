@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from analysis import scaling
-from skewbench.figures import figures, worker_graphs
-from skewbench.figures.figure_style import plt
+from skewbench.report import figures, worker_graphs
+from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
 from skewbench.results import stored
 from tests.report.example_sweep import ExampleSweep

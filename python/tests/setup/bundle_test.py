@@ -12,8 +12,8 @@ from pathlib import Path
 import h5py
 import pytest
 
+from skewbench.hdf5_file import read_attributes
 from skewbench.paths import BUILD, ROOT
-from skewbench.pytorch.hdf5_file import read_attributes
 from tests.fixture import capture, write_file
 from tools import gtest_programs
 from tools.bundle import pack
@@ -105,12 +105,12 @@ class BundleTest(unittest.TestCase):
         self.assertRegex(text, r"/site/nvidia/cudnn/lib.* ''\n")
 
     def test_the_comparison_with_pytorch_has_its_modules(self):
-        self.assertTrue((self.bundle / "python/skewbench/measure/pytorch_steps.py").exists())
+        self.assertTrue((self.bundle / "python/skewbench/bench/pytorch_steps.py").exists())
         _, text = capture(
             [
                 sys.executable,
                 "-S",
-                "python/skewbench/measure/pytorch.py",
+                "python/skewbench/bench/pytorch.py",
                 "bin/bench_train",
                 "cuda",
                 "32",

@@ -10,8 +10,8 @@ import h5py
 import pytest
 
 from skewbench import __version__
+from skewbench.hdf5_file import read_attributes
 from skewbench.paths import BUILD
-from skewbench.pytorch.hdf5_file import read_attributes
 
 TINY_SWEEP = """name = "tiny"
 reason = "a test"

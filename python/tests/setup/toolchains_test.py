@@ -12,8 +12,8 @@ import h5py
 import numpy as np
 import pytest
 
+from skewbench.launch import launch
 from skewbench.paths import BUILD, ROOT
-from skewbench.run import launch
 
 CONDAS = ("micromamba", "mamba", "conda", os.environ.get("MAMBA_EXE", ""), os.environ.get("CONDA_EXE", ""))
 CASE = "--dataset synthetic:8x8x3,4,8,8 --model resnet20 --norm group --workers 2 --batch 2 --epochs 1 --eval-samples 8"

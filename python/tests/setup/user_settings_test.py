@@ -10,9 +10,9 @@ import pytest
 
 from skewbench import user_sources
 from skewbench.cli import COMMANDS
-from skewbench.run import processors
+from skewbench.launch import processors
 from tests.fixture import write_file
-from tests.report.example_results import write_example
+from tests.results.example_results import write_example
 
 ASCII_LOCALE = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
 
@@ -95,7 +95,7 @@ def test_blas_has_one_thread_by_default_but_not_in_a_run(stated, expected):
     script = """
 import ctypes
 from skewbench import __main__, cli
-from skewbench.run import launch
+from skewbench.launch import launch
 cli.main = lambda: None
 __main__.main()
 getenv = ctypes.CDLL(None).getenv

@@ -7,7 +7,7 @@ import textwrap
 import pytest
 from click.testing import CliRunner
 
-from skewbench import repository
+from skewbench.launch import repository
 from skewbench.paths import ROOT, program
 from tests.fixture import write_file
 from tools import docs

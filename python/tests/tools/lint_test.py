@@ -121,19 +121,20 @@ def test_an_include_starts_at_the_top():
 @pytest.mark.parametrize(
     "path, line, message",
     [
-        ("python/skewbench/run/a.py", "from skewbench.papers import b", None),
+        ("python/skewbench/papers/a.py", "from skewbench.sweep import b", None),
         ("python/skewbench/papers/a.py", "from skewbench import Error, results", None),
         ("python/tests/report/a_test.py", "from tools import testing", None),
-        ("python/skewbench/papers/a.py", "import skewbench.run.launch", "papers must not import run"),
-        ("python/skewbench/cases/a.py", "def f(): from skewbench import run", "cases must not import run"),
+        ("python/skewbench/sweep/a.py", "import skewbench.papers.b", "sweep must not import papers"),
+        ("python/skewbench/launch/a.py", "def f(): from skewbench import sweep", "launch must not import sweep"),
+        ("python/skewbench/papers/a.py", "from skewbench.bench.b import c", "papers must not import bench"),
+        ("python/skewbench/bench/a.py", "from skewbench.papers.b import c", "bench must not import papers"),
         ("python/skewbench/results/a.py", "import subprocess", "results must not start programs"),
-        ("python/skewbench/report/a.py", "from skewbench.papers.b import c", "report must not import papers"),
-        ("python/skewbench/measure/a.py", "from tools import b", "must not import tools"),
+        ("python/skewbench/bench/a.py", "from tools import b", "must not import tools"),
         ("python/skewbench/__init__.py", "import analysis.b", "must not import analysis"),
         ("python/skewbench/cli.py", "from tests.fixture import b", "must not import tests"),
         ("python/skewbench/new/a.py", "", "add new to IMPORTS"),
-        ("python/tests/a_test.py", "from tests.run.b_test import c", "b_test is a test"),
-        ("python/tests/a_test.py", "from tests.run import b_test", "b_test is a test"),
+        ("python/tests/a_test.py", "from tests.sweep.b_test import c", "b_test is a test"),
+        ("python/tests/a_test.py", "from tests.sweep import b_test", "b_test is a test"),
     ],
 )
 def test_imports(path, line, message):

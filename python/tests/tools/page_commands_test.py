@@ -8,8 +8,9 @@ import textwrap
 import click
 import pytest
 
-from skewbench import Error, repository
+from skewbench import Error
 from skewbench import cli as command_line
+from skewbench.launch import repository
 from skewbench.paths import ROOT, program
 from tests.fixture import write_file
 from tools import docs

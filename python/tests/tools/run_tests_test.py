@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from skewbench.launch import launch
 from skewbench.paths import BUILD, ROOT
-from skewbench.run import launch
 from tests.fixture import capture, wait_for, write_file
 from tools import gtest_programs, run_tests, slower_tests
 from tools.counts import count_gtest

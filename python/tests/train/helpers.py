@@ -13,10 +13,10 @@ from pathlib import Path
 
 import h5py
 
-from skewbench.cases.driver import EVALUATION_ROW, unwrapped
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.paths import BUILD, ROOT
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
+from skewbench.sweep.driver import EVALUATION_ROW, unwrapped
 
 TRAIN = BUILD / "bin/train"
 COMMAND = [sys.executable, "-m", "skewbench", "train"]

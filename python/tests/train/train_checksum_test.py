@@ -13,11 +13,10 @@ import numpy as np
 import pytest
 
 from skewbench import paths, user_sources
-from skewbench.cases import driver, expansion, inputs
-from skewbench.cases.case import Case
 from skewbench.data import fetch, published_splits
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.sweeps import sweep_file
+from skewbench.hdf5_file import read_attributes
+from skewbench.sweep import driver, expansion, inputs, sweep_file
+from skewbench.sweep.case import Case
 from tests.fixture import capture, write_file
 from tests.train.helpers import TRAIN, TrainTest, contents, idx, small
 

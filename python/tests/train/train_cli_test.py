@@ -7,8 +7,8 @@ import re
 import subprocess
 from unittest import mock
 
+from skewbench.launch import launch
 from skewbench.paths import ROOT
-from skewbench.run import launch
 from tests.train.helpers import TRAIN, TrainTest, idx, small, write_images
 
 

@@ -4,8 +4,8 @@ import h5py
 import numpy as np
 import pytest
 
+from skewbench.hdf5_file import read_attributes
 from skewbench.paths import BUILD
-from skewbench.pytorch.hdf5_file import read_attributes
 from tests.train.helpers import TRAIN, TrainTest, words
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}

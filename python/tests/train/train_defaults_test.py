@@ -2,7 +2,7 @@
 
 import re
 
-from skewbench.cases import driver
+from skewbench.sweep import driver
 from tests.train.helpers import TrainTest, small
 
 

@@ -9,9 +9,9 @@ import zlib
 import h5py
 import numpy as np
 
-from skewbench.figures import worker_graphs
+from skewbench.hdf5_file import read_attributes
 from skewbench.paths import BUILD, ROOT
-from skewbench.pytorch.hdf5_file import read_attributes
+from skewbench.report import worker_graphs
 from skewbench.results.results_file import read_run
 from tests.train.helpers import TrainTest, small
 

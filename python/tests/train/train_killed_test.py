@@ -10,8 +10,8 @@ import signal
 import subprocess
 import time
 
+from skewbench.launch import launch
 from skewbench.results.results_file import read_run
-from skewbench.run import launch
 from tests.train.helpers import ENDLESS, RunTest, is_evaluation, rank_of
 
 RANKS = 3

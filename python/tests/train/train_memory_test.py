@@ -7,7 +7,7 @@ from pathlib import Path
 
 import numpy as np
 
-from skewbench.run import launch
+from skewbench.launch import launch
 from tests.train.helpers import ENDLESS, SMALL, TRAIN, RunTest, contents, is_evaluation, rank_of
 
 RANKS = 4

@@ -8,8 +8,8 @@ import os
 import shutil
 import signal
 
+from skewbench.launch import launch
 from skewbench.paths import BUILD
-from skewbench.run import launch
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation
 
 OTHER = BUILD.with_name(f"{BUILD.name}-other-mpi") / "bin/train"
@@ -34,7 +34,7 @@ class Libraries(RunTest):
             output, _ = process.communicate(timeout=SECONDS)
             self.assertIn(
                 process.returncode, (42, 0) if launcher.kind == launch.MPICH else (42,), output
-            )  # python/skewbench/run/slurm.py knows why
+            )  # python/skewbench/sweep/slurm.py knows why
             self.assertFalse(out.exists())
             self.assertRegex(output, r"(?m)^stopped on request after step \d+")
         self.run_train(LONG, 2, out)

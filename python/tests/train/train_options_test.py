@@ -11,7 +11,7 @@ import subprocess
 import h5py
 import numpy as np
 
-from skewbench.run import launch
+from skewbench.launch import launch
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents
 
 SHARDS = np.array([3, 30, 8, 13, 21])

@@ -5,8 +5,8 @@ import subprocess
 
 import h5py
 
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, is_evaluation
 
 WITHOUT_THREADS = """int PMPI_Init_thread(int*, char***, int, int*);

@@ -11,9 +11,9 @@ import struct
 import time
 from pathlib import Path
 
-from skewbench.cases.driver import unwrapped
+from skewbench.launch import launch
 from skewbench.results.results_file import UnreadableResult, read_run
-from skewbench.run import launch
+from skewbench.sweep.driver import unwrapped
 from tests.fixture import wait_for
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation, rank_of, rows_of
 

@@ -8,10 +8,10 @@ import subprocess
 import h5py
 import pytest
 
-from skewbench.pytorch.hdf5_file import read_attributes
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.results import liveness
 from skewbench.results.results_file import read_run
-from skewbench.run import launch
 from tests.fixture import capture, wait_for, write_file
 from tests.train.helpers import BITS, COMMAND, ENDLESS, SMALL, TRAIN, contents, words
 from tools.testing import IS_FULL

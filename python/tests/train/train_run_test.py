@@ -14,9 +14,9 @@ from pathlib import Path
 import h5py
 import numpy as np
 
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.paths import ROOT
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
 from tests.fixture import wait_for
 from tests.train.helpers import (
     ALL_REDUCE,

@@ -3,7 +3,7 @@
 from analysis import scadles_streams
 from skewbench.paths import ROOT
 from skewbench.results import results_file
-from skewbench.sweeps import sweep_file
+from skewbench.sweep import sweep_file
 from tests.train.helpers import RunTest
 
 SWEEP = ROOT / "jobs/sweeps/scadles-streams.toml"

@@ -7,8 +7,8 @@ import subprocess
 
 import h5py
 
-from skewbench.pytorch.hdf5_file import read_attributes
-from skewbench.run import launch
+from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from tests.fixture import FolderTest
 from tests.train.helpers import TRAIN
 

@@ -10,8 +10,8 @@ import subprocess
 import numpy as np
 import pytest
 
+from skewbench.launch import launch
 from skewbench.paths import BUILD
-from skewbench.run import launch
 from tests.train.helpers import SECONDS, TRAIN, contents, words
 
 EMULATED = BUILD / "cuda_on_cpu/bin/train"

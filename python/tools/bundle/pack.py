@@ -14,9 +14,9 @@ from pathlib import Path
 import click
 
 from skewbench import Error
+from skewbench.launch import launch
+from skewbench.launch.launch import output
 from skewbench.paths import BUILD, ROOT
-from skewbench.run import launch
-from skewbench.run.launch import output
 from tools import gtest_programs
 from tools.setup import layout
 

@@ -23,8 +23,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.run import launch
-from skewbench.sweeps.toml_file import read_toml
+from skewbench.launch import launch
+from skewbench.toml_file import read_toml
 from tools.gpu import cuda_tools, ptx_text, sass
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use

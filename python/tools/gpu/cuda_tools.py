@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.run import launch
+from skewbench.launch import launch
 
 ARCHITECTURES = ("sm_80", "sm_90")
 

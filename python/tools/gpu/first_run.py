@@ -10,9 +10,9 @@ import subprocess
 import sys
 
 from skewbench import Error, paths
+from skewbench.launch import launch, processors
+from skewbench.launch.progress import say
 from skewbench.results.results_file import Run, read_run
-from skewbench.run import launch, processors
-from skewbench.run.progress import say
 
 FOLDER = paths.WORK / "results/bench/first_gpu"
 CASE = {

@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from skewbench.paths import ROOT
-from skewbench.sweeps.toml_file import read_toml
+from skewbench.toml_file import read_toml
 
 WARP = 32
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from skewbench import repository
+from skewbench.launch import repository
 from skewbench.paths import ROOT
 
 PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")

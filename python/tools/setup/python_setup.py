@@ -12,9 +12,9 @@ from collections import defaultdict
 from pathlib import Path
 
 from skewbench import Error
+from skewbench.launch.launch import output
+from skewbench.launch.processors import query_gpus
 from skewbench.paths import BUILD, ROOT
-from skewbench.run.launch import output
-from skewbench.run.processors import query_gpus
 
 SETUP = ROOT / "jobs/setup"
 PIP_INSTALL = "-I -m pip install -q --disable-pip-version-check --no-input --no-compile --no-user --prefer-binary"

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import click
 
-from skewbench import Error, repository
+from skewbench import Error
+from skewbench.launch import launch, repository
 from skewbench.paths import BUILD, ROOT
-from skewbench.run import launch
 from tools.website import reference
 
 HOME = "README.md"

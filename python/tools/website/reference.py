@@ -11,7 +11,7 @@ import click
 
 from skewbench import cli, paths
 from skewbench.commands.list import Entry, read_entries
-from skewbench.run import launch
+from skewbench.launch import launch
 
 ALGORITHMS = "bench/train/algorithms"
 PYTHON_API = {

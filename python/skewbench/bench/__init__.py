@@ -1,0 +1,1 @@
+"""Starts the micro-benchmarks, and reports their results."""

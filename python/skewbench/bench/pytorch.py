@@ -1,0 +1,161 @@
+"""Times training steps against PyTorch: python pytorch.py BENCH_TRAIN host|cuda BATCH REPETITIONS [MODEL...]
+
+`skewbench bench pytorch` and gpu_day start this script in an interpreter that has PyTorch, and perhaps nothing else.
+`bench_train --turns` and pytorch_steps.py alternate on the same model, batch and optimiser, with one thread each.
+On a GPU, PyTorch runs eagerly and as a CUDA graph, and both sides in FP32 and TF32.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib.util
+import itertools
+import json
+import re
+import statistics
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+LAYOUTS = ("channels_last", "contiguous_format")
+MODES = {"host": ("eager",), "cuda": ("eager", "graph")}
+PRECISIONS = {"host": ("fp32",), "cuda": ("fp32", "tf32")}
+SAMPLE_SECONDS = 0.3
+COLUMNS = {
+    "host": f"{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}",
+    "cuda": f"{'here':>15}{'eager':>13}{'ratio':>7}{'CUDA graph':>13}{'ratio':>7}",
+}
+NOTES = {
+    "host": "Peak: the core's fused multiply-adds,\n# measured in the same run; taps on the padding count as work.",
+    "cuda": "Our steps upload their batch; PyTorch's\n# batch stays on the GPU.",
+}
+
+
+class NativeTimer:
+    """The program `bench_train --turns`. It describes its model, and then times as many steps as it is asked for."""
+
+    def __init__(self, process: subprocess.Popen):
+        self.process = process
+        self.description = json.loads(self._read())
+
+    def _read(self) -> str:
+        assert self.process.stdout
+        for line in self.process.stdout:
+            if line.startswith(("INCORRECT", "DIVERGED")):
+                sys.exit(line.rstrip())
+            if not line.startswith("#"):
+                return line
+        sys.exit(f"bench_train ended with exit code {self.process.wait()}")
+
+    def seconds_per_step(self, steps: int) -> float:
+        print(steps, file=self.process.stdin, flush=True)
+        return float(self._read())
+
+
+def time_interleaved(bench: str, model: str, device: str, batch: int, repetitions: int) -> tuple[dict, list[dict]]:
+    """Returns the model's description and the seconds per step of each repetition.
+
+    Our times are keyed by precision, and PyTorch's by (layout, mode, precision).
+    """
+    if TYPE_CHECKING:
+        from skewbench.bench import pytorch_steps
+    else:
+        import pytorch_steps  # beside this script
+
+    timers: dict[str | tuple[str, str, str], Callable[[int], float]] = {}
+    with contextlib.ExitStack() as stack:
+        for precision in PRECISIONS[device]:
+            command = [bench, "--turns", "--model", model, "--batch", str(batch)]
+            if device == "cuda":
+                command += ["--device", "cuda", "--workers", "2", "--precision", precision]
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            ours = NativeTimer(stack.enter_context(process))
+            timers[precision] = ours.seconds_per_step
+
+        for variant in itertools.product(LAYOUTS, MODES[device], PRECISIONS[device]):
+            step = pytorch_steps.make_step(ours.description, batch, device, *variant)
+            timers[variant] = functools.partial(pytorch_steps.seconds_per_step, step, device, variant[-1])
+
+        for timer in timers.values():
+            timer(3)  # warm-up: one step creates plans, and the next two capture graphs
+        counts = {side: max(1, round(SAMPLE_SECONDS / timer(1))) for side, timer in timers.items()}
+        samples = []
+        for _ in range(repetitions):
+            samples.append({side: timer(counts[side]) for side, timer in timers.items()})
+    return ours.description, samples
+
+
+def rows(model: str, description: dict, samples: list[dict], device: str, batch: int) -> list[str]:
+    """Returns a model's rows. A ratio is the median over the samples, against the layout in which PyTorch is faster."""
+
+    def speed(side: str | tuple) -> float:
+        return batch / statistics.median(sample[side] for sample in samples)
+
+    def ratio(layout: str, mode: str, precision: str) -> float:
+        return statistics.median(sample[layout, mode, precision] / sample[precision] for sample in samples)
+
+    name = f"{model}/{description['norm']}"
+    if device == "host":
+        last, contiguous = (speed((layout, "eager", "fp32")) for layout in LAYOUTS)
+        min_ratio = min(ratio(layout, "eager", "fp32") for layout in LAYOUTS)
+        percent = 100 * speed("fp32") * description["flops"] / description["peak"]
+        return [f"{name:<22}{speed('fp32'):>9.1f}{last:>15.1f}{contiguous:>12.1f}{min_ratio:>8.2f}{percent:>11.0f}"]
+
+    lines = []
+    for precision in PRECISIONS[device]:
+        line = f"{name:<22}{precision}{speed(precision):>11.0f}"
+        for mode in MODES[device]:
+            theirs = max(speed((layout, mode, precision)) for layout in LAYOUTS)
+            min_ratio = min(ratio(layout, mode, precision) for layout in LAYOUTS)
+            line += f"{theirs:>13.0f}{min_ratio:>7.2f}"
+        lines.append(line)
+    return lines
+
+
+def output(*command: str) -> str:
+    """Returns what a program prints. Exits if it fails, after the program has printed its error."""
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+    if done.returncode:
+        sys.exit(done.returncode)
+    return done.stdout
+
+
+def machine(bench: str, device: str) -> str:
+    """Returns the name of the processor or GPU. Exits if bench_train cannot use the GPU."""
+    if device == "cuda":
+        heading = output(bench, "--device", "cuda", "--turns", "--model", "logistic")
+        return heading.splitlines()[0].removeprefix("# ")
+    found = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return found[1] if found else "unknown processor"
+
+
+def main(bench: str, device: str, batch: str, repetitions: str, *models: str) -> None:
+    """Prints the table, a row as soon as it is measured."""
+    known = output(bench, "--list").split()
+    for model in models:
+        if model not in known:
+            sys.exit(f"unknown model {model}; known: {', '.join(known)}")
+    name = machine(bench, device)
+    if not importlib.util.find_spec("torch"):
+        sys.exit(f"{sys.executable} has no PyTorch; run `make python`, or set SKEWBENCH_PYTHON")
+    import torch
+
+    if device == "cuda" and not torch.cuda.is_available():
+        sys.exit(f"PyTorch {torch.__version__} cannot use this GPU or its driver; name another with SKEWBENCH_PYTHON")
+    if device == "cuda" and torch.cuda.get_device_capability() < (8, 0):
+        PRECISIONS[device] = ("fp32",)  # TF32 needs Ampere
+
+    print(f"# {name}; PyTorch {torch.__version__} in two layouts")
+    print(f"# one thread each, batch {batch}, alternating, medians of {repetitions}")
+    print(f"{'# samples/s':<22}{COLUMNS[device]}", flush=True)
+    for model in models or known:
+        description, samples = time_interleaved(bench, model, device, int(batch), int(repetitions))
+        print(*rows(model, description, samples, device, int(batch)), sep="\n", flush=True)
+    print(f"# ratio: to PyTorch's better layout. {NOTES[device]}")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,107 @@
+"""Runs the steps of a benchmark locally, submits them to Slurm, or prints them."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from skewbench import paths
+from skewbench.launch import launch
+from skewbench.sweep import slurm
+
+RESULTS = paths.WORK / "results/bench"
+
+
+@dataclass
+class Step:
+    """One call of a program."""
+
+    command: list
+    ranks: int = 0  # 0: without an MPI launcher
+    on_device: bool = False
+    heading: str = ""  # printed before the program's output
+    run: Callable[[list[str]], int] | None = None  # outside Slurm, runs the launch line in place of launch.run()
+
+
+def _unused_stem(name: str) -> Path:
+    """Returns the path of a new measurement's files, without their suffix. It contains a timestamp."""
+    while True:
+        stem = time.strftime(f"{name}-%Y%m%d-%H%M%S")
+        if not any(RESULTS.glob(f"{stem}*")):
+            return RESULTS / stem
+        time.sleep(0.1)  # a loop may submit several jobs in a second
+
+
+class Target:
+    """Where a benchmark runs: on this machine, or on the cluster of a cluster file."""
+
+    def __init__(self, name: str, cluster_path: str | None = None, dry_run: bool = False):
+        self.name = name
+        self.dry_run = dry_run
+        self.cluster = slurm.read_cluster(cluster_path) if cluster_path else None
+        if self.cluster and not dry_run:
+            slurm.require_slurm()
+        self.build = self.cluster.build if self.cluster else paths.BUILD
+        self.stem = _unused_stem(name)
+
+    def program(self, name: str) -> Path:
+        """Returns the path of a compiled program. Raises Error if it is not built, except in a dry run."""
+        path = self.build / "bin" / name
+        if self.cluster:
+            self.cluster.require(path, self.dry_run)
+            paths.require_current(path)
+        elif not self.dry_run:
+            paths.program(name)
+        return path
+
+    def start(self, steps: list[Step], nodes: int | None = None) -> int:
+        """Runs, submits or prints the steps. A failed step does not stop the others. Returns the exit code."""
+        if self.cluster:
+            self._submit(self.cluster, steps, nodes)
+            return 0
+        launch.catch_signals()  # exits through launch.run(), which ends the ranks
+        failure = 0
+        for step in steps:
+            failure = self._run(step) or failure
+        return failure
+
+    def _launch_line(self, step: Step) -> list[str]:
+        command = [str(word) for word in step.command]
+        if not step.ranks:
+            return command
+        if self.cluster:
+            return self.cluster.launch_prefix(Path(command[0]), step.ranks) + command
+        return launch.find_launcher(command[0]).start(command, step.ranks)
+
+    def _run(self, step: Step) -> int:
+        line = self._launch_line(step)
+        if self.dry_run:
+            print(shlex.join(line))
+            return 0
+        if step.heading:
+            print(step.heading)
+        if step.run:
+            return step.run(line)
+        return launch.run(line, on_device=step.on_device)
+
+    def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
+        ranks = max(1, *(step.ranks for step in steps))
+        options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
+        lines = [cluster.header(cluster.allocation(ranks, nodes), options) + "status=0"]
+        for step in steps:
+            if step.heading:
+                lines.append(f"echo {shlex.quote(step.heading)}")
+            lines.append(f"{shlex.join(self._launch_line(step))} || status=$?")
+        text = "\n".join([*lines, "exit $status"])
+        if self.dry_run:
+            print(text)
+            return
+        script = self.stem.with_suffix(".sh")
+        script.parent.mkdir(parents=True, exist_ok=True)
+        script.write_text(text + "\n")
+        job = slurm.sbatch(script)
+        print(f"`squeue -j {job}` shows whether the job is still waiting, and why")
+        print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")

@@ -1,0 +1,1 @@
+"""Starts one MPI program: launchers, processors, signals and progress."""

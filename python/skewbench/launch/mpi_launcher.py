@@ -1,0 +1,129 @@
+"""Finds the launcher that matches a program's MPI library, and chooses its binding options."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.launch.processors import cached_output, cores, owns_cpuset
+
+OPENMPI, MPICH, SRUN = "Open MPI", "MPICH", "srun"
+
+# Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
+_LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
+_BANNERS = {OPENMPI: r"Open MPI|OpenRTE|Open RTE", MPICH: r"HYDRA|MPICH|Intel\(R\) MPI"}
+_LAUNCHERS = {
+    OPENMPI: ("mpirun.openmpi", "mpirun", "mpiexec"),
+    MPICH: ("mpirun.mpich", "mpiexec.hydra", "mpirun", "mpiexec"),
+    None: ("mpirun", "mpiexec"),
+}
+
+
+def _kind(patterns: dict[str, str], text: str) -> str | None:
+    for kind, pattern in patterns.items():
+        if re.search(pattern, text):
+            return kind
+    return None
+
+
+def mpi_library(program: str | Path) -> str | None:
+    """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
+    return _kind(_LIBRARIES, cached_output("ldd", str(program)))
+
+
+def _site_forbids_oversubscription() -> bool:
+    """Checks Open MPI's settings. If they forbid it, --oversubscribe is an error even when the ranks fit."""
+    settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
+    for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
+        with contextlib.suppress(OSError):
+            settings += Path(os.path.expanduser(path)).read_text(errors="replace").splitlines()
+    return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
+
+
+@dataclass
+class Launcher:
+    """An MPI launcher command and its kind: OPENMPI, MPICH or SRUN."""
+
+    command: list[str]
+    kind: str | None
+
+    def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
+        """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
+
+        bind=False leaves the ranks to the scheduler: two concurrent launchers would both bind to the first cores.
+        """
+        count = "--ntasks" if self.kind == SRUN else "-np"
+        return [*self.command, count, str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
+
+    def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
+        """Returns the options for placing the ranks, except those that the user has chosen."""
+        if self.kind == SRUN and threads > 1:
+            return [f"--cpus-per-task={threads}"]
+        if self.kind != OPENMPI:
+            return []
+        in_command = " ".join(self.command[1:]).lower()
+        stated = " ".join([in_command, *(name.lower() for name in os.environ if "_MCA_" in name)])
+        fits = ranks * threads <= cores()
+        options = []
+        if "oversubscribe" not in in_command and not _site_forbids_oversubscription():
+            options.append("--oversubscribe")  # ignore slots: a Slurm task with many cores counts as one
+        if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
+            binds = bind and fits and owns_cpuset()
+            if binds and threads > 1:
+                options += ["--map-by", f"slot:PE={threads}"]
+            options += ["--bind-to", "core" if binds else "none"]
+        if not fits and is_one_host() and "yield_when_idle" not in stated:
+            options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
+        return options
+
+
+def _candidates(program: str | Path) -> list[str]:
+    """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
+    names = _LAUNCHERS[mpi_library(program)]
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", cached_output("ldd", str(program)))
+    prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
+    candidates = []
+    for prefix in prefixes:
+        for name in names:
+            path = str(prefix / "bin" / name)
+            candidates.append(name if shutil.which(name) == path else path)
+    return [*candidates, *names]
+
+
+def find_launcher(program: str | Path) -> Launcher:
+    """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
+
+    Raises Error if there is none, or if MPIRUN belongs to another library, which would start independent singletons.
+    """
+    library = mpi_library(program)
+    wanted = os.environ.get("MPIRUN")
+    commands = [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]
+    for command in commands:
+        if not command or not shutil.which(command[0]):
+            continue
+        if Path(command[0]).name == SRUN:
+            return Launcher(command, SRUN)
+        kind = _kind(_BANNERS, cached_output(command[0], "--version"))
+        if not library or not kind or kind == library:
+            return Launcher(command, kind or library)
+        if wanted:
+            raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
+    if wanted:
+        raise Error(f"MPIRUN={wanted} is not a command")
+    raise Error(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
+
+
+def is_one_host() -> bool:
+    """Returns False if a scheduler or a host list could place ranks on other hosts."""
+    if "SLURM_JOB_ID" in os.environ:
+        host = os.uname().nodename
+        return os.environ.get("SLURM_NODELIST", "") in (host, host.partition(".")[0], os.environ.get("SLURMD_NODENAME"))
+    named = re.compile(r"(PBS_NODEFILE|LSB_JOBID|PE_HOSTFILE)$|(OMPI|PRTE)_MCA_\w*host")
+    return not any(map(named.match, os.environ)) and len(shlex.split(os.environ.get("MPIRUN", ""))) <= 1

@@ -1,0 +1,1 @@
+"""Ranks algorithms by simulated time: rules, runs, replay, scores, map and page."""

@@ -1,0 +1,108 @@
+"""Simulates finished runs on any network by replaying their communication traces (comm/topology/comm_trace.h)."""
+
+from __future__ import annotations
+
+import collections
+import re
+import tempfile
+from pathlib import Path
+
+import numpy as np
+
+from skewbench import Error
+from skewbench.data.graphs import by_delay, programs
+from skewbench.results.results_file import Run
+
+ROUTES = ("best", "direct", "hub")  # all-reduce algorithms; see comm/topology/timing.h
+TOUR_TOPOLOGIES = ("ring", "chain", "spanning_tree:ring")
+TOUR_BYTES = 407_080  # of the MLP; one size for all, so that all entries get the same tour
+SCALED = re.compile(r"(?P<network>.+):(?P<factor>\d+(\.\d+)?)x")
+
+
+def seconds_to_averaged_model(
+    runs: list[tuple[Run, int]], network: str, workers: int, route: str, placements: int
+) -> list[float]:
+    """Returns for each (run, step) the simulated seconds up to that step, plus one all-reduce of the models.
+
+    Args:
+        network: a value of --network. With a suffix such as ":100x", messages are that many times as large.
+        route: one of ROUTES.
+        placements: a time is the geometric mean over this many placements, or `workers` if that is less.
+            Placement p puts worker k on site (k + p) % workers. For a ring or a chain, the sites are numbered along a
+            short tour of the network.
+
+    Raises:
+        Error: if the network is invalid for that many workers.
+    """
+    text = links_text(network, workers)
+    with tempfile.TemporaryDirectory() as folder:
+        links = Path(folder) / "links.csv"
+        links.write_bytes(text.encode(errors="surrogateescape"))
+        in_order = tour = tuple(range(workers))
+        if _is_uniform(text):
+            placements = 1
+        elif any(run.config["topology"] in TOUR_TOPOLOGIES for run, _ in runs):
+            tour = tuple(by_delay.tour(by_delay.delays(str(links), workers, TOUR_BYTES)))
+        requests = []
+        for run, step in runs:
+            sites = tour if run.config["topology"] in TOUR_TOPOLOGIES else in_order
+            requests.append((run.comm_trace, sites, step))
+        arguments = ["--network", links, "--workers", workers, "--mean-route", route]
+        return _replay(requests, min(placements, workers), arguments)
+
+
+def seconds_on_uniform_links(
+    runs: list[tuple[Run, int]], latency: float, bandwidth: float, workers: int, route: str
+) -> list[float]:
+    """Like seconds_to_averaged_model(), if all links have this latency in seconds and bandwidth in bit/s."""
+    with tempfile.TemporaryDirectory() as folder:
+        links = Path(folder) / "links.csv"
+        links.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8}B/s\n")
+        sites = tuple(range(workers))
+        requests = [(run.comm_trace, sites, step) for run, step in runs]
+        return _replay(requests, 1, ["--network", links, "--workers", workers, "--mean-route", route])
+
+
+def name_and_factor(network: str) -> tuple[str, float]:
+    """Splits a network such as regions:100x."""
+    scaled = SCALED.fullmatch(network)
+    return (scaled["network"], float(scaled["factor"])) if scaled else (network, 1.0)
+
+
+def links_text(network: str, workers: int) -> str:
+    """Returns the network as a CSV in which each worker has a site of its own. Raises Error if it is invalid."""
+    name, factor = name_and_factor(network)
+    if factor == 0:
+        raise Error(f"the factor of the network {network} must be positive")
+    links = programs.output("topology", "--network", name, "--workers", workers, "--links")
+    if factor == 1:
+        return links
+    return re.sub(r"(?<=,)([\d.e+]+)B/s", lambda bandwidth: f"{float(bandwidth[1]) / factor}B/s", links)
+
+
+def _is_uniform(links: str) -> bool:
+    """Returns whether a links_text() has only one kind each of uplink, downlink and link."""
+    kinds = {row.split(",", 2)[2] for row in links.splitlines()[1:]}
+    return len(kinds) <= 3
+
+
+def _replay(requests: list[tuple[str, tuple[int, ...], int]], placements: int, arguments: list) -> list[float]:
+    """Returns the seconds of each (trace, sites, step). Those that differ only in the step share one replay."""
+    steps_by_trace = collections.defaultdict(list)
+    for trace, sites, step in requests:
+        steps_by_trace[trace, sites].append(step)
+    text = ""
+    for (trace, sites), steps in steps_by_trace.items():
+        rotations = [sites[shift:] + sites[:shift] for shift in range(placements)]
+        text += trace
+        for numbers in [steps, *rotations]:
+            text += " ".join(map(str, numbers)) + "\n"
+    lines = iter(programs.output("topology", "--replay", *arguments, given=text).splitlines())
+    seconds = {}
+    for (trace, sites), steps in steps_by_trace.items():
+        rows = np.array([next(lines).split() for _ in range(placements)], dtype=float)
+        all_reduce, training = rows[:, :1], rows[:, 1:]
+        geometric_means = np.prod((training + all_reduce) ** (1 / placements), axis=0)
+        for step, mean in zip(steps, geometric_means):
+            seconds[trace, sites, step] = float(mean)
+    return [seconds[request] for request in requests]

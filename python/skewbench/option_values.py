@@ -1,0 +1,34 @@
+"""Compares the options of two cases."""
+
+from __future__ import annotations
+
+import re
+
+from skewbench.file_names import LAUNCH
+
+NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "timeout", "patience"}
+# These say where a case runs and what it writes. A change of any other option needs a new learning rate.
+KEEP_THE_RATE = {
+    *NOT_PART_OF_A_CASE,
+    *LAUNCH,
+    *("device", "threads", "kernels", "exchange", "replica-check"),
+    *("checkpoint-every", "if-changed", "preflight", "save-model", "comm-trace", "timetable", "trace"),
+}
+
+
+def same_value(left: str | None, right: str | None) -> bool:
+    """Compares two values of an option: numbers as numbers (0.10 equals 0.1), and tasks by task_name()."""
+    if left is None or right is None or left == right:
+        return left == right
+    both_have_hashes = "@" in left and "@" in right
+    if ".py" in left and not both_have_hashes:
+        return task_name(left) == task_name(right)
+    try:
+        return float(left) == float(right)
+    except ValueError:
+        return False
+
+
+def task_name(text: str) -> str:
+    """Returns a PyTorch task with its arguments, without the folder of a sweep file and the hash of a result."""
+    return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)

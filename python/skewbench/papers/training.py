@@ -1,0 +1,96 @@
+"""Runs the cases of published tables and of claims."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.launch import launch
+from skewbench.launch.progress import say
+from skewbench.papers import claims, paper_runs
+from skewbench.sweep import slurm, sweeps
+from skewbench.sweep.expansion import check_tasks
+from skewbench.sweep.runner import Runner
+from skewbench.sweep.sweep_file import SweepFile
+from skewbench.sweep.sweeps import Part
+from skewbench.sweep.tune import first_trials
+
+
+def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_gpu_here: bool) -> list[Part]:
+    """Returns those sweeps of a table that have a case matching `only`. Raises Error.
+
+    A sweep with published learning rates leaves out its untuned cases, unless `tune` is set.
+    """
+    # The driver is not asked, since naming a case may need a dataset that is of no use without the GPU.
+    devices = {str(options.get("device")).lower() for file in files for options in file.stated_cases()}
+    wants_gpu = bool(devices & {"cuda", "gpu"})
+    if wants_gpu and needs_gpu_here and not launch.gpus():
+        raise Error(
+            f"{name} is set up for a GPU, and this machine has none.\n"
+            "  --smoke            runs a smoke test of the table\n"
+            "  --set device=cpu   runs it on CPUs; `skewbench paper list` has the cost\n"
+            "  --cluster FILE     submits it to Slurm"
+        )
+    parts = []
+    for file in files:
+        check_tasks(file)
+        untuned = file.untuned()
+        if untuned and not tune and any("lr" in choice for choice in file.choices):
+            say(f"{file.name}: published learning rates only; --tune also searches {len(untuned)} of our own")
+            file.choices = [choice for choice in file.choices if file.rate_key(choice) not in untuned]
+        part = Part(file, only)
+        if part.sweep().cases or part.searches():
+            parts.append(part)
+    if not parts:
+        raise Error(f"no case of {name} matches '{only}'")
+    return parts
+
+
+def run_table(runner: Runner, parts: list[Part], dry_run: bool) -> None:
+    """Tunes the missing learning rates of each part, and runs it."""
+    for part in parts:
+        searches = part.searches()
+        if searches:
+            say(f"{part.file.name}: {len(searches)} learning rates are searched first")
+            trials = first_trials(part.file, searches)
+            if dry_run:
+                runner.print_commands(trials)
+            else:
+                runner.run(trials)
+        if runner.is_stopped:
+            return
+        sweeps.run(runner, part.sweep(), dry_run)
+
+
+def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
+    """Submits the cases that have a learning rate to Slurm."""
+    for part in parts:
+        searches = part.searches()
+        if searches:
+            say(f"{part.file.name}: {len(searches)} learning rates are missing; without --cluster, they are searched")
+        sweep = part.sweep()
+        if sweep.cases:
+            slurm.submit_sweep(sweep, cluster, dry_run)
+
+
+def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
+    """Tunes the sweeps of claim files, and runs the cases that their findings lack."""
+    files = {path: claims.load_claim_sweep(path).with_overrides(overrides) for path in paths}
+    for file in files.values():
+        check_tasks(file)
+    runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
+    missing = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
+    sweeps.run_missing(runner, [file for file in missing if file.choices])
+
+
+def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
+    """Restricts a claim's sweep to the cases that a finding compares and that have no run."""
+    missing = []
+    for finding in paper_runs.judged_claim(path).findings:
+        missing += [case.options for case in finding.cases if not case.run]
+    choices = []
+    for choice, options in zip(file.choices, claims.load_claim_sweep(path).stated_cases()):
+        if {name: str(value) for name, value in options.items()} in missing:
+            choices.append(choice)
+    file.choices = choices
+    return file

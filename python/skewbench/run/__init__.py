@@ -1,1 +1,0 @@
-"""Runs cases, here or through Slurm."""

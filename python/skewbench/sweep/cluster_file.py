@@ -1,0 +1,240 @@
+"""Reads a cluster file, and derives #SBATCH and launcher options from it. jobs/clusters/cpu.toml lists its keys."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import re
+import shlex
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.launch import launch
+from skewbench.launch.progress import note
+from skewbench.names import unknown
+from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
+from skewbench.sweep import case_state, sweep_cases
+from skewbench.sweep.case import Case
+from skewbench.toml_file import read_toml, with_lower_keys
+
+TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of strings"}
+# Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
+FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
+MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
+SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+
+
+@dataclass(frozen=True)
+class Allocation:
+    """The resources of one job: `cases` parallel runs, each with `ranks_per_node` ranks on `nodes` nodes."""
+
+    nodes: int
+    ranks_per_node: int
+    cases: int = 1
+
+
+@dataclass
+class Cluster:
+    """The options of a cluster file."""
+
+    time: str = ""
+    warning_seconds: int = 120
+    partition: str = ""
+    account: str = ""
+    nodes: int = 1
+    ranks_per_node: int = 1
+    threads_per_rank: int = 1
+    gpus_per_rank: int = 0
+    gpus_per_case: int = 1
+    binding: str = "core"
+    modules: list = field(default_factory=list)
+    launcher: str = "mpirun"
+    at_once: int = 0
+    march: str = ""
+    sbatch: list = field(default_factory=list)
+    cases_per_node: int = 0
+    gb_per_case: int = 0
+    gb_per_node: int = 0
+
+    @property
+    def build(self) -> Path:
+        """The build folder whose programs run on these nodes. An installed suite has only one."""
+        if self.march and IN_CLONE:
+            return BUILD.with_name(f"{BUILD.name}-{self.march}")
+        return BUILD
+
+    @property
+    def clusters(self) -> str:
+        """The clusters to which the `sbatch` list sends the jobs, or "" for the local one."""
+        return case_state.named_clusters("".join(f"#SBATCH {option}\n" for option in self.sbatch))
+
+    @property
+    def reserves_gpus(self) -> bool:
+        """Whether its jobs get GPUs, by `gpus-per-rank` or by the `sbatch` list."""
+        return bool(self.gpus_per_rank or self.sbatch_option(sweep_cases.GPU_REQUEST))
+
+    def default_ranks(self, case: Case) -> int:
+        """Returns the ranks for a case with enough workers, unless its sweep states them."""
+        if case.on_device and not case.nodes:
+            return self.gpus_per_case
+        return (case.nodes or self.nodes) * self.ranks_per_node
+
+    def sbatch_option(self, pattern: str | re.Pattern) -> str:
+        """Returns the first match in the `sbatch` list, or an empty string."""
+        found = re.search(pattern, " ".join(self.sbatch))
+        return found[0] if found else ""
+
+    def fixed_amount(self) -> str:
+        """Returns the sbatch option that limits a job to one case. With `cases-per-node`, it is meant for all cases."""
+        return "" if self.cases_per_node else self.sbatch_option(FIXED_AMOUNT)
+
+    def allocation(self, ranks: int, nodes: int | None = None) -> Allocation:
+        """Spreads ranks evenly over `nodes` nodes, by default the fewest that hold them."""
+        nodes = nodes or math.ceil(ranks / self.ranks_per_node)
+        return Allocation(nodes, math.ceil(ranks / nodes))
+
+    def header(self, allocation: Allocation, options: list[str], without_modules: str = "exit") -> str:
+        """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder.
+
+        The script runs the command `without_modules` if they cannot be loaded.
+        """
+        tasks = allocation.ranks_per_node * allocation.cases
+        options = list(options)
+        if self.partition:
+            options.append(f"--partition={self.partition}")
+        if self.account:
+            options.append(f"--account={self.account}")
+        options.append(f"--nodes={allocation.nodes} --ntasks-per-node={tasks} --time={self.time}")
+        if self.threads_per_rank > 1:
+            options.append(f"--cpus-per-task={self.threads_per_rank}")
+        if self.gpus_per_rank:
+            options.append(f"--gres=gpu:{tasks * self.gpus_per_rank}")
+        if not self.sbatch_option("--hint|-per-core|--extra-node-info"):
+            options.append("--threads-per-core=1")  # Slurm would count hardware threads, and put two ranks on a core
+        if self.gb_per_case:
+            options.append(f"--mem={self.gb_per_case * allocation.cases}G")
+
+        work = shlex.quote(str(WORK))
+        lines = ["#!/bin/bash -l" if self.modules else "#!/bin/bash"]
+        lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
+        if self.modules:
+            lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
+        lines.append(f"cd {work} || exit")
+        return "\n".join(lines) + "\n"
+
+    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
+        """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
+        words = _words(self.launcher, "'launcher'")
+        if not words:
+            raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
+        threads = self.threads_per_rank
+        if Path(words[0]).name == "srun":
+            words.append(f"--ntasks={ranks}")
+            if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
+                return [*words, f"--ntasks-per-node={ranks}", "--overlap", "--cpu-bind=none"]
+            words.append(f"--cpu-bind={SRUN_BINDINGS.get(self.binding, self.binding)}")
+            if threads > 1:
+                words.append(f"--cpus-per-task={threads}")
+            return words
+
+        if not program.exists():  # a dry run: the build for these nodes will link the same MPI
+            program = BUILD / "bin" / program.name
+        library = launch.mpi_library(program)
+        if library and words == ["mpirun"] and not self.modules:  # the job's PATH may begin with another MPI
+            with contextlib.suppress(Error):  # it may be installed only on the compute nodes
+                words = launch.find_launcher(program).command
+        binding = "none" if shares_job else self.binding
+        options = ["-np", str(ranks), "--bind-to", binding]
+        if library == launch.OPENMPI:  # allow more ranks than cores; the result records it
+            if binding != "none":
+                options[-1] += ":overload-allowed"
+            if "--oversubscribe" not in words:
+                options.append("--oversubscribe")
+        if threads > 1 and binding == "core":
+            options += ["--map-by", f"slot:PE={threads}"]
+        return words + options
+
+    def require(self, program: Path, dry_run: bool) -> None:
+        """Raises Error if a program is not built. A dry run only prints a note."""
+        if program.exists():
+            return
+        build = program.parents[1]
+        folder = build.name if build.parent == ROOT else relative(build)
+        make = f"make build BUILD={shlex.quote(folder)}"
+        if build == self.build != BUILD:
+            make += f" MARCH={self.march}"
+        message = f"{relative(program)} is not built; run `{make}`"
+        if not dry_run:
+            raise Error(message)
+        note(message)
+
+
+def read_cluster(path: str | Path) -> Cluster:
+    """Reads a cluster file, or an example such as jobs/clusters/cpu.toml from any folder. Raises Error."""
+    path = find(path)
+    table = with_lower_keys(read_toml(path))
+    kinds = {name.replace("_", "-"): type(default) for name, default in vars(Cluster()).items()}
+    for name, value in table.items():
+        if name not in kinds:
+            raise unknown(f"option in {path}", name, list(kinds))
+        if not _has_type(value, kinds[name]):
+            raise Error(f"{path}: '{name}' must be {TYPE_NAMES[kinds[name]]}, not {value!r}")
+        if name in ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-case") and value == 0:
+            raise Error(f"{path}: '{name}' must be at least 1, not 0")
+    cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
+    if not cluster.time:
+        raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
+    for text in (cluster.time, cluster.partition, cluster.account, *cluster.sbatch):
+        _words(text, f"{path}: an option of sbatch", comments=True)
+    if "/" in cluster.march:
+        raise Error(f"{path}: 'march' must name a processor, such as znver3, not '{cluster.march}'")
+    needed, available = cluster.gb_per_case, cluster.gb_per_node
+    if (needed or available) and not 0 < needed <= available:
+        raise Error(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({available})")
+    memory_option = cluster.sbatch_option(r"--mem(?!-bind)\S*")
+    if needed and memory_option:
+        raise Error(f"{path}: 'gb-per-case' and {memory_option} both set a job's memory; remove one")
+    return cluster
+
+
+def check_warning(cluster: Cluster, path: str | Path) -> None:
+    """Raises Error unless a case has time to train before its warning. `path` names the cluster file."""
+    signal_option = cluster.sbatch_option(r"--signal\S*")
+    if signal_option:
+        raise Error(f"{path}: {signal_option} would replace the request for a checkpoint; set 'warning-seconds'")
+    warning = cluster.warning_seconds
+    if not 1 <= warning <= MAX_WARNING_SECONDS:
+        raise Error(f"{path}: 'warning-seconds' must be from 1 to {MAX_WARNING_SECONDS}, not {warning}")
+    limit = _limit_seconds(cluster.time)
+    if limit and warning >= limit:
+        raise Error(f"{path}: 'warning-seconds' ({warning}) must be less than 'time' ({cluster.time}, or {limit} s)")
+
+
+def _limit_seconds(time: str) -> int:
+    """Returns the seconds of a time limit in sbatch's format, or 0 if it is no number, such as UNLIMITED."""
+    found = re.fullmatch(r"(?:(\d+)-)?(\d+(?::\d+){0,2})", time)
+    if not found:
+        return 0
+    days, fields = found[1], found[2].split(":")
+    begins_with_hours = days or len(fields) == 3
+    units = (3600, 60, 1) if begins_with_hours else (60, 1)
+    return 86400 * int(days or 0) + sum(int(number) * unit for number, unit in zip(fields, units))
+
+
+def _words(text: str, what: str, comments: bool = False) -> list[str]:
+    """Splits a text as a shell does. Raises Error."""
+    try:
+        return shlex.split(text, comments)
+    except ValueError:
+        raise Error(f"{what} has an unclosed quote or ends with a backslash: {text}") from None
+
+
+def _has_type(value: object, kind: type) -> bool:
+    if type(value) is not kind:
+        return False
+    if isinstance(value, list):
+        return all(isinstance(item, str) for item in value)
+    if isinstance(value, (int, float)):
+        return value >= 0
+    return True

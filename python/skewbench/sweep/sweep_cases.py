@@ -1,0 +1,338 @@
+"""Matches the cases of a sweep with the result files and logs in results/runs/NAME/, and with the stored runs."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from skewbench import Error, paths, user_sources
+from skewbench.results import stored, user_code
+from skewbench.results.outcome import Outcome, SweepResults, Tuning
+from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
+from skewbench.sweep import case_state, current_task, driver, sweep_file
+from skewbench.sweep.case import Case
+from skewbench.sweep.expansion import expand
+
+RUNS = paths.WORK / "results/runs"
+LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
+GPU_REQUEST = re.compile(r"(?<!\S)(--gres[= ]\S*gpu|--gpus|-G)")  # among the options of sbatch
+
+
+def as_submitted(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
+    """Returns the sweep on GPUs if its latest Slurm job reserved some, so that status and report find these cases."""
+    scripts = [path for path in (RUNS / file.name).glob("slurm/*.sh") if path.stem.isdigit()]
+    if not scripts:
+        return file
+    latest = max(scripts, key=lambda path: int(path.stem)).read_text(errors="replace")
+    options = " ".join(re.findall(r"^#SBATCH (.*)", latest, re.MULTILINE))
+    return file.on_gpus() if GPU_REQUEST.search(options) else file
+
+
+def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
+    """Returns a sweep's own results in RUNS/NAME, and stored runs for the cases without one. Raises Error.
+
+    The driver names the cases. Without it, or without the dataset, only the cases that have a run are returned.
+    It never runs the user's code.
+    """
+    if not isinstance(file, sweep_file.SweepFile):
+        file = as_submitted(sweep_file.load(file))
+    folder = RUNS / file.name
+    try:
+        expected = expand(file, build_tasks=False).cases
+    except Error as error:
+        matching = stored_without_driver(file)
+        if driver.is_built() and not matching:
+            raise
+        sweep = load_folder(folder)
+        sweep.notes.append(f"{error}: cases without a result are not shown, and outdated results cannot be detected")
+    else:
+        is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
+        sweep = collect(file.name, folder, expected, check_build=True, only_expected=is_brief, is_tuned=is_tuned)
+        everything = stored.outcomes()
+        matching = {case.name: everything[case.name] for case in expected if case.name in everything}
+    sweep.cases = stored.merge(sweep.cases, matching)
+    sweep.notes += user_code.label_versions(sweep.cases)
+    has_lr_in_grid = any("lr" in choice for choice in file.choices)
+    sweep.tuning = Tuning(str(file.path), "tune" in file.content, bool(file.rate_keys()), has_lr_in_grid)
+    sweep.targets = file.content.get("target", {})
+    sweep.brief = file.content.get("brief", "")
+    return sweep
+
+
+def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
+    """Returns those of stored.outcomes() that a sweep file states. It needs no driver and no data."""
+    by_algorithm = collections.defaultdict(list)
+    for options in file.settled_cases():
+        by_algorithm[str(options.get("algorithm"))].append(options)
+    matching = {}
+    for name, outcome in stored.outcomes().items():
+        if any(outcome.is_stated_by(options) for options in by_algorithm[outcome.options["algorithm"]]):
+            matching[name] = outcome
+    return matching
+
+
+def load_folder(folder: Path | str, check_build: bool = False) -> SweepResults:
+    """Returns the results in a folder, or in one file. With `check_build`, the driver detects outdated ones."""
+    return collect(Path(folder).name, Path(folder), [], check_build)
+
+
+def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bool = False) -> SweepResults:
+    """Joins result files, folders and CSVs of stored runs for a report that goes to `folder`. Raises Error.
+
+    Runs of the same case get the option "file", which distinguishes them.
+    """
+    found = [paths.find(source) for source in sources]
+    absent = [str(source) for source in found if not source.exists()]
+    if absent:
+        raise Error(f"there is no file or folder {', '.join(absent)}")
+    outcomes: list[Outcome] = []
+    notes = []
+    for source in found:
+        if source.suffix == ".csv":
+            stored_runs = stored.read(source)
+            outcomes += stored.outcomes_by_case(stored_runs).values()
+        else:
+            part = load_folder(source, check_build)
+            outcomes += part.cases
+            notes += part.notes
+    distinct = {(outcome.required_run.path.resolve(), outcome.name): outcome for outcome in outcomes}
+    by_setting = collections.defaultdict(list)
+    for outcome in distinct.values():
+        by_setting[re.sub(r"/seed\d+", "", outcome.name)].append(outcome)
+    for seeds in by_setting.values():
+        if len({outcome.name for outcome in seeds}) < len(seeds):
+            _label_by_file(seeds)
+    outcomes = list(distinct.values())
+    return SweepResults("comparison", Path(folder), outcomes, notes + user_code.label_versions(outcomes))
+
+
+def collect(
+    name: str,
+    folder: Path,
+    expected: list[Case],
+    check_build: bool = False,
+    only_expected: bool = False,
+    is_tuned: bool = False,
+) -> SweepResults:
+    """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs.
+
+    With `is_tuned`, it omits runs that differ from an expected case only in their learning rate.
+    """
+    runs, skipped = read_folder(folder)
+    now = case_state.Folder(folder)
+    problems = [f"not read: {message}" for message in skipped]
+    if not expected:  # an expected case has its failure as its outcome
+        problems += _failure_notes(now)
+    notes = list(problems)
+    found = _best_run_per_case(runs, notes)
+    outcomes = [_case_outcome(case, found.pop(case.name, None), now) for case in expected]
+    superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
+    if superseded:
+        outcomes = _with_superseded(outcomes, superseded, now, notes)
+    if is_tuned:
+        found = _without_untuned_runs(found, expected, notes)
+    others = list(found.values())
+    if others and only_expected:
+        notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
+        return SweepResults(name, folder, outcomes, notes, problems=problems)
+    if others and expected:
+        notes.append("not in the sweep file: " + ", ".join(found))
+    hashes = _build_hashes(others) if check_build else {}
+    for run in others:
+        edited = user_sources.changed(run.user_sources)
+        if check_build:
+            edited += user_code.edited_files(run)
+        outcomes.append(_run_outcome(run, hashes.get(run.case), now, edited))
+    return SweepResults(name, folder, outcomes, notes, problems=problems)
+
+
+def changed_files(folder: Path, cases: list[Case]) -> dict[str, list[str]]:
+    """Returns {case name: Python files} for the cases that have a result from an earlier version of these files."""
+    cases = [case for case in cases if case.runs_user_code]
+    if not cases:
+        return {}
+    runs = sorted(read_folder(folder)[0], key=lambda run: run.started)
+    latest = {user_code.without_versions(name): name for name in _superseded(runs, cases)}
+    changed = {}
+    for case in cases:
+        earlier = latest.get(user_code.without_versions(case.name))
+        if earlier:
+            changed[case.name] = _differing_files(case.name, earlier)
+    return changed
+
+
+def _differing_files(name: str, other_name: str) -> list[str]:
+    versions = set(user_code.file_versions(name)) - set(user_code.file_versions(other_name))
+    return sorted(map(user_code.without_versions, versions))
+
+
+def _superseded(runs: list[Run], cases: list[Case]) -> list[str]:
+    """Returns the names of the runs that differ from one of `cases` only in the hashes of Python files."""
+    names = {case.name for case in cases}
+    unversioned = set(map(user_code.without_versions, names))
+    return [run.name for run in runs if run.name not in names and user_code.without_versions(run.name) in unversioned]
+
+
+def _with_superseded(
+    outcomes: list[Outcome], runs: dict[str, Run], now: case_state.Folder, notes: list[str]
+) -> list[Outcome]:
+    """Shows one version of each edited file: the previous one until a case of the current one has started.
+
+    Runs of different versions thus never share a table.
+    """
+    current = {version for outcome in outcomes for version in user_code.file_versions(outcome.name)}
+    pending = set(current)
+    for outcome in outcomes:
+        if outcome.state not in ("MISSING", "QUEUED"):
+            pending.difference_update(user_code.file_versions(outcome.name))
+    previous = {}  # by file name
+    for run in sorted(runs.values(), key=lambda run: (run.state == "complete", run.started)):
+        for version in set(user_code.file_versions(run.name)) - current:
+            previous[user_code.without_versions(version)] = version
+
+    def before_edit(text: str) -> str:
+        for version in pending:
+            text = text.replace(version, previous.get(user_code.without_versions(version), version))
+        return text
+
+    hidden = dict(runs)
+    shown = []
+    for outcome in outcomes:
+        name = before_edit(outcome.name)
+        if name in hidden:
+            shown.append(_run_outcome(hidden.pop(name), None, now, edited=_differing_files(outcome.name, name)))
+        else:
+            outcome.options = {option: before_edit(value) for option, value in outcome.options.items()}
+            shown.append(outcome)
+    if hidden:
+        notes.append(f"{', '.join(sorted(previous))} changed; results of other versions, not shown: {len(hidden)}")
+    return shown
+
+
+def _without_untuned_runs(runs: dict[str, Run], tuned: list[Case], notes: list[str]) -> dict[str, Run]:
+    names = {LEARNING_RATE.sub("", case.name) for case in tuned}
+    kept = {name: run for name, run in runs.items() if LEARNING_RATE.sub("", name) not in names}
+    if len(kept) < len(runs):
+        notes.append(f"results in this folder at other learning rates, and not shown: {len(runs) - len(kept)}")
+    return kept
+
+
+def _failure_notes(now: case_state.Folder) -> list[str]:
+    reasons = now.failures()
+    if not reasons:
+        return []
+    return [f"FAILED without a result: {len(reasons)} of your runs in {paths.relative(now.folder)}, first {reasons[0]}"]
+
+
+def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
+    """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse.
+
+    It runs the user's task(), to check that a result still has its data and model.
+    """
+    now = now or case_state.Folder(folder)
+    runs = []
+    for path in now.result_files(now.find(case)):
+        with contextlib.suppress(UnreadableResult):  # _case_outcome() explains a damaged result
+            runs.append(read_run(path))
+    outcome = _case_outcome(case, _best_run_per_case(runs, []).get(case.name), now)
+    if outcome.run and not outcome.edited:
+        if current_task.TASKS.differs(case, outcome.run):
+            return _run_outcome(outcome.run, case.build_hash, now, edited=[user_sources.TASK])
+        outcome.task_is_verified = True
+    return outcome
+
+
+def missing_models(folder: Path, cases: list[Case]) -> list[str]:
+    """Returns a message for each case that has finished earlier, without the model that its `save-model` asks for."""
+    now = case_state.Folder(folder)
+    messages = []
+    for case in cases:
+        wanted = case.options.get("save-model")
+        if wanted is None:
+            continue
+        outcome = find_case(folder, case, now)
+        if outcome.complete and outcome.required_run.lacks_model(wanted):
+            path = paths.relative(outcome.required_run.path)
+            messages.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")
+    return messages
+
+
+def _label_by_file(outcomes: list[Outcome]) -> None:
+    """Sets the option "file" to a part of the paths that separates repeats of a case, into as few rows as possible."""
+    names = [outcome.name for outcome in outcomes]
+    files = [outcome.required_run.path for outcome in outcomes]
+    choices = [
+        [file.stem for file in files],
+        [file.parent.name for file in files],
+        [str(file.parent) for file in files],
+        [str(file) for file in files],
+    ]
+    separating = [labels for labels in choices if len(set(zip(labels, names))) == len(outcomes)]
+    labels = min(separating, key=lambda labels: len(set(labels)))
+    for outcome, label in zip(outcomes, labels):
+        outcome.options["file"] = label
+
+
+def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
+    def priority(run):
+        return run.state == "complete", run.state == "running", run.started
+
+    best: dict[str, Run] = {}
+    for run in runs:
+        if run.name in best:
+            worse, run = sorted((best[run.name], run), key=priority)
+            notes.append(
+                f"{worse.path.name} ({worse.state}) is left out: "
+                f"{run.path.name} is a complete or later run of the same case"
+            )
+        best[run.name] = run
+    return best
+
+
+def _case_outcome(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
+    path = now.folder / f"{now.find(case)}.h5"
+    is_complete = run is not None and run.state == "complete"
+    if not is_complete and os.path.lexists(path):  # the driver will not overwrite it
+        try:
+            run = read_run(path)  # the run may just have finished
+        except UnreadableResult as error:
+            return Outcome(case.config, case.text, "UNREADABLE", reason=str(error))
+        if run.name != case.name:
+            return Outcome(case.config, case.text, "UNREADABLE", reason=f"{path.name} holds another case: {run.name}")
+    if run is not None:
+        return _run_outcome(run, case.build_hash, now, user_sources.changed(run.user_sources, case.search_folders))
+    state, reason = now.state(case.stem)
+    return Outcome(case.config, case.text, state, reason=reason)
+
+
+def _run_outcome(run: Run, build_hash: str | None, now: case_state.Folder, edited: list[str]) -> Outcome:
+    """`build_hash` is that of the current sources, if known. `edited` are the user's inputs that have changed."""
+    outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
+    state, reason = run.verdict, run.reason
+    stem = UNFINISHED_NAME.sub("", run.path.name)
+    is_job = run.environment.get("job") != "none"
+    if run.state == "running" and not (is_job and now.is_known_to_slurm(stem)):  # a heartbeat outlasts a killed job
+        state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
+    elif run.state != "complete":
+        state, reason = now.state(stem)
+        if state == "MISSING":  # started by hand, so there is no log
+            state, reason = "INTERRUPTED", ""
+    elif run.evaluations == 0:
+        state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
+    elif outdated and state == "PASSED":
+        state = "OUTDATED"
+    return Outcome(run.config, run.case, state, run, reason, outdated, edited)
+
+
+def _build_hashes(runs: list[Run]) -> dict[str, str]:
+    """Returns {case string: hash of the current sources}, with "" for a case that the driver rejects."""
+    if not runs or not driver.is_built():
+        return {}
+    hashes = {}
+    for run, resolved in zip(runs, driver.resolve([{"case": run.case} for run in runs])):
+        hashes[run.case] = "" if isinstance(resolved, Error) else resolved.build_hash
+    return hashes

@@ -1,0 +1,190 @@
+"""Turns sweeps into tasks for the runner, and reports the status of a sweep."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections import Counter
+from dataclasses import dataclass, replace
+
+from skewbench import Error
+from skewbench.launch.progress import duration, say
+from skewbench.results import stored, user_code
+from skewbench.results.outcome import Outcome, state_text
+from skewbench.spinner import Spinner
+from skewbench.sweep import case_state, sweep_cases
+from skewbench.sweep.case import Case
+from skewbench.sweep.expansion import Sweep, cases_of, expand
+from skewbench.sweep.runner import Runner, Task
+from skewbench.sweep.sweep_cases import RUNS
+from skewbench.sweep.sweep_file import SweepFile
+
+
+@dataclass
+class Part:
+    """The cases of a sweep file whose names match the pattern `only`."""
+
+    file: SweepFile
+    only: str = ""
+
+    def sweep(self, untuned: str = "skip") -> Sweep:
+        """Returns the cases that have a learning rate. `untuned` is as for expand()."""
+        sweep = expand(self.file, untuned)
+        sweep.cases = [case for case in sweep.cases if self._has(case)]
+        return sweep
+
+    def searches(self) -> dict[str, dict]:
+        """Returns those of SweepFile.untuned() that the cases need. Their names use a placeholder for `lr`."""
+        untuned = self.file.untuned()
+        choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
+        cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
+        needed = {self.file.rate_key(choice) for choice, case in zip(choices, cases) if self._has(case)}
+        return {key: choice for key, choice in untuned.items() if key in needed}
+
+    def _has(self, case: Case) -> bool:
+        return bool(re.search(self.only, case.name, re.IGNORECASE))
+
+
+def load(file: SweepFile, only: str) -> Sweep:
+    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned."""
+    with Spinner("Preparing the cases"):
+        sweep = Part(file, only).sweep(untuned="error")
+    if not sweep.cases:
+        raise Error(f"no case of {file.path} matches '{only}'")
+    return sweep
+
+
+def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
+    def store(task: Task, outcome: Outcome) -> None:
+        if not outcome.finished:
+            return
+        run = outcome.required_run
+        if run.environment.get("git_dirty") != "no":
+            raise Error(f"not stored: {run.path} has no revision, or its tree had changes; remove it to run it again")
+        # A driver names the clone's revision even if it was built from older sources. Only --store checks that, and
+        # only --store records a cost.
+        if outcome.outdated and task.core_seconds() is None:
+            raise Error(f"not stored: {run.path} came from other sources; remove it to run it again")
+        if run.force_resumed:
+            raise Error(f"not stored: {run.path} used if-changed=resume after a change; remove it to run it again")
+        stored.add(sweep.name, run, task.core_seconds())
+
+    return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)
+
+
+def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
+    """Runs the cases that lack a result. A runner that stores skips the stored cases, and stores all others."""
+    began = time.monotonic()
+    folder = RUNS / sweep.name
+    snapshot = case_state.Folder(folder)
+    known = stored.outcomes() if runner.settings.store else {}
+    tasks, multi_node = [], 0
+    for case in sweep.cases:
+        if case.name in known:
+            continue
+        outcome = known[case.name] = sweep_cases.find_case(folder, case, snapshot)
+        if (case.nodes or 1) > 1 and not outcome.complete:
+            multi_node += 1
+        elif runner.settings.store or runner.is_due(outcome) or not outcome.complete:
+            tasks.append(_task(runner, sweep, case))  # if it is not due, the runner stores or explains it
+    due = [task for task in tasks if runner.is_due(known[task.case.name])]
+    if sweep.merged:
+        say(f"{sweep.name}: merged {sweep.merged} repeated combinations")
+    if multi_node:
+        say(f"{multi_node} cases need several nodes; run them with `skewbench sweep submit`")
+    if dry_run:
+        runner.print_commands(due)
+        return
+
+    complete = sum(known[case.name].complete for case in sweep.cases)
+    count = "1 case" if len(sweep.cases) == 1 else f"{len(sweep.cases)} cases"
+    say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
+    known |= {outcome.name: outcome for outcome in runner.run(tasks)}
+    outcomes = [known[case.name] for case in sweep.cases]
+    say(f"{sweep.name}: {count_states(outcomes)} in {duration(time.monotonic() - began)}")
+    explain_kept_results(outcomes)
+    for message in sweep_cases.missing_models(folder, sweep.cases):
+        runner.fail(message)
+
+
+def explain_kept_results(outcomes: list[Outcome]) -> None:
+    """Says how to replace unreadable and outdated results, which no command overwrites by itself."""
+    if any(outcome.state == "UNREADABLE" for outcome in outcomes):
+        say("To run an unreadable case again, move its .h5 file away.")
+    outdated = sum(outcome.outdated for outcome in outcomes)
+    if outdated:
+        edits = user_code.edits_text(outcomes)
+        say(f"Outdated: {outdated} came from other sources{edits}")
+        say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
+
+
+def run_missing(runner: Runner, files: list[SweepFile]) -> None:
+    """Runs the cases that are not stored, in the order of the files.
+
+    They form one list, so that no core waits for the last case of a file. An invalid file does not stop the others.
+    """
+    taken = set(stored.outcomes())
+    tasks = []
+    for file in files:
+        try:
+            sweep = expand(file)
+        except Error as error:
+            runner.fail(f"{file.name}: {error}")
+            continue
+        tasks += [_task(runner, sweep, case) for case in sweep.cases if case.name not in taken]
+        if runner.settings.store:  # else another sweep would not see the result
+            taken.update(case.name for case in sweep.cases)
+    runner.run(tasks)
+
+
+def read_outcomes(sweep: Sweep, snapshot: case_state.Folder) -> list[Outcome]:
+    """Returns the outcome of each case, as the runner would find it."""
+    with Spinner("Reading the results"):
+        return [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
+
+
+def print_cases(sweep: Sweep, outcomes: list[Outcome], states: tuple[str, ...]) -> None:
+    """Prints the cases that are in one of these states, each with its reason."""
+    for case, outcome in zip(sweep.cases, outcomes):
+        if outcome.state in states:
+            say(f"{state_text(outcome.state):<11}  {case.label}")
+            if outcome.reason:
+                say(f"  {outcome.reason}")
+
+
+def count_states(outcomes: list[Outcome]) -> str:
+    """Returns a text such as "12 finished, 2 queued"."""
+    counts = Counter(state_text(outcome.state) for outcome in outcomes)
+    return ", ".join(f"{count} {state}" for state, count in sorted(counts.items()))
+
+
+def _mark_edited(sweep: Sweep, outcomes: list[Outcome]) -> list[Outcome]:
+    """Names the edited task and algorithm files. Returns the outcomes with their cases outdated instead of missing."""
+    missing = {outcome.name for outcome in outcomes if outcome.state == "MISSING"}
+    changed = sweep_cases.changed_files(RUNS / sweep.name, sweep.cases) if missing else {}
+    outdated = missing & changed.keys()
+    if outdated:
+        files = ", ".join(sorted({file for name in outdated for file in changed[name]}))
+        say(f"{files} changed after {len(outdated)} of the cases ran. `sweep run` or `submit` trains them again.")
+    return [replace(outcome, state="OUTDATED") if outcome.name in outdated else outcome for outcome in outcomes]
+
+
+def status(sweep: Sweep) -> None:
+    """Prints each case that is running or needs attention, then the totals."""
+    snapshot = case_state.Folder(RUNS / sweep.name)
+    outcomes = read_outcomes(sweep, snapshot)
+    print_cases(sweep, outcomes, ("RUNNING", "FAILED", "INTERRUPTED", "UNREADABLE", "DIVERGED"))
+    summary = f"{sweep.name}: {count_states(_mark_edited(sweep, outcomes))}"
+    states = {case.stem: "COMPLETE" if one.complete else one.state for case, one in zip(sweep.cases, outcomes)}
+    seconds_left = snapshot.seconds_left(states)
+    if seconds_left is not None and seconds_left > 0:
+        summary += f"; about {duration(seconds_left)} left"
+    say(summary)
+    if "MISSING" in states.values():  # an edited input makes a new case, so its error is in the log of another
+        rejected = [reason for reason in snapshot.failures() if re.search(r"does not match '.*@\w", reason)]
+        if rejected:
+            say(f"Earlier cases that failed because an input file changed: {len(rejected)}. The first:")
+            say(f"  {rejected[0]}")
+    if not snapshot.knows_jobs and any(state in case_state.DUE for state in states.values()):
+        say("squeue does not answer, so the cases without a result may still be queued.")
+    explain_kept_results(outcomes)

@@ -1,1 +1,0 @@
-"""The contents of a sweep file, and the names of its runs and files."""

@@ -1,0 +1,209 @@
+"""Tests reading, comparing and plotting comm_bench results."""
+
+import itertools
+import math
+
+import h5py
+import pytest
+
+from skewbench import Error
+from skewbench.bench import codec_costs, comm_report, comm_results, compare_comm, host_links
+from tests.fixture import FolderTest
+
+
+def row(time=1e-3, spread=0.01, **given):
+    """Returns a row whose median has an interval of +- spread."""
+    found = {
+        "topology": "ring",
+        "workers": 16,
+        "ranks": 2,
+        "operation": "gossip",
+        "transport": "shared",
+        "memory": "host",
+        "bytes": 10**6,
+        "verdict": "PASSED",
+        "reason": "",
+        "t_p50_s": time,
+        "t_low_s": time * (1 - spread),
+        "t_high_s": time * (1 + spread),
+        "oversubscribed": 0,
+        "limit_share": 0.5,
+        **given,
+    }
+    found.setdefault("bandwidth", 2.0 * found["bytes"] / time)
+    found["case"] = "comm:" + "/".join(str(found[axis]) for axis in comm_results.AXES)
+    return found
+
+
+def write(path, rows, **facts):
+    with h5py.File(path, "w") as file:
+        file.attrs.update({"bandwidth_limit": "9e9", "latency_s": "1.00000001e-06", **facts})
+        for name in rows[0]:
+            file[f"rows/{name}"] = [one[name] for one in rows]
+    return path
+
+
+class CommResultsTest(FolderTest):
+    def compare(self, left, right, **facts):
+        return compare_comm.comparison(
+            comm_results.read(write(self.folder / "a.h5", left)),
+            comm_results.read(write(self.folder / "b.h5", right, **facts)),
+        )
+
+    def test_words_follow_from_the_interval_of_the_ratio(self):
+        for low, high, word in (
+            (0.5, 0.6, "FASTER"),
+            (0.94, 0.99, "FASTER"),
+            (0.96, 0.99, "SAME"),
+            (0.96, 1.04, "SAME"),
+            (0.9, 1.01, "UNCLEAR"),
+            (1.01, 1.06, "SLOWER"),
+            (2, 3, "SLOWER"),
+            (float("nan"), float("nan"), "UNCLEAR"),
+        ):
+            self.assertEqual(compare_comm.classify_ratio(low, high), word, (low, high))
+        low, high = compare_comm.ratio_interval(row(2.0, 0.1), row(1.0, 0.1))
+        self.assertAlmostEqual(low, 0.9 / 2.2)
+        self.assertAlmostEqual(high, 1.1 / 1.8)
+
+    def test_repeats_are_paired_in_order_and_other_methods_not_at_all(self):
+        repeats = [row(time, rounds_per_sample=1) for time in (1e-3, 2e-3, 3e-3)]
+        self.assertRegex(self.compare(repeats, repeats), "B is 3 SAME$")
+        self.assertRegex(self.compare(repeats, [row(rounds_per_sample=64)]), "B is 1 OTHER METHOD$")
+
+    def test_rows_are_matched_by_case(self):
+        sizes = (4, 1000, 10**6, 64 * 10**6)
+        left = [row(bytes=size) for size in sizes]
+        right = [row(time, bytes=size) for size, time in zip(sizes[::-1], (5e-4, 1e-3, 2e-3, 1e-3))]
+        right[3]["verdict"] = "INCORRECT"
+        text = self.compare(left, [*right, row(ranks=1)])
+        self.assertRegex(text, r"64 MB +1.00 ms +500 us +0.49-0.51 +FASTER\n")
+        self.assertRegex(text, r"1 MB +1.00 ms +1.00 ms +0.98-1.02 +SAME\n")
+        self.assertRegex(text, r"1 kB +1.00 ms +2.00 ms +1.96-2.04 +SLOWER\n")
+        self.assertRegex(text, r"\n4 B +INCORRECT\n")
+        self.assertIn("in one file only: 0 in A, 1 in B", text)
+        self.assertIn("B is 1 FASTER, 1 SLOWER, 1 SAME, 1 INCORRECT", text)
+        self.assertLessEqual(max(map(len, text.splitlines())), 80)
+
+    def test_sizes_are_exact(self):
+        sizes = (4, 1500, 4096, 256_000, 2**20, 16 * 10**6)
+        self.assertEqual(
+            list(map(comm_results.size_text, sizes)), ["4 B", "1500 B", "4 KiB", "256 kB", "1 MiB", "16 MB"]
+        )
+
+    def test_differing_environments_are_listed(self):
+        text = self.compare([row()], [row()], latency_s="2.0e-06", mpi="MPICH 4")
+        self.assertRegex(text, r"latency_s\n  A  1e-06\n  B  2e-06\nmpi\n  A  -\n  B  MPICH 4\n")
+        self.assertNotIn("bandwidth_limit", text)
+        self.assertRegex(self.compare([row()], [row(5e-4, oversubscribed=1)]), r"1.00 ms +500 us\* .* UNCLEAR\n")
+        self.assertIn("no case is in both files", self.compare([row()], [row(workers=3)]))
+
+    def test_rejects_other_files(self):
+        for content in (b"", b"text"):
+            (self.folder / "x.h5").write_bytes(content)
+            self.assertRaises(Error, comm_results.read, self.folder / "x.h5")
+        lacking = [{name: value for name, value in row().items() if name != "transport"}]
+        self.assertRaisesRegex(
+            Error, "its rows have no transport", comm_results.read, write(self.folder / "x.h5", lacking)
+        )
+
+    def test_rows_without_bandwidth_are_drawn_and_named(self):
+        none = {"bandwidth": float("nan"), "limit_share": float("nan"), "touched_bytes": 0, "hidden_share": 0.5}
+        rows = [
+            row(bytes=size, operation=operation, **none)
+            for operation in ("exchange", "overlap")
+            for size in (10**4, 10**6)
+        ]
+        comm_report.write(comm_results.read(write(self.folder / "comm.h5", rows)), self.folder)
+        figure = (self.folder / "figures/sizes1.svg").read_text()
+        self.assertIn("shared (passes pointers)", figure)
+        self.assertIn("exchange hidden", figure)
+
+
+def codec_rows(**given):
+    """Returns float32, and a codec that saves 1.5 MB for 3 ms more computation."""
+    plain = row(0.02, busiest_link_bytes=2_000_000, processing_s=0.001, **given)
+    return [plain, row(0.008, operation="gossip:sign", busiest_link_bytes=500_000, processing_s=0.004, **given)]
+
+
+def compute_costs(rows):
+    return codec_costs.compute_costs(comm_results.CommResult(None, {}, rows))
+
+
+def test_a_codec_is_compared_with_float32_of_the_same_settings():
+    costs = compute_costs([codec_rows(bytes=4)[0], *codec_rows(), codec_rows(transport="mpi")[1]])
+    assert codec_costs.table(costs).rows == [
+        ["gossip float32", "2 MB", "-", "20.0 ms", "-", "-"],
+        ["gossip:sign", "500 kB", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
+    ]
+    assert "gossip:sign, is 2.50x faster" in codec_costs.finding(costs)
+    assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
+
+
+def test_compression_does_not_pay_on_one_rank_or_always_if_it_was_slower():
+    assert "One rank sends nothing" in codec_costs.finding(compute_costs(codec_rows(ranks=1)))
+    plain, encoded = codec_rows()
+    free = encoded | {"processing_s": 0.0009}
+    assert compute_costs([plain, free])[1].break_even == math.inf
+    assert math.isnan(compute_costs([plain, free | {"t_p50_s": 0.03}])[1].break_even)
+
+
+def test_a_noisy_float32_row_gives_no_winner():
+    plain, encoded = codec_rows()
+    costs = compute_costs([plain | {"verdict": "NOISY", "reason": "busy"}, encoded])
+    assert "too uncertain" in codec_costs.finding(costs)
+    assert codec_costs.table(costs).rows[1][-2:] == ["2.50x*", "4 Gbit/s*"]
+
+
+def test_codec_times_on_a_gpu_come_from_one_rank_and_never_from_phases():
+    rows = codec_rows(memory="device")
+    assert math.isnan(compute_costs(rows)[1].break_even)
+    alone = [each | {"ranks": 1, "t_p50_s": time} for each, time in zip(rows, (0.001, 0.003))]
+    _, cost = compute_costs(rows + alone)
+    assert cost.break_even == pytest.approx(1.5e6 / 0.001)
+    assert math.isnan(compute_costs(rows + [each | {"workers": 4} for each in alone])[1].break_even)
+
+
+def write_with_links(folder, hosts, special):
+    lines = ["from,to,latency,bandwidth", "a,a,0.3us,90000Mbit/s"]
+    for first, second in itertools.combinations(hosts, 2):
+        lines.append(f"{first},{second},{special.get(first + second, '20us,100Mbit/s')}")
+    (folder / "comm.network.csv").write_text("\n".join([*lines, "# a remark"]))
+    return write(folder / "comm.h5", codec_rows(t_p99_s=1.0), network="comm.network.csv", ranks="2", placement="a: 0")
+
+
+@pytest.mark.parametrize(
+    "hosts, special, expected",
+    [
+        ("abcd", {"bd": "20us,10Mbit/s"}, "1 of 6 links is slow: b - d (10 Mbit/s, 20.0 us). A typical link"),
+        ("abcd", {"ac": "90us,100Mbit/s"}, "1 of 6 links is slow: a - c"),
+        ("abcd", {"ac": "40us,60Mbit/s"}, "None of the 6 links"),
+        ("abcd", {"ac": "2us,900Mbit/s"}, "None of the 6 links"),
+        ("abcde", {"ac": "20us,900Mbit/s"}, "much slower than a - c"),
+        ("abcdef", dict.fromkeys(["ab", "cd", "ef"], "2us,900Mbit/s") | {"af": "20us,9Mbit/s"}, "1 of 15 links"),
+        ("abcde", dict.fromkeys(["ab", "ac", "bc"], "20us,900Mbit/s"), "All links of d, e are slow"),
+        ("abc", {"ac": "20us,10Mbit/s", "bc": "20us,10Mbit/s"}, "All links of c are slow"),
+        ("ab", {}, "The only link is a - b"),
+        ("a", {}, "one host"),
+    ],
+)
+def test_outlying_links_are_named(tmp_path, hosts, special, expected):
+    result = comm_results.read(write_with_links(tmp_path, hosts, special))
+    assert expected in host_links.finding(result, host_links.read(result))
+
+
+def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
+    result = comm_results.read(write_with_links(tmp_path, "abcd", {"ac": "600us,100Mbit/s", "bd": "20us,10Mbit/s"}))
+    result.rows[0].update(verdict="NOISY", reason="busy")
+    assert [link.name for link in host_links.slow_links(host_links.read(result))] == ["b - d"]
+    assert "a - c has a latency of 600 us" in host_links.finding(result, host_links.read(result))
+
+
+def test_report_opens_a_result(cli, tmp_path):
+    write_with_links(tmp_path, "abcd", {"bd": "20us,10Mbit/s"})
+    output = cli("report", "comm.h5").stdout
+    assert max(map(len, output.splitlines())) <= 80
+    page = (tmp_path / "comm-report/report.html").read_text()
+    assert page.count("<svg") == 2
+    for text in ("4 Gbit/s", "b - d"):
+        assert text in output and text in page

@@ -1,0 +1,187 @@
+"""Tests `skewbench bench`: its ranks, files and figures, dry runs, and job scripts."""
+
+import math
+import os
+import re
+import shlex
+
+import h5py
+import pytest
+
+from skewbench.bench import codec_costs, comm_results, compute, pytorch
+from skewbench.launch import launch
+from skewbench.paths import BUILD
+from tests.fixture import capture, write_file
+
+ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
+PROGRAMS = {
+    "comm": r"-np \d+ .*/bin/comm_bench ",
+    "kernels": r"/bin/bench_kernels .*--place host",
+    "train": r"-np 2 .*/bin/bench_train --training",
+    "pytorch": r"pytorch.py \S+/bin/bench_train (host|cuda) 32 15",
+    "gpu": r"GPU_DAY_MPIRUN=.*/gpu_day --full",
+}
+
+
+def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
+    output = cli("bench", "comm", "--quick", "--seconds", "0.001", **ONE_CORE).stdout
+    assert "16 workers on 2 MPI ranks" in output
+    assert re.search(r"neighbour collectives( +[\d.]+ [um]?s\*){2}\n", output), output
+    assert "more ranks than cores" in output
+    assert "--network" not in output
+    assert "the run was disturbed" in (tmp_path / "results/bench/comm-quick.network.csv").read_text()
+    assert max(map(len, output.splitlines())) <= 80
+    assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 10
+
+
+def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
+    quick = ("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001")
+    cli(*quick)
+    cli(*quick)
+    for path, options in (("ring.h5", ["--out", "ring"]), ("results/bench/comm-quick.h5", [])):
+        write_file(tmp_path / path, "mine")
+        assert "will not be overwritten" in cli(*quick, *options, code=1).stderr
+        assert (tmp_path / path).read_text() == "mine"
+
+
+def test_only_rows_on_the_same_edges_are_compared(cli, tmp_path):
+    for name, edges in (("a", "0 1\n1 2\n"), ("b", "0 1\n0 2\n")):
+        write_file(tmp_path / "graph.txt", edges)
+        options = f"--topologies file:graph.txt,ring --workers 3 --sizes 4 --iterations 1 --out {name}"
+        assert capture([BUILD / "bin/comm_bench", *options.split()], cwd=tmp_path)[0] == 0
+    assert cli("bench", "compare", "a.h5", "b.h5").stdout.endswith(", 1 OTHER GRAPH\n")
+
+
+def test_a_result_is_drawn_and_can_be_compared(cli):
+    output = cli("bench", "comm", "--workers", "2", "--ranks", "1,2", "--sizes", "4,4KB", "--seconds", "0.001").stdout
+    result = re.search(r"^result: (results/bench/comm-\S+)\.h5$", output, re.MULTILINE)[1]
+    assert f"report: {result}-report/report.html" in output
+    comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
+    assert len(re.findall(r"^[12]/4 k?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
+
+
+def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_is_kept(cli, tmp_path):
+    older = tmp_path / "my rows.network.csv"
+    older.write_text("older")
+    rows = ("--workers", "2", "--sizes", "4", "--seconds", "0.001", "--out", "my rows")
+    cli("bench", "comm", "--ranks", "2", *rows)
+    with h5py.File(tmp_path / "my rows.h5", "r+") as file:  # as on an idle machine
+        file["rows/verdict"][0] = "PASSED"
+        file["rows/oversubscribed"][0] = 0
+    output = cli("report", "my rows.h5").stdout
+    assert older.read_text() == "older"
+    assert re.match(r"from,to,latency,bandwidth\n(.+),\1,", (tmp_path / "my rows.network-2.csv").read_text())
+    program, *words = shlex.split(output.rpartition(":\n")[2].replace("\\\n", ""))
+    assert program == "skewbench"
+    assert "16 workers with 40.0 MB each, on my rows.network-2.csv" in cli(*words).stdout
+
+    output = cli("bench", "comm", "--ranks", "1", *rows[:-1], "alone").stdout
+    assert output.endswith("no network file: a link needs two ranks\n")
+    assert len(list(tmp_path.glob("*.network*"))) == 2
+
+
+def test_one_rank_is_timed_only_on_request_and_with_a_note(cli):
+    assert "one rank sends no messages" in cli("bench", "comm", "--ranks", "1", "--dry-run").stderr
+    assert " -np 2 " in cli("bench", "comm", "--dry-run", **ONE_CORE).stdout
+
+
+def test_a_failure_of_the_program_is_the_exit_code(cli):
+    assert "did you mean 'gossip'" in cli("bench", "comm", "--operations", "gosip", code=1).stderr
+
+
+def test_kernels_are_timed_from_any_folder(cli, tmp_path):
+    output = cli("bench", "kernels", "--only", "relu/forward/lenet.relu1/n:8/.*own/hot", "--min-time", "0.001").stdout
+    assert re.search(r"^(PASSED|NOISY) ", output, re.MULTILINE), output
+    assert len(list(tmp_path.glob("results/bench/kernels-*.h5"))) == 1
+
+
+@pytest.mark.parametrize("where", [(), ("--cluster", "jobs/clusters/cpu.toml")], ids=["here", "cluster"])
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where):
+    output = cli("bench", name, "--dry-run", *where, SKEWBENCH_BUILD=str(tmp_path / "build")).stdout
+    assert re.search(PROGRAMS[name], output), output
+    assert ("#SBATCH" in output) == bool(where)
+    assert os.listdir(tmp_path) == []
+
+
+@pytest.mark.parametrize(
+    "options, allocation, line",
+    [
+        ("", "--nodes=1 --ntasks-per-node=32", "--ntasks=32 .*comm_bench --out"),
+        ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .*comm_bench --sizes 1MB --out"),
+        ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
+        ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
+        ("--nodes 2 --workers 8,64", "--nodes=2 --ntasks-per-node=4", "--ntasks=8 .* --workers 8,64 --out"),
+    ],
+)
+def test_a_job_reserves_and_starts_the_ranks(cli, tmp_path, options, allocation, line):
+    write_file(tmp_path / "cluster.toml", 'time = "10:00"\nranks-per-node = 32\nlauncher = "srun"\n')
+    script = cli("bench", "comm", "--cluster", "cluster.toml", "--dry-run", *options.split()).stdout
+    assert f"#SBATCH {allocation} " in script
+    assert re.search(f"^srun {line}", script, re.MULTILINE), script
+
+
+@pytest.mark.parametrize(
+    "options, line",
+    [
+        ("", "comm_bench --memory=device --out"),
+        ("--sizes 1MB", "--memory=device --transports=mpi,nccl --out"),
+        ("--transports staged", "staged --memory=device --out"),
+        ("--quick", "r8/device/mpi/gossip/1MB .*r8/device/nccl/gossip/1MB"),
+        ("--transports shared", "shared --memory=host --out"),
+        ("--memory host", "comm_bench --memory host --out"),
+    ],
+)
+def test_a_job_uses_all_reserved_gpus_or_warns(cli, tmp_path, options, line):
+    write_file(
+        tmp_path / "gpu.toml", 'time = "9"\nnodes = 2\nranks-per-node = 2\ngpus-per-rank = 2\nlauncher = "srun"\n'
+    )
+    done = cli("bench", "comm", "--cluster", "gpu.toml", "--dry-run", *options.split())
+    assert "#SBATCH --gres=gpu:4" in done.stdout
+    assert re.search(f"^srun --ntasks=8 .*{line}", done.stdout, re.MULTILINE), done.stdout
+    assert ("reserves GPUs" in done.stderr) == ("host" in line)
+
+
+@pytest.mark.cuda
+def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
+    program = str(BUILD / "cuda_on_cpu/bin/comm_bench")
+    options = (
+        "--memory device --transports mpi,nccl --topologies chain --workers 4 --ranks 1,2 --sizes 1KB --iterations 1"
+    )
+    operations = "--operations=gossip,gossip:sign,relay_sum,all_reduce,all_reduce_library"
+    command = [program, *options.split(), operations, f"--out={tmp_path}/rows"]
+    assert launch.run(launch.find_launcher(program).start(command, 2, bind=False)) == 0
+    result = comm_results.read(tmp_path / "rows.h5")
+    assert [comm_results.has_times(row) for row in result.rows] == 20 * [True]
+    labels = [
+        cost.label for cost in codec_costs.compute_costs(result) if cost.has_codec and math.isfinite(cost.codec_seconds)
+    ]
+    assert labels == ["gossip:sign mpi", "gossip:sign nccl"]
+
+
+def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():
+    turn = {"fp32": 0.002, "tf32": 0.001}
+    for precision in ("fp32", "tf32"):
+        for layout in pytorch.LAYOUTS:
+            turn[layout, "eager", precision] = turn[layout, "graph", precision] = 0.1
+        turn["channels_last", "graph", precision] = 0.001
+    turn["contiguous_format", "eager", "fp32"] = 0.008
+    turn["channels_last", "eager", "tf32"] = 0.005
+    rows = pytorch.rows("lenet", {"norm": "group"}, [turn], "cuda", 32)
+    assert [" ".join(row.split()) for row in rows] == [
+        "lenet/group fp32 16000 4000 4.00 32000 0.50",
+        "lenet/group tf32 32000 6400 5.00 32000 1.00",
+    ]
+
+
+@pytest.mark.full
+@pytest.mark.skipif(compute.task_python() != str(BUILD / "bin/python"), reason="no PyTorch: make python")
+def test_a_network_is_timed_beside_pytorch(cli):
+    output = cli("bench", "pytorch", "lenet5", "--device", "host", "--repetitions", "1").stdout
+    assert re.search(r"^lenet5/\w+( +[\d.]+){5}$", output, re.MULTILINE), output
+
+
+def test_a_refused_option_gives_one_line_without_the_launchers_report(cli):
+    errors = cli("bench", "comm", "--sizes", "3B", code=1).stderr
+    assert "comm_bench: a vector's size must be" in errors
+    assert "non-zero" not in errors

@@ -1,0 +1,76 @@
+"""Commands, options and keys in any letter case, hints for wrong ones, and advice that can be pasted."""
+
+import shlex
+
+import pytest
+from click.testing import CliRunner
+
+from skewbench import Error, cli, paths
+from skewbench.launch import progress
+from skewbench.sweep import expansion
+from skewbench.sweep.sweep_file import SweepFile
+
+
+def skewbench(line):
+    return CliRunner().invoke(cli.skewbench, line.split(), prog_name="skewbench", catch_exceptions=False).output
+
+
+def test_commands_options_and_choices_work_in_any_letter_case():
+    assert skewbench("Paper SHOW QGM-Introduction --Format CSV").startswith(",skew,published")
+
+
+@pytest.mark.parametrize(
+    ("line", "ending"),
+    [
+        ("paper lst", "Did you mean `skewbench paper list`?"),
+        ("paper stats", "Did you mean `skewbench paper status`?"),
+        ("sweep begin", "run, status, submit, tune"),
+        ("sweep run a.toml --dry", "Did you mean --dry-run?"),
+        ("sweep run a.toml --quiet-mode", "No such option: --quiet-mode"),
+        ("--verison", "Did you mean --version?"),
+    ],
+)
+def test_only_a_near_name_is_a_hint(line, ending):
+    assert skewbench(line).endswith(f"{ending}\n")
+
+
+def test_graph_is_a_hidden_alias_of_topology():
+    assert "minimum spanning tree" in skewbench("graph tree --help")
+    assert "\n  graph " not in skewbench("--help")
+
+
+def test_networks_is_a_hidden_alias_of_models():
+    for part in ("networks", "models"):
+        assert skewbench(f"bench train --only {part} --dry-run").endswith("/bench_train\n")
+
+
+def test_a_sweep_with_former_option_names_has_the_same_case():
+    def case_name(options):
+        file = SweepFile({"name": "a", "defaults": {"dataset": "quadratics"}, "grid": [options]})
+        (case,) = expansion.expand(file).cases
+        return case.name
+
+    assert case_name({"patience": 5, "timetable": True}) == case_name({"timeout": 5, "comm-trace": True})
+
+
+def test_the_table_of_local_accuracy_can_be_printed_alone():
+    assert "90.7±0.4" in skewbench("report results/stored/personalization.csv --table own --format markdown")
+
+
+def test_the_keys_of_a_sweep_work_in_any_letter_case():
+    content = {"Name": "a", "reason": "b", "Defaults": {"LR": 0.1}, "grid": [{"Seed": [1]}]}
+    assert SweepFile(content, overrides=["Batch=4"]).stated_cases() == [{"lr": 0.1, "seed": 1, "batch": "4"}]
+    with pytest.raises(Error, match="'name' is given twice"):
+        SweepFile(content | {"name": "c"})
+
+
+def test_only_paths_below_the_current_folder_become_relative():
+    assert paths.relative(f"file:{paths.WORK}/a and /mnt{paths.WORK}/b") == f"file:a and /mnt{paths.WORK}/b"
+
+
+def test_long_advice_is_broken_as_a_shell_allows(capsys):
+    arguments = ["train", "--topology", "file:my graph.txt", *["--skew", "dirichlet:0.01"] * 6]
+    progress.advise("To train", arguments)
+    purpose, *lines = capsys.readouterr().out.splitlines()
+    assert purpose == "To train:" and max(map(len, lines)) <= 80
+    assert shlex.split("\n".join(lines).replace("\\\n", "")) == ["skewbench", *arguments]

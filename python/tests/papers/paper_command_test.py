@@ -1,0 +1,151 @@
+"""Tests the commands of `skewbench paper` that only read: they need neither programs nor datasets."""
+
+import csv
+import re
+
+import pytest
+from click.testing import CliRunner
+
+from skewbench import Error, spinner
+from skewbench.commands.paper import command
+from skewbench.papers import comparison, published, summary
+from skewbench.papers.status import ReproductionStatus
+from skewbench.sweep import sweep_cases
+from tests.fixture import write_file
+
+
+@pytest.fixture(autouse=True)
+def no_progress_lines(monkeypatch):
+    """On a busy machine they would appear in the output, with which CliRunner merges stderr."""
+    monkeypatch.setattr(spinner, "LINE_SECONDS", 3600)
+
+
+def paper(*arguments):
+    return CliRunner().invoke(command, arguments, catch_exceptions=False).output
+
+
+def test_list_as_csv_names_the_tables():
+    names = [row["table"] for row in csv.DictReader(paper("list", "--format", "csv").splitlines())]
+    assert "relaysum-table2" in names
+
+
+def test_show_prints_the_published_number_beside_ours():
+    assert "| DSGD | 0.1 | 85.974 | 86.4±1.53 n=5 |" in paper("show", "dpa-fashion-mnist", "--format=markdown")
+    assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
+
+
+def test_show_prints_the_difference_and_gives_verdicts_on_request():
+    shown = paper("show", "DPA-Fashion-MNIST")
+    assert re.search(r"DSGD +0.1 +85.974 +86.4±1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
+    assert "n=40‡" in shown and "undecided" not in shown
+    assert "undecided" in paper(*shown.splitlines()[-1].split()[2:])
+
+
+@pytest.mark.parametrize("name, runs", [("relaysum-figure2", 300), ("relaysum-appendix-quadratics", 26)])
+def test_the_stored_step_counts_equal_the_published_ones(tmp_path, monkeypatch, name, runs):
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    assert f"- {runs} of {runs} step counts equal" in paper("show", name, "--figure", str(tmp_path / "figure.svg"))
+    assert "RelaySGD, chain" in (tmp_path / "figure.svg").read_text()
+
+
+@pytest.mark.parametrize("name", published.table_names())
+def test_a_table_without_runs_shows_its_published_numbers(name):
+    block = summary.block(published.load_table(name), results=[])
+    assert block.header[2:] == ["published"] and all(len(row) == 3 for row in block.rows)
+    assert "runs are missing" in block.notes[-1]
+
+
+def test_one_missing_run_is_singular(monkeypatch):
+    missing_runs = comparison.missing_runs
+    monkeypatch.setattr(comparison, "missing_runs", lambda *arguments: missing_runs(*arguments)[:1])
+    assert summary.block(published.load_table("quagmire-norms"), results=[]).notes[-1].startswith("1 run is missing")
+
+
+def test_claims_are_listed_and_lead_with_their_effect_size():
+    overview = paper("claims").splitlines()
+    assert len(overview) < 24
+    assert "streams Tyagi and Swany 3".split() in [line.split() for line in overview]
+    named = paper("claims", "Uneven_Speeds")
+    assert re.search(r"\n  1.19 points \[1.14 to 1.23\]: .*\n +not supported: IID", named) and "claimed" not in named
+    assert "claimed" in paper("claims", "streams", "--details")
+
+
+def test_the_difference_fits_beside_the_numbers_in_80_columns():
+    assert re.search(r"published +ours +difference\n", paper("show", "fedavg-fashion-mnist"))
+
+
+def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
+    table = published.load_table("fedavg-fashion-mnist")
+    runs = comparison.stored_for(table, comparison.stored_runs())
+    results = comparison.compare(table, list(runs.values()))
+    (early,) = [one.judgement for one in results if (one.cell.row, one.cell.column) == ("round 1", "2 classes")]
+    assert min(early.values.values()) < 11
+    assert early.failed == 0
+
+
+def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypatch):
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    folder = tmp_path / "qgm-introduction"
+    for stem in ("a-00000001", "b-00000002", "c-00000003"):
+        write_file(folder / f"{stem}.log", "# 2001-01-01T00:00:00Z failed: out of memory")
+    write_file(folder / "c-00000003.h5", "")
+    shown = paper("show", "qgm-introduction", "--format=markdown")
+    assert f"FAILED without a result: 2 of your runs in {folder}, first out of memory; log: {folder}/a-" in shown
+    assert "not read: c-00000003.h5" in shown
+    assert "FAILED without a result" in paper("show", "qgm-introduction")
+
+
+def test_the_former_name_of_status_is_a_hidden_alias():
+    assert "reproduction status" in paper("scoreboard", "--help")
+    assert "scoreboard" not in paper("--help")
+
+
+def test_a_number_that_differs_is_shown_with_its_interval():
+    rows = ReproductionStatus(comparison.stored_runs()).disagreements().rows
+    assert ["dpa-fashion-mnist", "QG-DSGDm/0.01", "-12.3 [-21.9, -2.7]"] in rows
+
+
+def test_the_brief_status_is_short():
+    lines = paper("status").splitlines()
+    assert lines[0].split()[2:5] == ["agree", "differ", "undecided"] and len(lines) <= 15
+
+
+def test_the_figure_of_a_table_labels_its_bars_and_missing_cells(tmp_path):
+    figure = tmp_path / "figure.svg"
+    paper("show", "dpa-fashion-mnist", "--figure", str(figure))
+    labels = re.findall("<!-- (.*) -->", figure.read_text())
+    assert labels[labels.index("85.974") + 1] == "86.4, n=5"
+    assert "not run" in labels and f"(‡) {summary.MARKS['‡']}" in labels
+    with pytest.raises(Error, match="no published accuracies"):
+        paper("show", "skewscout-savings", "--figure", str(figure))
+
+
+def test_the_status_sets_published_accuracies_against_ours(tmp_path):
+    points = {point.name: point for point in ReproductionStatus(comparison.stored_runs()).accuracies()}
+    dsgd = points["DSGD, alpha 0.1"]
+    assert (dsgd.published, round(dsgd.ours, 1), dsgd.runs) == (85.974, 86.4, 5)
+    assert "DPA-1G, alpha 0.1" not in points and "all-reduce, alpha 0.1" not in points, "not run, and not published"
+    assert points["round 10, split iid"].paper == "FLBenchmark, 2026 (no verdict)"
+    paper("status", "--brief", "--figure", str(tmp_path / "figure.svg"))
+    assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
+    assert "22 accuracies, median distance 0.3 points" in (tmp_path / "figure.svg").read_text(), "of DPA alone"
+    with pytest.raises(Error, match="--figure must end in"):
+        paper("status", "--figure", "figure.xyz")
+
+
+def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
+    done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
+    assert "4.59x [4.12 to 5.1]" in done.stdout and "missing" not in done.stdout
+    assert "ScaDLES is over 3x faster" in (tmp_path / "claims.svg").read_text()
+
+
+def test_an_unknown_claim_is_refused_with_a_near_one_or_with_all():
+    with pytest.raises(Error, match="unknown claim 'stream'; did you mean 'streams'"):
+        paper("claims", "stream")
+    with pytest.raises(Error, match="unknown claim 'privacy'; known: .*streams"):
+        paper("claims", "privacy")
+
+
+def test_options_that_would_be_ignored_are_refused():
+    assert "need --run" in paper("claims", "streams", "--set", "workers=4")
+    assert "for this machine" in paper("run", "relaysum-figure2", "--cluster", "my.toml", "--ranks", "4")

@@ -1,0 +1,157 @@
+"""Tests the search for learning rates on curves with a known optimum, and `sweep tune` against the fake driver."""
+
+import math
+import re
+import signal
+
+import pytest
+
+from skewbench import Error
+from skewbench.results.outcome import Outcome
+from skewbench.results.results_file import read_run
+from skewbench.sweep import sweep_file, tune
+from tests.fixture import write_file
+from tests.results.example_results import write_example
+from tests.sweep.fake_driver import TRAIN, Workspace
+
+TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n"
+
+
+@pytest.fixture
+def work(tmp_path):
+    return Workspace(tmp_path)
+
+
+def rates(work):
+    return sweep_file.load(work.file).tuned()
+
+
+def test_without_accuracy_the_lowest_loss_wins(tmp_path):
+    scores = []
+    for rate, loss in {"0.1": math.nan, "0.2": 3, "0.4": 1, "0.8": 2}.items():
+        path = write_example(tmp_path, {"lr": rate}, accuracy=[[math.nan] * 2] * 2, loss_of_average=[9, loss])
+        run = read_run(path)
+        scores.append(tune.trial_score(Outcome(run.config, run.case, run.verdict, run)))
+    assert max(scores) == ((-1,), "loss 1")
+
+
+@pytest.mark.parametrize("distance_to_cliff", [1, 2, 100])
+def test_a_single_peak_is_found_from_any_start(distance_to_cliff):
+    tried = set()
+
+    def score(index):
+        tried.add(index)
+        return -math.inf if index >= distance_to_cliff else -abs(index - 0.1)
+
+    for start in range(-10, 11):
+        tried.clear()
+        assert tune.climb(score, start) == 0
+        assert len(tried) <= abs(start) + 4
+
+
+def test_a_second_peak_at_unstable_learning_rates_is_avoided():
+    accuracy = dict(enumerate([60, 66, 72, 68, 66, 43.5, 43.7, 45.8, 46.3, 35]))  # relaysgd_grad with momentum
+    for start in accuracy:
+        assert tune.climb(lambda index: accuracy.get(index, 0), start) == 2
+
+
+def test_ties_go_to_the_smaller_learning_rate():
+    assert tune.climb(lambda index: -max(abs(index - 3), 1), 4) == 2
+
+
+def test_a_flat_curve_is_an_error():
+    with pytest.raises(Error, match="no learning rate"):
+        tune.climb(lambda index: 10, 0)
+
+
+def test_the_grid_extends_at_both_ends():
+    extended = [tune.rate_at([0.1, 0.2, 0.6], index) for index in (-2, -1, 0, 2, 3, 4)]
+    assert extended == [0.025, 0.05, 0.1, 0.6, 1.8, 5.4]
+
+
+def test_a_sweep_takes_the_learning_rates_that_were_chosen_for_it(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')
+    assert re.search("no learning rate has been chosen for skew=iid; .*tune", work.sweep("run", code=1))
+    assert "2 of 2 learning rates" in work.sweep("tune", "--jobs", "2")
+    assert rates(work) == {"skew=iid": 0.05, "skew=label": 0.05}  # below the grid's lower end
+    assert "0.025: 80.00 %, 0.05: 85.00 %, 0.1: 80.00 %" in work.file.with_suffix(".rates.toml").read_text()
+    assert work.starts() == ["iid"] * 5 + ["label"] * 4, "the second search waits for the first, and starts at its best"
+    output = work.sweep("run", "--dry-run")
+    assert re.findall(r"--lr (\S+)", output) == ["0.05", "0.05", "0.7"]
+    assert "--epochs" not in output, "options of [tune] apply only to the search"
+    assert re.findall(r"--lr (\S+)", work.sweep("run", "--dry-run", "--set", "lr=3")) == ["3"] * 3
+
+
+def test_an_interrupted_search_reuses_its_trials(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\n')
+    process = work.start("tune")
+    work.hanging()
+    work.interrupt(process, signal.SIGINT)
+    assert list(rates(work)) == ["skew=iid"]
+    work.sweep("tune")
+    assert work.starts() == ["iid"] * 5 + ["hang"] * 5
+    work.file.with_suffix(".rates.toml").unlink()
+    assert "2 of 2 learning rates" in work.sweep("tune")
+    assert len(work.starts()) == 10, "the trials are still there"
+
+
+def test_searches_that_start_from_known_learning_rates_run_in_parallel(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\nworkers = [4, 8]\nepochs = 2\n')
+    for key in ("epochs=2 skew=iid workers=4", "epochs=2 skew=hang workers=8"):
+        file = sweep_file.load(work.file, ["skew=hang"])
+        file.current_defaults[key] = {"batch": "32"}  # only the fake driver knows this skew
+        file.save_rate(key, 0.1)
+    process = work.start("tune", "--jobs", "2", "--set", "skew=hang")
+    work.hanging(2)
+    assert work.interrupt(process, signal.SIGINT).count("] interrupted") == 2
+
+
+def test_a_failed_trial_affects_only_its_own_learning_rate(work):
+    work.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
+    assert "the data ran away" in work.sweep("tune", code=1)
+    assert list(rates(work)) == ["skew=iid"]
+
+
+def test_a_search_continues_after_a_failed_trial(work):
+    work.write(TUNE + '[[grid]]\nskew = "iid"\n')
+    write_file(work.bin / "train", TRAIN.replace("case $skew in", "[ $lr != 0.05 ] || exit 1\ncase $skew in"))
+    work.sweep("tune", code=1)
+    write_file(work.bin / "train", TRAIN)
+    work.sweep("tune")
+    assert rates(work) == {"skew=iid": 0.05}
+    assert len(work.starts()) == 5 + 1, "only the failed trial runs twice"
+
+
+def test_a_learning_rate_names_the_overrides_that_it_was_tuned_with(work):
+    work.write(TUNE + '[[grid]]\nskew = "iid"\n')
+    work.sweep("tune", "--set", "workers=4")
+    assert "workers was 4 and is not set" in work.sweep("run", code=1)
+    assert "--lr 0.05" in work.sweep("run", "--dry-run", "--set", "workers=4")
+
+
+def test_an_edited_helper_is_tuned_again_with_new_trials(cli, tmp_path):
+    rule = "import knobs\ndef algorithm(w):\n    w.x = w.x - w.lr * knobs.GAIN * (yield w.mean(w.gradient()))\n"
+    path = write_file(
+        tmp_path / "s.toml",
+        f"""name = "s"
+        reason = "r"
+        ranks = 1
+        defaults = {{ dataset = "quadratics", workers = 2, topology = "complete", momentum = 0, epochs = 5 }}
+        tune = {{ lr = [0.1, 1] }}
+        grid = [{{ algorithm = "{write_file(tmp_path / "rule.py", rule)}" }}]
+        """,
+    )
+    write_file(tmp_path / "knobs.py", "GAIN = 1")
+    cli("sweep", "tune", path)
+    (before,) = sweep_file.load(path).tuned().values()
+    assert "weight-decay" in sweep_file.load(path).recorded_rates()[0].defaults
+    write_file(tmp_path / "knobs.py", "GAIN = 0.1")
+    refusal = cli("sweep", "run", path, code=1).stderr
+    assert "knobs.py has changed" in " ".join(refusal.split())
+    cli("sweep", "tune", path)
+    assert list(sweep_file.load(path).tuned().values()) == [10 * before]
+
+
+def test_a_sweep_without_a_tune_table_is_refused(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    assert "needs a [tune] table" in work.sweep("tune", code=1)
