@@ -17,12 +17,15 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.papers import claims, metrics, paper_runs
-from skewbench.papers.verdict import mean_interval
+from skewbench.papers import paper_runs
 from skewbench.paths import ROOT
-from skewbench.report import layout, methods
+from skewbench.report import layout, methods, metrics
+from skewbench.report.intervals import mean_interval
+from skewbench.results import stored
 from skewbench.results.results_file import Run
 from skewbench.sweep import sweep_file
+from skewbench.sweep.expansion import unnamed_cases
+from skewbench.sweep.sweep_cases import match_runs
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -79,13 +82,15 @@ def read(path: Path = SWEEP) -> list[Setting]:
         raise Error(f"{path} has no tuned learning rate for {untuned[0]}")
     lines = TUNED_RATE.finditer(file.rates_path.read_text(encoding="utf-8"))
     scores = {line["key"]: float(line["score"]) for line in lines}
-    own = paper_runs.own_runs([file.name]).outcomes
+    own = [outcome.required_run for outcome in paper_runs.own_runs([file.name]).outcomes]
+    cases = unnamed_cases(file)
     settings = {}
-    for choice, case in zip(file.choices, claims.stated_cases(file, own)):
+    for choice, case, run in zip(file.choices, cases, match_runs(cases, [*own, *stored.runs()])):
         key = file.rate_key(choice)
-        setting = settings.setdefault(key, Setting(case.options, scores[key]))
-        if case.run:
-            setting.runs[case.options["seed"]] = case.run
+        options = run.config | case.stated if run else case.stated
+        setting = settings.setdefault(key, Setting(options, scores[key]))
+        if run:
+            setting.runs[options["seed"]] = run
     return list(settings.values())
 
 

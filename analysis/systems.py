@@ -10,9 +10,8 @@ import click
 import numpy as np
 
 from skewbench import Error
-from skewbench.papers import metrics
 from skewbench.paths import ROOT
-from skewbench.report import figure_style, layout
+from skewbench.report import figure_style, layout, metrics
 from skewbench.results import stored
 from skewbench.results.results_file import Run
 

@@ -20,7 +20,7 @@ COMMANDS = {
     "data": "Fetch, prepare or split a dataset.",
     "sweep": "Run a grid of cases, locally or on Slurm.",
     "report": "Create tables, figures and an HTML report from results.",
-    "paper": "Reproduce published tables and test the papers' claims.",
+    "paper": "Reproduce published tables.",
     "rerun": "Reproduce a stored run and compare the results.",
     "topology": "Describe, compare and build communication topologies.",
     "convert": "Import a graph, latency matrix or data partition.",

@@ -16,6 +16,15 @@ KEEP_THE_RATE = {
 }
 
 
+def as_text(value: object) -> str:
+    """Returns a value of a sweep file as a result file spells it."""
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def as_texts(options: dict) -> dict[str, str]:
+    return {name: as_text(value) for name, value in options.items()}
+
+
 def same_value(left: str | None, right: str | None) -> bool:
     """Compares two values of an option: numbers as numbers (0.10 equals 0.1), and tasks by task_name()."""
     if left is None or right is None or left == right:

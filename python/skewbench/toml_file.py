@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import sys
 from pathlib import Path
@@ -52,3 +53,9 @@ def with_lower_keys(table: dict) -> dict:
 def as_list(value: object) -> list:
     """Returns a value of a TOML file that may be one item or a list, as a list."""
     return value if isinstance(value, list) else [value]
+
+
+def combinations(grid: dict) -> list[dict]:
+    """Returns every combination of the lists in one [[grid]], each as a table of options."""
+    axes = [as_list(value) for value in grid.values()]
+    return [dict(zip(grid, values)) for values in itertools.product(*axes)]

@@ -1,4 +1,4 @@
-"""`skewbench paper`: published tables and claims."""
+"""`skewbench paper`: published tables."""
 
 from __future__ import annotations
 
@@ -9,12 +9,9 @@ import click
 
 from skewbench import paths
 from skewbench.commands import shared
-from skewbench.launch import launch
 from skewbench.launch.progress import advise, say
 from skewbench.papers import (
     agreement,
-    claims,
-    claims_report,
     comparison,
     paper_runs,
     published,
@@ -34,7 +31,6 @@ from skewbench.sweep.runner import Runner, Settings
 format_option = click.option(
     "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
 )
-details_option = click.option("--details", is_flag=True, help="Print everything, as the formats other than text do.")
 READING = "Comparing the runs with the papers"
 
 
@@ -47,7 +43,7 @@ class PaperGroup(shared.Group):
 
 @click.group(cls=PaperGroup)
 def command() -> None:
-    """Reproduce published tables and test the papers' claims."""
+    """Reproduce published tables."""
 
 
 @command.command()
@@ -168,7 +164,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
 
 @command.command()
 @click.option("--brief", is_flag=True, help="Print only the counts by paper, in any format.")
-@details_option
+@click.option("--details", is_flag=True, help="Print everything, as the formats other than text do.")
 @shared.figure
 @format_option
 def status(brief: bool, details: bool, figure: Path | None, format: str) -> None:
@@ -195,48 +191,3 @@ def status(brief: bool, details: bool, figure: Path | None, format: str) -> None
     if figure:
         with Spinner("Drawing the figure"):
             agreement.draw(reproduction.accuracies(), figure)
-
-
-@command.command("claims")
-@click.argument("names", nargs=-1, metavar="[NAME]...")
-@click.option("--run", is_flag=True, help="First run the cases that are missing.")
-@shared.jobs_on_all_cores
-@shared.overrides
-@shared.store
-@details_option
-@shared.figure
-@format_option
-def judge_claims(
-    names: tuple[str, ...],
-    run: bool,
-    jobs: int | None,
-    overrides: list[str],
-    store: bool,
-    details: bool,
-    figure: Path | None,
-    format: str,
-) -> None:
-    """Measure the papers' claims in small runs.
-
-    NAME is a file of jobs/claims, without .toml. The effect sizes come from
-    the stored runs and your own, and need no dataset.
-    """
-    if not run and (jobs or overrides or store):
-        raise click.UsageError("--jobs, --set and --store need --run")
-    runner = Runner(Settings(jobs or launch.pool_size(), store=store))
-    if run:
-        training.run_claims(runner, claims.files(names), overrides)
-    if runner.signal:
-        sys.exit(runner.finish())
-    with Spinner("Evaluating the claims") as spinner:
-        judged = [paper_runs.judged_claim(path) for path in spinner.over(claims.files(names))]
-    if names or details or format != "text":
-        layout.show(*claims_report.report(judged, format, details), format=format)
-    else:
-        overview = claims_report.overview(judged)
-        layout.show(overview)
-        advise("For the effect sizes of one claim", ["paper", "claims", overview.rows[0][0]])
-    if figure:
-        with Spinner("Drawing the figure"):
-            claims_report.draw(judged, figure)
-    sys.exit(runner.finish())

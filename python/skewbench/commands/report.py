@@ -9,9 +9,9 @@ import click
 
 from skewbench import Error, names, paths
 from skewbench.bench import comm, comm_report, comm_results
-from skewbench.report import answer, layout, table
+from skewbench.report import answer, findings_report, layout, table
 from skewbench.report.result_table import CLOCKS, METRICS, Grid
-from skewbench.results.outcome import SweepResults
+from skewbench.report.sweep_results import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
 from skewbench.spinner import Spinner
 from skewbench.sweep import sweep_cases
@@ -30,9 +30,11 @@ MAX_LINES = 80  # of tables in the terminal
 @click.option(
     "--table",
     "table_name",
-    type=click.Choice(["accuracy", "loss", "own", "cost", "traffic", "speed-up", "codecs", "links", "rows"]),
+    type=click.Choice(
+        ["accuracy", "loss", "own", "cost", "traffic", "speed-up", "findings", "codecs", "links", "rows"]
+    ),
     metavar="NAME",
-    help="Print only this table, and write nothing: accuracy, loss, own, cost, traffic or speed-up. "
+    help="Print only this table, and write nothing: accuracy, loss, own, cost, traffic, speed-up or findings. "
     "Of `bench comm`: codecs, links or rows.",
 )
 @click.option(
@@ -73,7 +75,7 @@ def command(
     """Make the tables, figures and HTML page of results.
 
     Give one sweep file, or any result files, folders and CSVs of stored runs. A sweep may be unfinished.
-    Or give one result of `bench comm`.
+    Its [[finding]] tables get effect sizes and verdicts. Or give one result of `bench comm`.
 
     \b
         skewbench report jobs/sweeps/first.toml
@@ -105,6 +107,10 @@ def command(
     no_costs = table.why_no_costs(sweep, grid, target)
     if table_name == "cost" and no_costs:
         raise Error(no_costs)
+    findings_are_main = format and not (table_name or brief)
+    if sweep.claim and (table_name == "findings" or findings_are_main):
+        layout.show(findings_report.render(sweep.claim, format or "text"))
+        return
     if table_name:
         table_name = names.canonical_name(table_name, blocks)
         if table_name not in blocks:
@@ -130,8 +136,10 @@ def command(
         shown = _fitting(sweep, grid, tables)
         lines = [*table.heading(sweep, grid), table.clock_description(grid)]
     heading = "\n".join(layout.wrap(line) for line in lines if line)
-    paragraphs = [*answer.findings(grid), " ".join(answer.cautions(grid))]
+    paragraphs = [*answer.summary(grid), " ".join(answer.cautions(grid))]
     layout.show(heading, *shown, *(_wrapped(text) for text in paragraphs if text))
+    if sweep.claim:
+        layout.show(f"\n{findings_report.render(sweep.claim)}")
     tuning = answer.tuning_advice(sweep, grid)
     if tuning:
         layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")

@@ -1,1 +1,1 @@
-"""Published tables and claims, compared with our runs."""
+"""Published tables, compared with our runs."""

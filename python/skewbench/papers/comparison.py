@@ -12,10 +12,11 @@ from typing import NamedTuple
 import numpy as np
 
 from skewbench.option_values import NOT_PART_OF_A_CASE, same_value
-from skewbench.papers import metrics, verdict
+from skewbench.papers import verdict
 from skewbench.papers.published import PublishedCell, PublishedTable, sweep_names
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.papers.verdict import Judgement
+from skewbench.report import metrics
 from skewbench.results import step_counts, stored
 from skewbench.results.outcome import Outcome
 

@@ -1,17 +1,15 @@
-"""Gathers the stored runs and the user's own, for a published table or a claim."""
+"""Gathers the stored runs and the user's own, for a published table."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from pathlib import Path
 from typing import NamedTuple
 
-from skewbench.papers import claims, comparison
+from skewbench.papers import comparison
 from skewbench.papers.published import PublishedTable
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome
-from skewbench.sweep import case_state, driver, sweep_cases
-from skewbench.sweep.expansion import expand
+from skewbench.sweep import sweep_cases
 
 
 class FoundRuns(NamedTuple):
@@ -39,15 +37,3 @@ def runs_of(table: PublishedTable) -> FoundRuns:
     own = own_runs([table.name, *table.variants, table.smoke_name])
     known = comparison.stored_for(table, comparison.stored_runs())
     return FoundRuns(stored.merge(own.outcomes, known), own.problems)
-
-
-def judged_claim(path: Path) -> claims.Claim:
-    """Returns a claim file, judged from the stored runs and the user's runs of its sweep. Raises Error."""
-    file = claims.load_claim_sweep(path)
-    own = own_runs([file.name]).outcomes
-    if own and driver.is_built():  # it names the whole case, with the hashes of the user's files
-        now = case_state.Folder(sweep_cases.RUNS / file.name)
-        by_name = {outcome.name: outcome for outcome in own}
-        cases = [case for case in expand(file, untuned="skip").cases if case.name in by_name]
-        own = [by_name[case.name] for case in cases if not sweep_cases.find_case(now.folder, case, now).edited]
-    return claims.load(path, own)

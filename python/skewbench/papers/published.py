@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error, names, paths
-from skewbench.papers import metrics, published_steps
+from skewbench.papers import published_steps
 from skewbench.papers.published_steps import PublishedSteps
+from skewbench.report import metrics
 from skewbench.sweep.sweep_file import SweepFile
 from skewbench.toml_file import as_list, read_toml
 

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from skewbench.papers import agreement, comparison, costs, published, verdict
 from skewbench.papers.comparison import CellResult
 from skewbench.papers.published import PublishedCell, PublishedTable
-from skewbench.papers.tables import dataset_name, judgement_texts, unique
+from skewbench.papers.tables import dataset_name, judgement_texts
 from skewbench.papers.verdict import AGREES, DIFFERS, NO_VERDICT, NOT_RUN, UNDECIDED, Judgement
-from skewbench.report.layout import Block
+from skewbench.report.layout import Block, unique
 from skewbench.results import stored
 from skewbench.results.outcome import Outcome
 

@@ -7,7 +7,7 @@ import math
 from skewbench.papers import comparison, costs, tables, verdict
 from skewbench.papers.comparison import CellResult
 from skewbench.papers.published import PublishedTable
-from skewbench.report.layout import Block
+from skewbench.report.layout import Block, unique
 
 MARKS = {
     "*": "our set-up differs from the paper's, or the paper's is not fully known",
@@ -77,7 +77,7 @@ def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
         notes.append(equal_counts(results))
     compared = [result.cell for result in results if result.judgement.difference]
     if compared:
-        units = tables.unique(("points" if cell.is_accuracy else "%" for cell in compared), " or ")
+        units = unique(("points" if cell.is_accuracy else "%" for cell in compared), " or ")
         notes.append(f"difference: ours minus published, in {units}, with its 95 % interval")
     if any(verdict.published_sample(cell).count == math.inf for cell in compared):
         notes.append("a published value without a known spread counts as exact")

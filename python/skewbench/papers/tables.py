@@ -5,16 +5,17 @@ from __future__ import annotations
 import math
 import re
 from collections import defaultdict
-from collections.abc import Iterable
 
 import numpy as np
 
 from skewbench import Error, names
-from skewbench.papers import comparison, costs, metrics, published, verdict
+from skewbench.papers import comparison, costs, published, verdict
 from skewbench.papers.comparison import RATES, SAME, CellResult
 from skewbench.papers.published import PublishedCell, PublishedTable
-from skewbench.papers.verdict import Judgement, Sample
-from skewbench.report.layout import Block
+from skewbench.papers.verdict import Judgement
+from skewbench.report import metrics
+from skewbench.report.intervals import Sample
+from skewbench.report.layout import Block, unique
 from skewbench.report.result_table import sampling_notes
 from skewbench.results import stored
 
@@ -154,11 +155,6 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     if judgements:
         title += f"; at {RATES[rate]}"
     return Block(title, header, rows, 2)
-
-
-def unique(texts: Iterable[str], separator: str = ", ") -> str:
-    """Joins texts in their order, each one once."""
-    return separator.join(dict.fromkeys(texts))
 
 
 def outdated_notes(results: list[CellResult]) -> list[str]:

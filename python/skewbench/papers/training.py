@@ -1,13 +1,10 @@
-"""Runs the cases of published tables and of claims."""
+"""Runs the cases of published tables."""
 
 from __future__ import annotations
-
-from pathlib import Path
 
 from skewbench import Error
 from skewbench.launch import launch
 from skewbench.launch.progress import say
-from skewbench.papers import claims, paper_runs
 from skewbench.sweep import slurm, sweeps
 from skewbench.sweep.expansion import check_tasks
 from skewbench.sweep.runner import Runner
@@ -71,26 +68,3 @@ def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
         sweep = part.sweep()
         if sweep.cases:
             slurm.submit_sweep(sweep, cluster, dry_run)
-
-
-def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
-    """Tunes the sweeps of claim files, and runs the cases that their findings lack."""
-    files = {path: claims.load_claim_sweep(path).with_overrides(overrides) for path in paths}
-    for file in files.values():
-        check_tasks(file)
-    runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
-    missing = [_missing_choices(path, file) for path, file in files.items() if not file.untuned()]
-    sweeps.run_missing(runner, [file for file in missing if file.choices])
-
-
-def _missing_choices(path: Path, file: SweepFile) -> SweepFile:
-    """Restricts a claim's sweep to the cases that a finding compares and that have no run."""
-    missing = []
-    for finding in paper_runs.judged_claim(path).findings:
-        missing += [case.options for case in finding.cases if not case.run]
-    choices = []
-    for choice, options in zip(file.choices, claims.load_claim_sweep(path).stated_cases()):
-        if {name: str(value) for name, value in options.items()} in missing:
-            choices.append(choice)
-    file.choices = choices
-    return file

@@ -13,8 +13,9 @@ import numpy as np
 from skewbench.option_values import KEEP_THE_RATE
 from skewbench.report import methods
 from skewbench.report.result_table import CLOCK_OPTIONS, METRICS, Cell, Grid
+from skewbench.report.sweep_results import SweepResults
 from skewbench.report.table import OUTDATED_MARK
-from skewbench.results.outcome import Outcome, SweepResults
+from skewbench.results.outcome import Outcome
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
 MAX_NAMES = 3  # in a sentence
@@ -49,7 +50,7 @@ class Advice(NamedTuple):
     command: str
 
 
-def findings(grid: Grid) -> list[str]:
+def summary(grid: Grid) -> list[str]:
     """Says which method is ahead, and what skew and more workers cost. Unfinished and diverged runs do not count."""
     results = _results(grid)
     if not results:

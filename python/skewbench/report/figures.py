@@ -11,9 +11,10 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, user_sources
-from skewbench.report import curves, figure_style, methods, speed_up, table, worker_graphs
+from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, worker_graphs
 from skewbench.report.curves import Curve, Quantity
 from skewbench.report.figure_style import QUIET, plt, ticker
+from skewbench.report.findings import Claim
 from skewbench.report.result_table import CLOCKS, METRICS, Grid, count_range
 from skewbench.results.input_names import stated_skew, stated_topology
 from skewbench.results.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
@@ -41,9 +42,9 @@ class Drawing:
     caption: str
 
 
-def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
+def draw_figures(grid: Grid, folder: Path, claim: Claim | None = None) -> dict[str, Drawing]:
     """Writes each figure that has data to FOLDER/NAME.svg, .pdf and .png, and returns them by name."""
-    return save_drawings(_drawings(grid), folder)
+    return save_drawings(_drawings(grid, claim), folder)
 
 
 def save_drawings(named: Iterator[tuple[str, Drawing | None]], folder: Path) -> dict[str, Drawing]:
@@ -72,7 +73,10 @@ def _remove_earlier_figures(folder: Path) -> None:
             file.unlink(missing_ok=True)
 
 
-def _drawings(grid: Grid) -> Iterator[tuple[str, Drawing | None]]:
+def _drawings(grid: Grid, claim: Claim | None) -> Iterator[tuple[str, Drawing | None]]:
+    if claim:
+        caption = "Runs are paired by seed. A hollow mark means that seeds are missing."
+        yield "findings", Drawing(findings_report.draw(claim), "Findings", caption)
     for draw in FIGURES:
         yield draw.__name__, draw(grid)
     recording = [curve for curve in curves.all_curves(grid) if _has_other_values(curve.cell.drawn[0])]

@@ -11,7 +11,7 @@ import io
 import itertools
 import re
 import textwrap
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 import rich.console
@@ -134,6 +134,11 @@ def time_text(seconds: float) -> str:
     if value < 99.95:
         return f"{value:.1f} {unit}"
     return f"{value:.0f} {unit}"
+
+
+def unique(texts: Iterable[str], separator: str = ", ") -> str:
+    """Joins texts in their order, each one once."""
+    return separator.join(dict.fromkeys(texts))
 
 
 def wrap(text: str, head: str = "", width: int = WIDTH) -> str:

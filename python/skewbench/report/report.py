@@ -8,10 +8,11 @@ from pathlib import Path
 import jinja2
 
 from skewbench import paths
-from skewbench.report import answer, evaluations, figure_style, figures, layout, table
+from skewbench.report import answer, evaluations, figure_style, figures, findings_report, layout, table
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.report.result_table import METRICS, Grid
-from skewbench.results.outcome import Outcome, SweepResults, state_text
+from skewbench.report.sweep_results import SweepResults
+from skewbench.results.outcome import Outcome, state_text
 
 PIXELS_PER_POINT = 1.6  # the same for all figures, so that their font sizes match
 PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
@@ -19,7 +20,7 @@ PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
 
 def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
     """Writes figures/, evaluations.csv and report.html into `folder`. The first of `blocks` is the main table."""
-    drawings = figures.draw_figures(grid, folder / "figures")
+    drawings = figures.draw_figures(grid, folder / "figures", sweep.claim)
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
     write_page(
         "report/templates/report.html",
@@ -27,12 +28,13 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
         drawings,
         title=sweep.name,
         sweep=sweep,
-        findings=answer.findings(grid),
+        summary=answer.summary(grid),
         cautions=answer.cautions(grid),
         tuning=answer.tuning_advice(sweep, grid),
         task=_task_text(grid),
         settings=[*table.heading(sweep, grid), table.clock_description(grid)],
         blocks=blocks,
+        findings=findings_report,
         facts=_facts,
         state_text=state_text,
     )

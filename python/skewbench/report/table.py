@@ -26,8 +26,9 @@ from skewbench.report.result_table import (
     tally,
     worst_state,
 )
+from skewbench.report.sweep_results import SweepResults
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import SweepResults, state_text
+from skewbench.results.outcome import state_text
 from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
 DEFAULT_TARGET = 80.0  # percent

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from skewbench import Error
@@ -93,6 +92,11 @@ class Outcome:
     def finished(self) -> bool:
         return self.complete and self.required_run.evaluations > 0
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether the case has finished or failed. A stored run must not hide such an outcome."""
+        return self.finished or self.state in ("FAILED", "UNREADABLE")
+
     def accuracy(self, metric: str = "mean") -> float | None:
         """Returns the accuracy in % at the last evaluation, or None without one. NaN propagates."""
         if self.run is None or self.run.evaluations == 0:
@@ -111,27 +115,3 @@ class Outcome:
         if "model" in options:  # which may name a task too
             needed.discard("task")
         return needed <= options.keys()
-
-
-@dataclass
-class Tuning:
-    """How a sweep file chooses its learning rates."""
-
-    path: str  # of the file
-    has_table: bool  # [tune]
-    is_tuned: bool  # some cases take their learning rate from that search
-    has_lr_in_grid: bool
-
-
-@dataclass
-class SweepResults:
-    """The outcomes that one report shows."""
-
-    name: str
-    folder: Path
-    cases: list[Outcome]
-    notes: list[str] = field(default_factory=list)
-    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
-    brief: str = ""  # with this caption, the report prints one table only
-    problems: list[str] = field(default_factory=list)  # the notes about unreadable files and failed cases
-    tuning: Tuning | None = None  # if the report is that of a sweep file

@@ -182,7 +182,7 @@ def outcomes(sweep: str | None = None) -> dict[str, Outcome]:
     return outcomes_by_case(runs(sweep))
 
 
-def outcomes_by_case(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
+def outcomes_by_case(stored_runs: Iterable[Run]) -> dict[str, Outcome]:
     """Returns {case name: Outcome} with the first run of each case."""
     found = {}
     for run in stored_runs:
@@ -278,7 +278,7 @@ def merge(own: list[Outcome], stored: dict[str, Outcome]) -> list[Outcome]:
     names = {outcome.name for outcome in own}
     merged = [outcome for name, outcome in stored.items() if name not in names]
     for outcome in own:
-        if outcome.finished or outcome.state in ("FAILED", "UNREADABLE"):
+        if outcome.has_ended:
             merged.append(outcome)
         else:
             merged.append(stored.get(outcome.name, outcome))

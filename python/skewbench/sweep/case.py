@@ -15,10 +15,11 @@ from skewbench.sweep import driver, inputs
 class Case:
     """A run that a sweep asks for."""
 
-    text: str  # the case string
+    text: str  # the case string; empty if the driver could not be asked
     options: dict  # the driver's options as the sweep states them
     config: dict = field(default_factory=dict)  # every option as text, as in a result file, and the LAUNCH keys
     build_hash: str = ""  # of the sources that affect this case
+    stated: dict[str, str] = field(default_factory=dict)  # the options as the sweep file spells them
     label: str = ""  # the parts of the name that differ within the sweep
     build: Path = field(default_factory=lambda: paths.BUILD)  # its driver is bin/train in this folder
     environment: dict = field(default_factory=dict)  # variables that its MPI setting gives every rank

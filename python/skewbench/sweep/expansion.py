@@ -7,12 +7,12 @@ import os
 import re
 import shlex
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from skewbench import Error, file_names, paths, user_sources
 from skewbench.file_names import LAUNCH
 from skewbench.names import unknown
-from skewbench.option_values import KEEP_THE_RATE
+from skewbench.option_values import KEEP_THE_RATE, as_texts
 from skewbench.sweep import current_task, driver, inputs
 from skewbench.sweep.case import Case
 from skewbench.sweep.sweep_file import DATA_CHECKSUM, SweepFile
@@ -43,7 +43,7 @@ def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
         if isinstance(resolved, Error):
             raise Error(f"{resolved} (in {' '.join(driver.arguments(options))})")
         launch = {name: all_options[name] for name in LAUNCH if name in all_options}
-        cases.append(_case(file, options, launch, resolved))
+        cases.append(replace(_case(file, options, launch, resolved), stated=as_texts(all_options)))
     return cases
 
 
@@ -120,6 +120,17 @@ def expand(file: SweepFile, untuned: str = "error", build_tasks: bool = True) ->
     )
 
 
+def unnamed_cases(file: SweepFile) -> list[Case]:
+    """Returns a Case for each choice, without asking the driver. It has only the stated options, and no case string."""
+    cases = []
+    for choice in file.tuned_choices():
+        options = file.defaults | choice | file.overrides
+        if file.rate_key(choice):
+            options["lr"] = "untuned"  # so that no run at the default learning rate stands in
+        cases.append(Case("", options, as_texts(options), stated=as_texts(options)))
+    return cases
+
+
 def _case(file: SweepFile, options: dict, launch: dict, resolved: driver.Resolved) -> Case:
     _check_launch(file, launch, int(resolved.config["workers"]))
     for name in inputs.PYTHON_FILES:
@@ -127,7 +138,7 @@ def _case(file: SweepFile, options: dict, launch: dict, resolved: driver.Resolve
             # Given the file's hash, the driver rejects a file that is edited while its case waits.
             source = re.split(r"\.py[@:]", options[name])[0]
             options[name] = os.path.join(os.path.dirname(source), resolved.config[name])
-    config = resolved.config | {name: str(value) for name, value in launch.items()}
+    config = resolved.config | as_texts(launch)
     case = Case(resolved.case, options, config, resolved.build_hash)
     if "mpi" in launch:
         case.environment = dict(file.content["mpi"][launch["mpi"]])

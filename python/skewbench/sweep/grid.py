@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error, user_sources
+from skewbench import Error, toml_file, user_sources
 from skewbench.sweep import expansion, sweep_file
 from skewbench.sweep.case import Case
 
@@ -41,7 +41,7 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
         Error: if the driver rejects any combination.
     """
     grids = [{name: _values(name, value) for name, value in table.items()} for table in _tables(options, cases)]
-    combinations = [combination for grid in grids for combination in sweep_file.combinations(grid)]
+    combinations = [combination for grid in grids for combination in toml_file.combinations(grid)]
     files: dict[tuple[str, int], str] = {}
     choices = [_driver_options(combination, scratch, files) for combination in combinations]
     file = sweep_file.SweepFile({"name": "skewbench.train", "grid": [{}]})

@@ -1,4 +1,4 @@
-"""Runs cases in parallel on this machine, for sweeps, tuning, published tables, claims and the leaderboard.
+"""Runs cases in parallel on this machine, for sweeps, tuning, published tables and the leaderboard.
 
 A case that has a result is not started again, so the same command resumes. A failed case does not stop the others.
 Runners that work on the same folder share its cases.

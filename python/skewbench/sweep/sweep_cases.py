@@ -7,15 +7,18 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
+from skewbench.report.findings import Claim, Finding
+from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import Outcome, SweepResults, Tuning
+from skewbench.results.outcome import UNSTATED, Outcome
 from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
 from skewbench.sweep import case_state, current_task, driver, sweep_file
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import expand
+from skewbench.sweep.expansion import expand, unnamed_cases
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
@@ -40,44 +43,64 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     """
     if not isinstance(file, sweep_file.SweepFile):
         file = as_submitted(sweep_file.load(file))
-    folder = RUNS / file.name
+    is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
+    problem = None
     try:
         expected = expand(file, build_tasks=False).cases
     except Error as error:
-        matching = stored_without_driver(file)
-        if driver.is_built() and not matching:
-            raise
-        sweep = load_folder(folder)
-        sweep.notes.append(f"{error}: cases without a result are not shown, and outdated results cannot be detected")
-    else:
-        is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
-        sweep = collect(file.name, folder, expected, check_build=True, only_expected=is_brief, is_tuned=is_tuned)
-        everything = stored.outcomes()
-        matching = {case.name: everything[case.name] for case in expected if case.name in everything}
-    sweep.cases = stored.merge(sweep.cases, matching)
+        expected, problem = unnamed_cases(file), error
+    sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
+    if problem and driver.is_built() and not stored.notes(sweep.cases):
+        raise problem
+    sweep.claim = _claim(file, expected, sweep.cases)
+    if problem:
+        sweep.cases = list({outcome.name: outcome for outcome in sweep.cases if outcome.run}.values())
+        sweep.notes.append(f"{problem}: cases without a result are not shown, and outdated results cannot be detected")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
-    sweep.tuning = Tuning(str(file.path), "tune" in file.content, bool(file.rate_keys()), has_lr_in_grid)
+    sweep.tuning = Tuning(str(file.path), "tune" in file.content, is_tuned, has_lr_in_grid)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep
 
 
-def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
-    """Returns those of stored.outcomes() that a sweep file states. It needs no driver and no data."""
-    by_algorithm = collections.defaultdict(list)
-    for options in file.settled_cases():
-        by_algorithm[str(options.get("algorithm"))].append(options)
-    matching = {}
-    for name, outcome in stored.outcomes().items():
-        if any(outcome.is_stated_by(options) for options in by_algorithm[outcome.options["algorithm"]]):
-            matching[name] = outcome
-    return matching
+def _claim(file: sweep_file.SweepFile, cases: list[Case], outcomes: list[Outcome]) -> Claim | None:
+    """Judges the findings of a file. They select cases by options as the file spells them."""
+    if "finding" not in file.content:
+        return None
+    distinct = {}
+    for case, outcome in zip(cases, outcomes):
+        options = outcome.options | case.stated
+        distinct[frozenset(options.items())] = replace(outcome, options=options)
+    findings = []
+    for number, keys in enumerate(file.content["finding"], 1):
+        findings.append(Finding(keys, list(distinct.values()), f"{file.path} [[finding]] number {number}"))
+    return Claim(str(file.path), file.content.get("reason", ""), file.content.get("source", ""), findings)
+
+
+def match_runs(cases: list[Case], runs: Iterable[Run]) -> list[Run | None]:
+    """Returns the first of `runs` for each case, or None.
+
+    A case that the driver has named matches by that name. Any other matches by the options that it states.
+    """
+    by_name = stored.outcomes_by_case(runs)
+    by_seed = collections.defaultdict(list)  # only to shorten the search
+    for outcome in by_name.values():
+        by_seed[outcome.options["seed"]].append(outcome)
+    matches = []
+    for case in cases:
+        if case.text:
+            match = by_name.get(case.name)
+        else:
+            candidates = by_seed[case.stated.get("seed", UNSTATED["seed"])]
+            match = next((outcome for outcome in candidates if outcome.is_stated_by(case.stated)), None)
+        matches.append(match.run if match else None)
+    return matches
 
 
 def load_folder(folder: Path | str, check_build: bool = False) -> SweepResults:
     """Returns the results in a folder, or in one file. With `check_build`, the driver detects outdated ones."""
-    return collect(Path(folder).name, Path(folder), [], check_build)
+    return collect(Path(folder).name, Path(folder), [], check_build=check_build)
 
 
 def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bool = False) -> SweepResults:
@@ -114,12 +137,14 @@ def collect(
     name: str,
     folder: Path,
     expected: list[Case],
+    stored_runs: Iterable[Run] = (),
     check_build: bool = False,
     only_expected: bool = False,
     is_tuned: bool = False,
 ) -> SweepResults:
     """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs.
 
+    One of `stored_runs` stands in for an expected case that has neither finished nor failed.
     With `is_tuned`, it omits runs that differ from an expected case only in their learning rate.
     """
     runs, skipped = read_folder(folder)
@@ -129,10 +154,16 @@ def collect(
         problems += _failure_notes(now)
     notes = list(problems)
     found = _best_run_per_case(runs, notes)
-    outcomes = [_case_outcome(case, found.pop(case.name, None), now) for case in expected]
+    own_runs = match_runs(expected, found.values())
+    outcomes = [_case_outcome(case, run, now) for case, run in zip(expected, own_runs)]
+    for run in filter(None, own_runs):
+        found.pop(run.name, None)
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
     if superseded:
         outcomes = _with_superseded(outcomes, superseded, now, notes)
+    for index, run in enumerate(match_runs(expected, stored_runs)):
+        if run and not outcomes[index].has_ended:
+            outcomes[index] = Outcome(run.config, run.case, run.verdict, run)
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
@@ -304,7 +335,9 @@ def _case_outcome(case: Case, run: Run | None, now: case_state.Folder) -> Outcom
         if run.name != case.name:
             return Outcome(case.config, case.text, "UNREADABLE", reason=f"{path.name} holds another case: {run.name}")
     if run is not None:
-        return _run_outcome(run, case.build_hash, now, user_sources.changed(run.user_sources, case.search_folders))
+        return _run_outcome(
+            run, case.build_hash or None, now, user_sources.changed(run.user_sources, case.search_folders)
+        )
     state, reason = now.state(case.stem)
     return Outcome(case.config, case.text, state, reason=reason)
 

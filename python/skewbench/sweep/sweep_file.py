@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 import re
 from collections.abc import Iterable
@@ -12,8 +11,9 @@ from skewbench import Error, paths, user_sources
 from skewbench.file_names import LAUNCH
 from skewbench.names import unknown
 from skewbench.option_values import KEEP_THE_RATE
+from skewbench.report import findings
 from skewbench.sweep import rates_file
-from skewbench.toml_file import as_list, read_toml, reject_control_characters, with_lower_keys
+from skewbench.toml_file import as_list, combinations, read_toml, reject_control_characters, with_lower_keys
 
 KEYS: dict[str, type | tuple[type, ...]] = {
     "name": str,
@@ -26,7 +26,7 @@ KEYS: dict[str, type | tuple[type, ...]] = {
     "target": dict,
     "mpi": dict,
     "brief": str,
-    "source": str,  # this and the next make a sweep file a claim file
+    "source": str,  # the paper whose claim the findings test
     "finding": list,
 }
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
@@ -143,11 +143,6 @@ class SweepFile:
         """Returns the options that the file states for each case, with the learning rates tuned so far."""
         return [self.defaults | choice | self.overrides for choice in self.tuned_choices()]
 
-    def settled_cases(self) -> list[dict]:
-        """Returns those of stated_cases() that need no more tuning. Only these can have a run."""
-        settled = [choice for choice in self.tuned_choices() if self.rate_key(choice) is None]
-        return [self.defaults | choice | self.overrides for choice in settled]
-
     def tuned_choices(self) -> Iterable[dict]:
         """Yields the choices, with the learning rates tuned so far."""
         tuned = self.tuned()
@@ -226,12 +221,6 @@ def load(path: Path | str, overrides: Iterable[str] = ()) -> SweepFile:
     return SweepFile(read_toml(found), found.with_suffix(".rates.toml"), overrides, path)
 
 
-def combinations(grid: dict) -> list[dict]:
-    """Returns every combination of the lists in one [[grid]], each as a table of options."""
-    axes = [as_list(value) for value in grid.values()]
-    return [dict(zip(grid, values)) for values in itertools.product(*axes)]
-
-
 def _parse_override(text: str) -> tuple[str, str]:
     text = os.fsencode(text).decode(errors="surrogateescape")  # the same bytes in every locale
     reject_control_characters(text, "--set")
@@ -247,8 +236,8 @@ def _check_structure(content: dict, path: Path | str) -> None:
     for key, value in content.items():
         if key not in KEYS:
             raise unknown(f"key in {path}", key, KEYS)
-        if key == "grid" and not (isinstance(value, list) and all(isinstance(grid, dict) for grid in value)):
-            raise Error(f"{path}: 'grid' must be tables, [[grid]]")
+        if KEYS[key] is list and not (isinstance(value, list) and all(isinstance(item, dict) for item in value)):
+            raise Error(f"{path}: '{key}' must be tables, [[{key}]]")
         if not isinstance(value, KEYS[key]) or isinstance(value, bool):
             raise Error(f"{path}: '{key}' has the wrong type")
         if key in ("ranks", "timeout") and not value > 0:
@@ -258,6 +247,8 @@ def _check_structure(content: dict, path: Path | str) -> None:
             raise Error(f"{path} needs '{key}'")
     if not FOLDER_NAME.fullmatch(content["name"]):
         raise Error(f"{path}: the name '{content['name']}' is not a valid folder name")
+    for number, keys in enumerate(content.get("finding", []), 1):
+        findings.check_keys(keys, f"{path} [[finding]] number {number}")
     for name, setting in content.get("mpi", {}).items():
         holds_strings = isinstance(setting, dict) and all(isinstance(value, str) for value in setting.values())
         if not holds_strings or not FOLDER_NAME.fullmatch(name):

@@ -118,25 +118,6 @@ def explain_kept_results(outcomes: list[Outcome]) -> None:
         say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
 
 
-def run_missing(runner: Runner, files: list[SweepFile]) -> None:
-    """Runs the cases that are not stored, in the order of the files.
-
-    They form one list, so that no core waits for the last case of a file. An invalid file does not stop the others.
-    """
-    taken = set(stored.outcomes())
-    tasks = []
-    for file in files:
-        try:
-            sweep = expand(file)
-        except Error as error:
-            runner.fail(f"{file.name}: {error}")
-            continue
-        tasks += [_task(runner, sweep, case) for case in sweep.cases if case.name not in taken]
-        if runner.settings.store:  # else another sweep would not see the result
-            taken.update(case.name for case in sweep.cases)
-    runner.run(tasks)
-
-
 def read_outcomes(sweep: Sweep, snapshot: case_state.Folder) -> list[Outcome]:
     """Returns the outcome of each case, as the runner would find it."""
     with Spinner("Reading the results"):

@@ -144,7 +144,7 @@ def test_an_example_task_is_found_from_any_folder(cli):
 
 
 @pytest.mark.parametrize(
-    ("word", "advice"), [("trian", "train"), ("claims", "paper claims"), ("bench-comm", "bench comm")]
+    ("word", "advice"), [("trian", "train"), ("submit", "sweep submit"), ("bench-comm", "bench comm")]
 )
 def test_a_wrong_command_gets_the_nearest_one(cli, word, advice):
     assert f"Did you mean `skewbench {advice}`?" in cli(word, code=2).stderr

@@ -61,15 +61,6 @@ def test_one_missing_run_is_singular(monkeypatch):
     assert summary.block(published.load_table("quagmire-norms"), results=[]).notes[-1].startswith("1 run is missing")
 
 
-def test_claims_are_listed_and_lead_with_their_effect_size():
-    overview = paper("claims").splitlines()
-    assert len(overview) < 24
-    assert "streams Tyagi and Swany 3".split() in [line.split() for line in overview]
-    named = paper("claims", "Uneven_Speeds")
-    assert re.search(r"\n  1.19 points \[1.14 to 1.23\]: .*\n +not supported: IID", named) and "claimed" not in named
-    assert "claimed" in paper("claims", "streams", "--details")
-
-
 def test_the_difference_fits_beside_the_numbers_in_80_columns():
     assert re.search(r"published +ours +difference\n", paper("show", "fedavg-fashion-mnist"))
 
@@ -133,19 +124,5 @@ def test_the_status_sets_published_accuracies_against_ours(tmp_path):
         paper("status", "--figure", "figure.xyz")
 
 
-def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
-    done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
-    assert "4.59x [4.12 to 5.1]" in done.stdout and "missing" not in done.stdout
-    assert "ScaDLES is over 3x faster" in (tmp_path / "claims.svg").read_text()
-
-
-def test_an_unknown_claim_is_refused_with_a_near_one_or_with_all():
-    with pytest.raises(Error, match="unknown claim 'stream'; did you mean 'streams'"):
-        paper("claims", "stream")
-    with pytest.raises(Error, match="unknown claim 'privacy'; known: .*streams"):
-        paper("claims", "privacy")
-
-
 def test_options_that_would_be_ignored_are_refused():
-    assert "need --run" in paper("claims", "streams", "--set", "workers=4")
     assert "for this machine" in paper("run", "relaysum-figure2", "--cluster", "my.toml", "--ranks", "4")

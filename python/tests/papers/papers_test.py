@@ -1,68 +1,13 @@
-"""Tests `skewbench paper run`, and the running of claims, with the real driver on quadratics."""
+"""Tests `skewbench paper run` with the real driver."""
 
 import re
-import sys
-from unittest.mock import Mock
 
 import pytest
 
 from skewbench import Error, paths
-from skewbench.papers import costs, published, training
+from skewbench.papers import costs, published
 from skewbench.sweep import sweep_file
-from skewbench.sweep.expansion import ask_defaults
-from skewbench.sweep.runner import Settings
-from skewbench.sweep.sweeps import Part, run_missing
-from tests.fixture import capture, write_file
-
-CLAIM = """name = "mine"
-reason = "A run takes its steps."
-source = "a paper"
-[defaults]
-dataset = "quadratics"
-algorithm = "d_psgd"
-topology = "ring"
-momentum = 0
-epochs = 20
-[tune]
-lr = [0.4, 0.8, 1.6]
-seed = 100
-[[grid]]
-workers = 4
-seed = [1, 2, 3]
-[[grid]]
-workers = 5
-seed = [1, 2, 3]
-lr = 0.1
-[[finding]]
-statement = "twenty"
-metric = "steps"
-of = { workers = 4 }
-above = 19
-"""
-RUN_CLAIM = """import pathlib, sys
-from skewbench.papers import paper_runs
-from skewbench.papers.training import run_claims
-from skewbench.sweep.runner import Runner, Settings
-path = pathlib.Path(sys.argv[1])
-runner = Runner(Settings(jobs=2))
-run_claims(runner, [path], [])
-print(paper_runs.judged_claim(path).findings[0].effect.verdict, runner.finish())
-"""
-
-
-def test_a_claim_is_tuned_and_runs_only_what_its_findings_lack(tmp_path):
-    path = write_file(tmp_path / "mine.toml", CLAIM)
-    command = [sys.executable, "-c", RUN_CLAIM, path]
-    _, output = capture(command, cwd=tmp_path)
-    assert output.endswith("\nsupported 0\n"), output
-    assert list(sweep_file.load(path).tuned()) == ["workers=4"]
-    assert len(list(tmp_path.glob("results/runs/mine/*.h5"))) == 3
-    assert capture(command, cwd=tmp_path) == (0, "supported 0\n")
-
-
-def test_a_stored_claim_runs_nothing(cli, tmp_path):
-    assert "messages lost" in cli("paper", "claims", "lost_messages", "--run").stdout
-    assert list(tmp_path.iterdir()) == []
+from skewbench.sweep.sweeps import Part
 
 
 def test_a_table_runs_the_matching_cases_of_its_variants_too(cli):
@@ -101,19 +46,6 @@ def test_a_variant_runs_alone_by_its_name(cli):
     assert set(re.findall(r"--out results/runs/(.+)/", cli(*command).stdout)) == {variant}
 
 
-def test_a_claim_runs_its_cases_of_another_sweep(tmp_path):
-    sweep, finding = CLAIM.split("[[finding]]")
-    write_file(tmp_path / "other.toml", sweep)
-    other = sweep_file.load(tmp_path / "other.toml")
-    ask_defaults(other, other.rate_keys())
-    other.save_rate("workers=4", 0.4)
-    claim = f'reason = "r"\nsource = "s"\n[cases]\nsweep = "other.toml"\n[[finding]]{finding}'
-    runner = Mock(settings=Settings())
-    training.run_claims(runner, [write_file(tmp_path / "claim.toml", claim)], [])
-    tasks = [task for call in runner.run.call_args_list for task in call.args[0]]
-    assert [(task.folder.name, task.case.config["workers"]) for task in tasks] == [("mine", "4")] * 3
-
-
 @pytest.fixture
 def configs_of(tmp_path, monkeypatch):
     """Returns the options of the cases of sweep files. Skips the test if a published split lacks its dataset."""
@@ -137,7 +69,7 @@ def configs_of(tmp_path, monkeypatch):
         ("dpa-fashion-mnist", 145),
         ("fedavg-fashion-mnist", 20),
         ("jobs/sweeps/accuracy_lost.toml", 725),
-        ("jobs/sweeps/two_graphs.toml", 36),
+        ("jobs/claims/two_graphs.toml", 36),
     ],
 )
 def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, count):
@@ -157,11 +89,3 @@ def test_figure_4_has_three_runs_in_the_authors_set_up(configs_of):
         ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
         ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"],
     ]
-
-
-def test_a_faulty_sweep_does_not_stop_the_others():
-    grids = [{"sead": 1}, {"dataset": "quadratics", "seed": [1, 2]}]
-    runner = Mock(settings=Settings())
-    run_missing(runner, [sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [grid]}) for grid in grids])
-    assert "'sead'; did you mean 'seed'" in runner.fail.call_args.args[0]
-    assert len(runner.run.call_args.args[0]) == 2

@@ -7,7 +7,8 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.option_values import same_value
-from skewbench.papers import comparison, metrics, published, published_steps
+from skewbench.papers import comparison, published, published_steps
+from skewbench.report import metrics
 from skewbench.sweep import driver, sweep_file
 from skewbench.sweep.expansion import ask_defaults, expand
 

@@ -8,8 +8,9 @@ from pytest import approx
 
 from skewbench.papers import comparison, published, status, tables, verdict
 from skewbench.papers.status import CellScore, ReproductionStatus
-from skewbench.papers.verdict import Judgement, Sample
-from skewbench.report import layout
+from skewbench.papers.verdict import Judgement
+from skewbench.report import intervals, layout
+from skewbench.report.intervals import Sample
 from skewbench.results import stored
 
 SEVEN_FAIL = [77] * 33 + [10] * 7
@@ -34,8 +35,8 @@ def empty_status():
 
 def test_the_interval_of_a_mean_by_hand():
     half = 2.7764451052 * math.sqrt(0.5)  # 1 to 5 have the variance 2.5
-    assert verdict.mean_interval([1, 2, 3, 4, 5]) == approx((3, 3 - half, 3 + half), abs=1e-9)
-    assert math.isnan(verdict.mean_interval([1]).high)
+    assert intervals.mean_interval([1, 2, 3, 4, 5]) == approx((3, 3 - half, 3 + half), abs=1e-9)
+    assert math.isnan(intervals.mean_interval([1]).high)
 
 
 @pytest.mark.parametrize(
@@ -82,7 +83,7 @@ def test_spreads_come_from_the_columns_and_not_from_the_text():
 
 def test_two_samples_get_welchs_interval():
     ours = Sample.from_values([46, 35, 45, 50, 36, 42, 43, 44, 54, 49])
-    assert verdict.difference(ours, Sample(43.1, 5.22, 10))[1:] == approx((-3.943, 6.543), abs=0.005)  # ttest_ind
+    assert intervals.difference(ours, Sample(43.1, 5.22, 10))[1:] == approx((-3.943, 6.543), abs=0.005)  # ttest_ind
 
 
 def test_an_exact_cell_agrees_only_if_every_seed_is_equal():

@@ -21,7 +21,7 @@ def write(runs, algorithm, *seeds, verdict="PASSED", **options):
 
 def test_a_single_run_is_no_comparison(runs):
     write(runs, "relaysgd", 0.8)
-    assert answer.findings(runs.grid()) == ["On IID data, RelaySGD ends with an accuracy of 80.0 %."]
+    assert answer.summary(runs.grid()) == ["On IID data, RelaySGD ends with an accuracy of 80.0 %."]
     assert answer.cautions(runs.grid())[0].startswith("This is one seed")
 
 
@@ -29,7 +29,7 @@ def test_methods_are_ranked_at_the_strongest_skew(runs):
     for algorithm, even, skewed in (("d_psgd", 0.9, 0.3), ("relaysgd", 0.85, 0.83), ("all_reduce_sgd", 0.88, 0.89)):
         write(runs, algorithm, even)
         write(runs, algorithm, skewed, skew="label:100")
-    assert answer.findings(runs.grid()) == [
+    assert answer.summary(runs.grid()) == [
         "At the skew label:100, All-reduce has the highest accuracy: 89.0 %. D-PSGD comes last, with 30.0 %.",
         "From iid to label:100, D-PSGD loses the most: 60.0 points. All-reduce and RelaySGD lose less than 3 points.",
     ]
@@ -41,7 +41,7 @@ def test_a_lead_within_the_noise_is_called_so(runs):
     write(runs, "relaysgd", 0.79, 0.81)
     write(runs, "sgp", 0.73, 0.75)
     write(runs, "d_psgd", 0.728, 0.748)
-    assert "Its lead over SGP may be chance." in answer.findings(runs.grid())[0]
+    assert "Its lead over SGP may be chance." in answer.summary(runs.grid())[0]
     assert answer.cautions(runs.grid()) == []
 
 
@@ -49,14 +49,14 @@ def test_a_collapsed_seed_is_shown_where_it_hides_a_gap(runs):
     write(runs, "relaysgd", 0.9, 0.901)
     write(runs, "sgp", 0.8, 0.801)
     write(runs, "d_psgd", 0.1, 0.85)
-    assert answer.findings(runs.grid())[0].endswith("comes last, with 47.5 %. Its seeds range from 10 to 85.")
+    assert answer.summary(runs.grid())[0].endswith("comes last, with 47.5 %. Its seeds range from 10 to 85.")
 
 
 def test_methods_are_compared_at_equal_workers(runs):
     write(runs, "d_psgd", 0.9, workers="4")
     write(runs, "d_psgd", 0.3, workers="32")
     write(runs, "relaysgd", 0.8, workers="32")
-    assert answer.findings(runs.grid()) == [
+    assert answer.summary(runs.grid()) == [
         "On IID data with 32 workers, RelaySGD has the highest accuracy: 80.0 %. D-PSGD has 30.0 %.",
         "From 4 to 32 workers, D-PSGD goes from 90.0 to 30.0 %.",
     ]
@@ -65,10 +65,10 @@ def test_methods_are_compared_at_equal_workers(runs):
 def test_diverged_missing_and_nan_runs_never_lead(runs):
     write(runs, "mine", 0.9, verdict="DIVERGED")
     write(runs, "sgp", NAN)
-    assert answer.findings(runs.grid()) == ["No run has a result to show."]
+    assert answer.summary(runs.grid()) == ["No run has a result to show."]
     write(runs, "d_psgd", 0.5)
     grid = Grid(runs.load({"algorithm": "relaysgd"}).cases)
-    assert answer.findings(grid) == [
+    assert answer.summary(grid) == [
         "mine diverged. This summary leaves out every setting with a diverged seed.",
         "On IID data, D-PSGD ends with an accuracy of 50.0 %.",
     ]
@@ -78,15 +78,15 @@ def test_diverged_missing_and_nan_runs_never_lead(runs):
 def test_the_lowest_loss_leads_unless_the_tasks_differ(runs):
     for algorithm, loss in (("d_psgd", 0.5), ("relaysgd", 0.25)):
         runs.write([[NAN, NAN]] * 2, {"algorithm": algorithm}, loss_of_average=[2, loss])
-    assert answer.findings(runs.grid()) == ["With 2 workers, RelaySGD has the lowest loss: 0.25. D-PSGD has 0.5."]
+    assert answer.summary(runs.grid()) == ["With 2 workers, RelaySGD has the lowest loss: 0.25. D-PSGD has 0.5."]
     runs.write([[NAN, NAN]] * 2, {"dataset": "quadratics"}, loss_of_average=[2, 0.1])
-    assert "do not rank them" in answer.findings(runs.grid())[0]
+    assert "do not rank them" in answer.summary(runs.grid())[0]
 
 
 def test_runs_that_stop_at_a_target_are_not_ranked(runs):
     write(runs, "d_psgd", 0.81, **{"stop-at": "0.8"})
     write(runs, "relaysgd", 0.8, **{"stop-at": "0.8"})
-    assert "do not rank them" in answer.findings(runs.grid())[0]
+    assert "do not rank them" in answer.summary(runs.grid())[0]
 
 
 @pytest.mark.parametrize(

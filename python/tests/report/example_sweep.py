@@ -6,7 +6,7 @@ from pathlib import Path
 
 from skewbench.report import layout, table
 from skewbench.report.result_table import Cell, Grid
-from skewbench.results.outcome import SweepResults
+from skewbench.report.sweep_results import SweepResults
 from skewbench.sweep import sweep_cases
 from skewbench.sweep.case import Case
 from tests.results.example_results import BUILD, DEFAULTS, case_string, write_example

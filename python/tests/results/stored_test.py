@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 
 from skewbench import Error, paths
-from skewbench.papers import agreement, comparison, metrics, paper_runs, published, tables
-from skewbench.report import figures, table
+from skewbench.papers import agreement, comparison, paper_runs, published, tables
+from skewbench.report import figures, metrics, table
 from skewbench.report.evaluations import evaluation_rows
 from skewbench.report.result_table import Grid
 from skewbench.results import results_file, stored

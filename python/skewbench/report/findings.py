@@ -1,4 +1,4 @@
-"""Estimates the effect of each finding of a claim file. jobs/claims/README.md has the rules."""
+"""Estimates the effect of each [[finding]] of a sweep file. jobs/claims/README.md has the rules."""
 
 from __future__ import annotations
 
@@ -6,36 +6,27 @@ import math
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 import numpy as np
 
 from skewbench import Error
-from skewbench.names import choose, unknown
-from skewbench.option_values import same_value
-from skewbench.papers import metrics
-from skewbench.papers.verdict import Interval, mean_interval
-from skewbench.paths import ROOT
-from skewbench.results import stored
-from skewbench.results.outcome import Outcome
-from skewbench.results.results_file import CLOCK, OLD_CLOCK, Run
-from skewbench.sweep import sweep_file
-from skewbench.toml_file import as_list, read_toml
+from skewbench.names import unknown
+from skewbench.option_values import as_text, same_value
+from skewbench.report import metrics
+from skewbench.report.intervals import Interval, mean_interval
+from skewbench.results.outcome import UNSTATED, Outcome
+from skewbench.results.results_file import CLOCK, OLD_CLOCK
+from skewbench.toml_file import as_list, combinations
 
-CLAIMS = ROOT / "jobs/claims"
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
 BEST_FIRST = (SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED)
-FINDING_KEYS = ("statement", "metric", "target", "of", "minus", "over", "each", "above", "below")
-MIN_SEEDS, MAX_SEEDS = 3, 20
-
-
-@dataclass(eq=False)
-class StatedCase:
-    """A case that a sweep file states. If it has run, `options` also has those that the file leaves to the driver."""
-
-    options: dict[str, str]
-    run: Run | None = None
-    outdated: bool = False  # the run is the user's own, and was produced by different sources
+SELECTIONS = ("of", "minus", "over")  # keys that hold a table of options, or a list of such tables
+KEYS: dict[str, type | tuple[type, ...]] = {
+    **dict.fromkeys(("statement", "metric"), str),
+    **dict.fromkeys(("target", "above", "below"), (int, float)),
+    **dict.fromkeys((*SELECTIONS, "each"), dict),
+}
+MIN_SEEDS = 3
 
 
 @dataclass
@@ -50,43 +41,27 @@ class Effect:
     variant: dict = field(default_factory=dict)  # the options of the baseline, if it has several variants
 
 
-def stated_cases(file: sweep_file.SweepFile, own: list[Outcome]) -> list[StatedCase]:
-    """Pairs each case of a sweep with its stored run, or the user's `own`. It needs no driver and no dataset."""
-    stated, settled = file.stated_cases(), file.settled_cases()
-    algorithms = {options.get("algorithm") for options in stated}
-    known = stored.outcomes_by_case(run for run in stored.runs() if run.config["algorithm"] in algorithms)
-    similar = defaultdict(list)
-    for outcome in stored.merge(own, known):
-        similar[outcome.options["algorithm"], outcome.options["seed"]].append(outcome)
-    cases = []
-    for options in stated:
-        texts = {option: str(value) for option, value in options.items()}
-        candidates = similar[texts.get("algorithm"), texts.get("seed")]
-        found = next((one for one in candidates if one.is_stated_by(options)), None)
-        if found and options in settled:
-            cases.append(StatedCase(found.options | texts, found.run, found.outdated))
-        else:
-            cases.append(StatedCase(texts))
-    return cases
+def is_usable(case: Outcome) -> bool:
+    """Returns whether a case has a finished run of the user's current files."""
+    return case.finished and not case.edited
 
 
-def _matching(cases: list[StatedCase], wanted: dict) -> list[StatedCase]:
+def _matching(cases: list[Outcome], wanted: dict) -> list[Outcome]:
     """Returns the cases that have, for every option, the wanted value or one of the listed ones."""
     for option, value in wanted.items():
-        values = [str(item) for item in as_list(value)]
+        values = [as_text(item) for item in as_list(value)]
         cases = [case for case in cases if any(same_value(case.options.get(option), item) for item in values)]
     return cases
 
 
 class Finding:
-    """One [[finding]] of a claim file, and the cases that it compares. Raises Error if it is invalid.
+    """One [[finding]] that has passed check_keys(), and the cases that it compares. Raises Error if they do not fit.
 
     Its effect is a sum of terms with signs, or their product and quotient. A term is {seed: cases}, and its value for
     a seed is the smallest metric of those cases.
     """
 
-    def __init__(self, keys: dict, cases: list[StatedCase], where: str) -> None:
-        _check_keys(keys, where)
+    def __init__(self, keys: dict, cases: list[Outcome], where: str) -> None:
         self.statement = keys["statement"]
         self.metric = keys["metric"]
         self.target = keys.get("target")
@@ -98,7 +73,7 @@ class Finding:
         baselines = as_list(keys.get("over", keys.get("minus", [])))
         self.signs = np.array([1] * len(own) + [-1] * len(baselines))
         self.variants = []  # (the options of a variant of the baselines, the terms)
-        for variant in sweep_file.combinations(keys.get("each", {})):
+        for variant in combinations(keys.get("each", {})):
             selections = own + [baseline | variant for baseline in baselines]
             self.variants.append((variant, [_term(cases, selection, where) for selection in selections]))
 
@@ -107,8 +82,8 @@ class Finding:
             raise Error(f"{where}: its cases do not have the same seeds, and cannot be paired")
         self.cases_by_seed = {seed: [case for term in terms for case in term[seed]] for seed in terms[0]}
         self.seeds = len(self.cases_by_seed)
-        if not MIN_SEEDS <= self.seeds <= MAX_SEEDS:
-            raise Error(f"{where} has {self.seeds} seeds; a finding needs {MIN_SEEDS} to {MAX_SEEDS}")
+        if self.seeds < MIN_SEEDS:
+            raise Error(f"{where} has {self.seeds} seeds; a finding needs at least {MIN_SEEDS}")
         self.cases = [case for its_cases in self.cases_by_seed.values() for case in its_cases]
         self.effect = self._judge()
 
@@ -118,7 +93,7 @@ class Finding:
 
     def _judge(self) -> Effect:
         """Returns the least favourable Effect of the variants, over the seeds whose cases have all run."""
-        seeds = [seed for seed, cases in self.cases_by_seed.items() if all(case.run for case in cases)]
+        seeds = [seed for seed, cases in self.cases_by_seed.items() if all(map(is_usable, cases))]
         if len(seeds) < 2:
             return Effect(INCONCLUSIVE, len(seeds), reason="too few seeds have run")
         if self.metric == CLOCK and any(case.run and case.run.has_old_clock for case in self.cases):
@@ -152,6 +127,8 @@ class Finding:
             reason = f"the target is not reached on {seeds_against} of {seeds} seeds"
             return Effect(INCONCLUSIVE if all_terms_miss else NOT_SUPPORTED, seeds, reason=reason)
 
+        if self.is_ratio and (values <= 0).any():
+            return Effect(INCONCLUSIVE, seeds, reason="a number in the ratio is not positive")
         if self.is_ratio:
             means = np.exp(np.log(values).mean(axis=1))
             interval = Interval(*map(math.exp, mean_interval(self.signs @ np.log(values))))
@@ -171,11 +148,17 @@ class Finding:
         return INCONCLUSIVE
 
 
-def _check_keys(keys: dict, where: str) -> None:
-    for key in keys:
-        if key not in FINDING_KEYS:
-            raise unknown(f"key in {where}:", key, FINDING_KEYS)
-    if not {"statement", "metric", "of"} <= keys.keys():
+def check_keys(keys: dict, where: str) -> None:
+    """Raises Error if a [[finding]] is malformed. `where` names it."""
+    for key, value in keys.items():
+        if key not in KEYS:
+            raise unknown(f"key in {where}:", key, KEYS)
+        for item in as_list(value) if key in SELECTIONS else [value]:
+            if not isinstance(item, KEYS[key]) or isinstance(item, bool):
+                raise Error(f"{where}: '{key}' has the wrong type: {value}")
+            if isinstance(item, dict) and [] in item.values():
+                raise Error(f"{where}: '{key}' has an empty list: {value}")
+    if not {"statement", "metric", "of"} <= keys.keys() or keys["of"] == []:
         raise Error(f"{where} needs 'statement', 'metric' and 'of'")
     if "minus" in keys and "over" in keys:
         raise Error(f"{where} has both 'minus' and 'over'")
@@ -183,11 +166,11 @@ def _check_keys(keys: dict, where: str) -> None:
         raise Error(f"{where} needs either 'above' or 'below'")
 
 
-def _term(cases: list[StatedCase], selection: dict, where: str) -> dict[str, list[StatedCase]]:
+def _term(cases: list[Outcome], selection: dict, where: str) -> dict[str, list[Outcome]]:
     by_seed = defaultdict(list)
     for case in _matching(cases, selection):
-        by_seed[case.options["seed"]].append(case)
-    expected = len(sweep_file.combinations(selection))
+        by_seed[case.options.get("seed", UNSTATED["seed"])].append(case)
+    expected = len(combinations(selection))
     counts = [len(found) for found in by_seed.values()]
     for count in counts or [0]:
         if count != expected:
@@ -199,45 +182,15 @@ def _values(terms: list[dict], seeds: list[str], metric: str) -> np.ndarray:
     values = np.empty((len(terms), len(seeds)))
     for row, term in enumerate(terms):
         for column, seed in enumerate(seeds):
-            values[row, column] = np.min([metrics.metric_value(case.run, metric) for case in term[seed]])
+            values[row, column] = np.min([metrics.metric_value(case.required_run, metric) for case in term[seed]])
     return values
 
 
 @dataclass
 class Claim:
-    """A claim file, with its findings judged."""
+    """The findings of a sweep file."""
 
-    name: str
-    statement: str
-    source: str
+    path: str  # of the file
+    statement: str  # its `reason`, or ""
+    source: str  # the paper that makes the claim, or ""
     findings: list[Finding]
-
-
-def files(names: Sequence[str] = (), folder: Path = CLAIMS) -> list[Path]:
-    """Returns the paths of the named claim files, or of all. Raises Error."""
-    known = {path.stem: path for path in sorted(folder.glob("*.toml")) if not path.stem.endswith(".rates")}
-    chosen = [choose("claim", name, known) for name in names]
-    return [known[name] for name in dict.fromkeys(chosen or known)]
-
-
-def load_claim_sweep(path: Path) -> sweep_file.SweepFile:
-    """Returns the sweep of a claim file: the one that its [cases] names, or else the file itself. Raises Error."""
-    table = read_toml(path).get("cases", {"sweep": path.name})
-    if not isinstance(table, dict) or "sweep" not in table:
-        raise Error(f"{path}: [cases] needs 'sweep', the path of a sweep file")
-    return sweep_file.load(path.parent / table["sweep"])
-
-
-def load(path: Path, own: list[Outcome]) -> Claim:
-    """Reads a claim file, and judges it from the stored runs and the user's `own`. Raises Error."""
-    content = read_toml(path)
-    if not all(content.get(key) for key in ("reason", "source", "finding")):
-        raise Error(f"{path} needs 'reason', 'source' and at least one [[finding]]")
-    file = load_claim_sweep(path)
-    shared = {option: value for option, value in content.get("cases", {}).items() if option != "sweep"}
-    distinct = {frozenset(case.options.items()): case for case in stated_cases(file, own)}
-    cases = _matching(list(distinct.values()), shared)
-    findings = []
-    for number, keys in enumerate(content["finding"], 1):
-        findings.append(Finding(keys, cases, f"{path} [[finding]] number {number}"))
-    return Claim(path.stem, content["reason"], content["source"], findings)

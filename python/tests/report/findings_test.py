@@ -7,18 +7,19 @@ from unittest.mock import Mock
 import pytest
 from pytest import approx
 
-from skewbench import Error
-from skewbench.papers import claims, claims_report, metrics, paper_runs
-from skewbench.report import layout
+from skewbench import Error, paths
+from skewbench.report import findings, findings_report, metrics
 from skewbench.results import stored
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import read_run
-from skewbench.sweep import driver, sweep_file
+from skewbench.sweep import driver, sweep_cases, sweep_file
+from skewbench.sweep.expansion import unnamed_cases
 from tests.results.example_results import write_example
 
 A, B, C = ({"algorithm": name} for name in "abc")
 KEYS = {"statement": "a is better", "metric": "accuracy", "of": A, "minus": B, "above": 2}
 RATIO = {"metric": "payload", "minus": None, "over": B, "above": None}
+CLAIMS = [path for path in sorted(paths.ROOT.glob("jobs/claims/*.toml")) if ".rates" not in path.name]
 WHOLE_RUN = 9e6  # the payload of a run that misses its target
 
 
@@ -27,16 +28,17 @@ def judge(monkeypatch):
     """Returns the Finding on algorithms a, b and c, from a number for each seed. None is a run that is missing."""
 
     def metric_value(run, name):
-        return WHOLE_RUN if math.isinf(run["value"]) and "@" not in name else run["value"]
+        return WHOLE_RUN if math.isinf(run.value) and "@" not in name else run.value
 
     def finding(a, b, c=(0,) * 5, **changes):
         cases = []
         for algorithm, values in zip("abc", (a, b, c)):
             for seed, value in enumerate(values, 1):
-                run = None if value is None else {"value": value}
-                cases.append(claims.StatedCase({"algorithm": algorithm, "seed": str(seed)}, run))
+                run = None if value is None else Mock(value=value, state="complete", evaluations=1)
+                cases.append(Outcome({"algorithm": algorithm, "seed": str(seed)}, "", "PASSED", run))
         keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
-        return claims.Finding(keys, cases, "f")
+        findings.check_keys(keys, "f")
+        return findings.Finding(keys, cases, "f")
 
     monkeypatch.setattr(metrics, "metric_value", metric_value)
     return finding
@@ -59,7 +61,7 @@ def test_the_three_verdicts(judge, gains, above, below):
 
 
 def test_an_effect_shows_its_terms(judge):
-    text = claims_report.effect_text(judge([53] * 5, [50] * 5))
+    text = findings_report.effect_text(judge([53] * 5, [50] * 5))
     assert text == "accuracy in %: 53.00 - 50.00 = 3.00 (3.00 to 3.00), claimed above 2"
 
 
@@ -98,6 +100,7 @@ def test_the_least_favourable_baseline_counts(judge, c, wanted):
 def test_missing_or_nan_values_are_undecided(judge):
     effect = judge((80, 80, math.nan, 80, 80), [10] * 5).effect
     assert (effect.verdict, effect.reason) == ("inconclusive", "a number is NaN")
+    assert "not positive" in judge([1] * 5, (1, 1, 0, 1, 1), **RATIO, below=1).effect.reason
     effect = judge((80, 80, 80, 80, None), [10] * 5).effect
     assert (effect.verdict, effect.seeds, effect.interval.low) == ("inconclusive", 4, 70)
 
@@ -122,9 +125,11 @@ def test_a_target_that_is_never_reached(judge):
         (5, {"below": 1}, "either 'above' or 'below'"),
         (5, {"over": B}, "both 'minus' and 'over'"),
         (5, {"of": None}, "needs"),
+        (5, {"above": "2"}, "'above' has the wrong type"),
+        (5, {"minus": {"algorithm": []}}, "empty list"),
         (5, {"of": {"algorithm": "d"}}, "0 cases"),
         (5, {"of": {"seed": 1}}, "3 cases per seed, not 1"),
-        (2, {}, "has 2 seeds; a finding needs 3"),
+        (2, {}, "has 2 seeds; a finding needs at least 3"),
         (3, {"minus": C}, "cannot be paired"),
     ],
 )
@@ -165,12 +170,18 @@ def test_a_diverged_run_without_classes_has_no_chance_accuracy(tmp_path):
     assert math.isnan(metrics.metric_value(run, "accuracy"))
 
 
+def test_an_unknown_metric_is_rejected(tmp_path):
+    with pytest.raises(Error, match="unknown metric 'acuracy'; did you mean 'accuracy'"):
+        metrics.metric_value(example_run(tmp_path), "acuracy")
+
+
 def test_only_a_star_has_an_upload(tmp_path):
     with pytest.raises(Error, match="payload_up needs the topology star, not ring"):
         metrics.metric_value(example_run(tmp_path), "payload_up")
 
 
-def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
+def test_stored_and_own_runs_of_the_stated_cases_count_without_a_driver(tmp_path, no_runs, monkeypatch):
+    monkeypatch.setattr(paths, "BUILD", tmp_path / "no build")
     path = tmp_path / "claim.toml"
     path.write_text("""
         name = "claim"
@@ -185,18 +196,17 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
         return write_example(folder, options, accuracy=[[0.1, 0.1], [accuracy] * 2])
 
     def page():
-        (block,) = claims_report.report([paper_runs.judged_claim(path)], "markdown")
-        return layout.as_markdown(block)
+        return findings_report.render(sweep_cases.load_sweep(path).claim, "markdown")
 
     for seed in (1, 2, 3, 4):
         stored.add("another-sweep", read_run(write(tmp_path, seed, 0.9)))
     write(no_runs / "claim", 5, 0.2, lr="0.4")  # another case
     write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
-    assert re.search(r"(?s)good \| inconclusive .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
+    assert re.search(r"(?s)good \| inconclusive .* only 4 of 5 seeds.* `skewbench sweep run .*claim.toml`", page())
     write(no_runs / "claim", 5, 0.9)
     assert "| 90.00 points | 90.00 to 90.00 | good | supported |" in page()
     assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
-    assert "1 of 5 runs are your own, and 1 of those are outdated" in page()
+    assert "1 of 5 runs are your own" in page()
 
 
 STATED = {"dataset": "synthetic", "algorithm": "d_psgd", "topology": "ring", "workers": 4, "seed": 1}
@@ -215,5 +225,34 @@ def test_options_state_a_run_only_if_the_driver_gives_them_its_case():
 def test_a_run_at_the_default_learning_rate_does_not_stand_in_for_a_tuned_one():
     (case,) = driver.resolve([STATED])
     file = sweep_file.SweepFile({"name": "c", "reason": "r", "tune": {"lr": [1, 2]}, "grid": [STATED]})
-    own = Outcome(case.config, case.case, "FAILED", run=Mock(state="failed"))
-    assert claims.stated_cases(file, [own])[0].run is None
+    run = Mock(config=case.config, case=case.case)
+    assert sweep_cases.match_runs(unnamed_cases(file), [run]) == [None]
+    assert sweep_cases.match_runs(unnamed_cases(file.with_overrides([f"lr={case.config['lr']}"])), [run]) == [run]
+
+
+@pytest.mark.parametrize("path", CLAIMS, ids=lambda path: path.stem)
+def test_every_claim_has_its_stored_runs(path, tmp_path, monkeypatch):
+    monkeypatch.setattr(paths, "BUILD", tmp_path / "no build")
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    assert not any(finding.lacks_seeds for finding in sweep_cases.load_sweep(path).claim.findings)
+
+
+def test_the_report_of_a_claim_needs_no_driver_and_shows_calculations_and_a_figure(cli, tmp_path):
+    output = cli("report", "jobs/claims/streams.toml", SKEWBENCH_BUILD=str(tmp_path)).stdout
+    assert "4.59x [4.12 to 5.1]" in output and "claimed above 3" in " ".join(output.split()) and "missing" not in output
+    folder = tmp_path / "results/runs/streams"
+    assert "ScaDLES is over 3x faster" in (folder / "figures/findings.svg").read_text()
+    assert "claimed above 3" in (folder / "report.html").read_text()
+
+
+def test_a_users_sweep_is_tuned_trained_and_judged(cli, tmp_path):
+    (tmp_path / "mine.toml").write_text("""
+        name = "mine"
+        defaults = { dataset = "quadratics", algorithm = "D_PSGD", momentum = 0, epochs = 20 }
+        tune = { lr = [0.4, 0.8, 1.6], seed = 100 }
+        grid = [{ workers = 4, seed = [1, 2, 3] }]
+        finding = [{ statement = "twenty", metric = "steps", of = { algorithm = "D_PSGD" }, above = 19 }]""")
+    cli("sweep", "tune", "mine.toml")
+    assert "3 of 3 runs are missing" in cli("report", "mine.toml", "--table", "findings").stdout
+    cli("sweep", "run", "mine.toml")
+    assert "| 20 | 20 to 20 | twenty | supported |" in cli("report", "mine.toml", "--format", "markdown").stdout

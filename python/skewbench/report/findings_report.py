@@ -1,69 +1,59 @@
-"""Shows the effect sizes of claims: as text, as tables, and as a figure with one row for each finding."""
+"""Shows the findings of a sweep: as text, as a table, and as a figure with one row for each."""
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from skewbench.papers import metrics
-from skewbench.papers.claims import INCONCLUSIVE, NOT_SUPPORTED, SUPPORTED, Claim, Finding
-from skewbench.papers.tables import unique
-from skewbench.report import layout
+from skewbench.report import layout, metrics
+from skewbench.report.findings import INCONCLUSIVE, NOT_SUPPORTED, SUPPORTED, Claim, Finding, is_usable
+from skewbench.report.layout import unique
 from skewbench.report.result_table import sampling_notes
 from skewbench.results.stored import StoredRun
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
 
 COLOURS = {SUPPORTED: "#00764f", NOT_SUPPORTED: "#b3261e", INCONCLUSIVE: "#8a6100"}
 GREY = "#8c959f"
 POINTS = "points of accuracy"
 POINT_TICKS = (-50, -20, -10, -5, -2, 0, 2, 5, 10, 20, 50)
-CAVEAT = "Brackets hold 95 % intervals. These are our small runs, not the papers' own."
 HEADER = ["effect", "95 % interval", "hypothesis", "verdict"]
 ROW_INCHES = 0.4
 ROWS_BELOW_PANEL = 1.6
 
 
-def report(claims: list[Claim], format: str = "text", details: bool = False) -> list[str | layout.Block]:
-    """Returns the claims, grouped by paper, as parts for layout.show(). In text, `details` adds the calculations."""
-    claims = sorted(claims, key=lambda claim: claim.source)
+def render(claim: Claim, format: str = "text") -> str:
+    """Returns the findings in one of layout.FORMATS. Text and CSV also have the runs and calculation of each."""
     if format == "text":
-        return [*(_as_text(claim, details) for claim in claims), CAVEAT]
+        return _as_text(claim)
     if format == "csv":
-        rows = []
-        for claim in claims:
-            rows += [[claim.name, *_as_row(one), scope_text(one), effect_text(one)] for one in claim.findings]
-        return [layout.Block("", ["claim", *HEADER, "runs", "calculation"], rows)]
-    return [_as_block(claim) for claim in claims]
+        rows = [[*_as_row(one), scope_text(one), effect_text(one)] for one in claim.findings]
+        return layout.as_csv(layout.Block("", [*HEADER, "runs", "calculation"], rows))
+    return layout.render(block(claim), format)
 
 
-def overview(claims: list[Claim]) -> layout.Block:
-    """Returns a row for each claim, with its source and the number of its findings."""
-    rows = []
-    for claim in sorted(claims, key=lambda claim: claim.source):
-        rows.append([claim.name, _authors(claim), len(claim.findings)])
-    incomplete = [claim.name for claim in claims if any(finding.lacks_seeds for finding in claim.findings)]
-    notes = [f"runs are missing for {', '.join(incomplete)}"] if incomplete else []
-    return layout.Block("", ["claim", "source", "findings"], rows, 2, notes)
+def block(claim: Claim) -> layout.Block:
+    """Returns a table with the effect and the verdict of each finding."""
+    rows = [_as_row(finding) for finding in claim.findings]
+    scopes = dict.fromkeys(f"{_measure_text(finding)}: {scope_text(finding)}" for finding in claim.findings)
+    return layout.Block(_title(claim), HEADER, rows, len(HEADER), [*scopes, *_notes(claim)], name="findings")
 
 
-def _authors(claim: Claim) -> str:
-    """Returns the source without its venue and year."""
-    return claim.source.rsplit(",", 1)[0]
+def _title(claim: Claim) -> str:
+    source = f" ({claim.source})" if claim.source else ""
+    return f"Claim{source}: {claim.statement}" if claim.statement else f"Findings{source}"
 
 
-def _as_text(claim: Claim, details: bool) -> str:
-    lines = [layout.wrap(f"{claim.name} ({claim.source}): {claim.statement}")]
+def _as_text(claim: Claim) -> str:
+    lines = [layout.wrap(_title(claim))]
     for finding in claim.findings:
         lines.append(layout.wrap(f"{_effect_size(finding)}: {_measure_text(finding)}", "  "))
-        texts = [f"{finding.effect.verdict}: {finding.statement}"]
-        if details:
-            texts += [scope_text(finding), effect_text(finding)]
+        texts = [f"{finding.effect.verdict}: {finding.statement}", scope_text(finding), effect_text(finding)]
         lines += [layout.wrap(text, " " * 6) for text in texts]
-    lines += [layout.wrap(note, "  - ") for note in _notes(claim)]
+    lines += [layout.wrap(note, "  - ") for note in ["brackets hold 95 % intervals over paired seeds", *_notes(claim)]]
     return "\n".join(lines)
 
 
@@ -74,12 +64,6 @@ def _effect_size(finding: Finding) -> str:
 
 def _as_row(finding: Finding) -> list[str]:
     return [*_measured(finding), finding.statement, finding.effect.verdict]
-
-
-def _as_block(claim: Claim) -> layout.Block:
-    rows = [_as_row(finding) for finding in claim.findings]
-    scopes = dict.fromkeys(f"{_measure_text(finding)}: {scope_text(finding)}" for finding in claim.findings)
-    return layout.Block(f"Claim: {claim.statement}", HEADER, rows, len(HEADER), [*scopes, *_notes(claim)])
 
 
 def _measured(finding: Finding) -> list[str]:
@@ -104,8 +88,8 @@ def _measure_text(finding: Finding) -> str:
 
 
 def _notes(claim: Claim) -> list[str]:
-    cases = {case for finding in claim.findings for case in finding.cases}
-    runs = [case.run for case in cases if case.run]
+    cases = {id(case): case for finding in claim.findings for case in finding.cases}.values()
+    runs = [case.required_run for case in cases if is_usable(case)]
     sampled = [case.options for case in cases if "eval-workers" in case.options]
     notes = sampling_notes((int(options["eval-workers"]), int(options["workers"])) for options in sampled)
     diverged = sum(run.diverged for run in runs)
@@ -114,13 +98,14 @@ def _notes(claim: Claim) -> list[str]:
     own = sum(not isinstance(run, StoredRun) for run in runs)
     if own:
         note = f"{own} of {len(cases)} runs are your own"
-        outdated = sum(case.outdated for case in cases)
+        outdated = sum(case.outdated and is_usable(case) for case in cases)
         if outdated:
             note += f", and {outdated} of those are outdated: made by different code"
         notes.append(note)
     if len(runs) < len(cases):
-        command = f"skewbench paper claims {claim.name} --run"
-        notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing: `{command}`")
+        edited = any(case.edited for case in cases)
+        command = f"skewbench sweep run {claim.path}{' --again all' if edited else ''}"
+        notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing or outdated: `{command}`")
     return notes
 
 
@@ -131,7 +116,7 @@ def scope_text(finding: Finding) -> str:
         return unique((case.options.get(option, "").partition(":")[0] for case in finding.cases), " and ")
 
     length = values("epochs").replace("steps", " steps")
-    if "steps" not in length:
+    if length and "steps" not in length:
         length += " epoch" if length == "1" else " epochs"
     seeds = f"{finding.seeds} seeds"
     if finding.lacks_seeds:
@@ -167,29 +152,26 @@ def _number_text(value: float, metric: str) -> str:
     return f"{three_digits:g}"
 
 
-def draw(claims: list[Claim], path: Path) -> None:
-    """Writes the figure, with one panel for each unit. A hollow mark means that seeds are missing."""
-    from skewbench.report.figure_style import STYLE, log_ticks, plt, save  # Matplotlib is slow to load
+def draw(claim: Claim) -> Figure:
+    """Returns the figure, with one panel for each unit. A hollow mark means that seeds are missing."""
+    from skewbench.report.figure_style import log_ticks, plt  # Matplotlib is slow to load
 
     panels = defaultdict(list)
-    for claim in sorted(claims, key=lambda claim: claim.source):
-        for finding in claim.findings:
-            panels[_unit(finding)].append((claim, finding))
+    for finding in claim.findings:
+        panels[_unit(finding)].append(finding)
     height = sum(len(rows) + ROWS_BELOW_PANEL for rows in panels.values())
-    with plt.rc_context(STYLE):
-        figure = plt.figure(figsize=(4.4, ROW_INCHES * height))
-        top = height
-        for unit, rows in panels.items():
-            axis = figure.add_axes((0, (top - len(rows)) / height, 1, len(rows) / height))
-            top -= len(rows) + ROWS_BELOW_PANEL
-            _set_scale(axis, unit, [finding for _, finding in rows])
-            for place, (claim, finding) in enumerate(rows):
-                _draw_row(axis, place, claim, finding)
-            if unit == "ratio":
-                log_ticks(axis.xaxis)
-        figure.axes[0].set_title("Effects in our small runs: mean and 95 % interval", loc="left")
-        figure.axes[0].tick_params(labeltop=True)  # the first panel is taller than a screen
-        save(figure, path)
+    figure = plt.figure(figsize=(4.4, ROW_INCHES * height))
+    top = height
+    for unit, rows in panels.items():
+        axis = figure.add_axes((0, (top - len(rows)) / height, 1, len(rows) / height))
+        top -= len(rows) + ROWS_BELOW_PANEL
+        _set_scale(axis, unit, rows)
+        for place, finding in enumerate(rows):
+            _draw_row(axis, place, finding)
+        if unit == "ratio":
+            log_ticks(axis.xaxis)
+    figure.axes[0].set_title("Effects: mean and 95 % interval", loc="left")
+    return figure
 
 
 def _unit(finding: Finding) -> str:
@@ -217,7 +199,7 @@ def _set_scale(axis: Axes, unit: str, findings: list[Finding]) -> None:
     axis.set_xlim(min(low, 0) - space, high + space)
 
 
-def _draw_row(axis: Axes, place: int, claim: Claim, finding: Finding) -> None:
+def _draw_row(axis: Axes, place: int, finding: Finding) -> None:
     def write(text: str, x: float, below: float = 0, fontsize: int = 9, **style: object) -> None:
         label = axis.text(x, place + below, text, transform=axis.get_yaxis_transform(), va="center", fontsize=fontsize)
         label.set(**style)
@@ -232,6 +214,6 @@ def _draw_row(axis: Axes, place: int, claim: Claim, finding: Finding) -> None:
     face = "white" if finding.lacks_seeds else colour
     axis.plot([middle], [place], color=colour, marker="o", markersize=5.5, markerfacecolor=face)
     write(finding.statement, -0.02, below=-0.18, ha="right")
-    write(f"{_authors(claim)}: {scope_text(finding)}", -0.02, below=0.2, fontsize=8, ha="right", alpha=0.75)
+    write(scope_text(finding), -0.02, below=0.2, fontsize=8, ha="right", alpha=0.75)
     write(_effect_size(finding), 1.02, below=-0.18, weight="bold")
     write(effect.verdict, 1.02, below=0.2, fontsize=8, color=colour)

@@ -1,4 +1,4 @@
-"""The numbers of a run that tables and claims compare, named METRIC or METRIC@TARGET."""
+"""The numbers of a run that published tables and findings compare, named METRIC or METRIC@TARGET."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from skewbench import Error
+from skewbench.names import unknown
 
 if TYPE_CHECKING:
     from skewbench.results.results_file import Run
@@ -35,13 +36,13 @@ def label(name: str) -> str:
 
 
 def curve(run: Run, metric: str) -> np.ndarray:
-    """Returns a metric at each evaluation. A name that is not in LABELS is one that the algorithm records."""
+    """Returns a metric at each evaluation. A name that is not in LABELS is one that the run records, or an Error."""
     if metric == "accuracy":
         return run.accuracy_percent("mean")
     if metric in ("worst", "average", "worst_class", "top5"):
         return run.accuracy_percent(metric)
     if metric == "after_gossip":
-        return 100 * run.recorded_means()["accuracy_after_gossip"]
+        return 100 * curve(run, "accuracy_after_gossip")
     if metric == "payload":
         return run.payload_per_worker()
     if metric == "payload_up":
@@ -53,7 +54,10 @@ def curve(run: Run, metric: str) -> np.ndarray:
         return run.seconds("virtual")
     if metric == "steps":
         return run.rows["step"]
-    return run.recorded_means()[metric]
+    recorded = run.recorded_means()
+    if metric not in recorded:
+        raise unknown("metric", metric, {*LABELS, *recorded})
+    return recorded[metric]
 
 
 def chance_level(run: Run, metric: str) -> float:
