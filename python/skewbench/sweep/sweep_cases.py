@@ -161,9 +161,9 @@ def collect(
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
     if superseded:
         outcomes = _with_superseded(outcomes, superseded, now, notes)
-    for index, run in enumerate(match_runs(expected, stored_runs)):
-        if run and not outcomes[index].has_ended:
-            outcomes[index] = Outcome(run.config, run.case, run.verdict, run)
+    for index, match in enumerate(match_runs(expected, stored_runs)):
+        if match and not outcomes[index].has_ended:
+            outcomes[index] = Outcome(match.config, match.case, match.verdict, match)
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
