@@ -40,7 +40,7 @@ std::string default_shapes() {
 }
 
 struct CommandLine {
-  std::string shapes = default_shapes(), place = "all", cache = "all", out, counts;
+  std::string shapes = default_shapes(), place = "all", cache = "all", out;
   std::vector<std::string> models;
   std::vector<int64_t> batches = {1, 8, 32, 128};
   RunOptions run;
@@ -97,7 +97,6 @@ void describe(CLI::App& app, CommandLine& line) {
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
-  app.add_option("--counts", line.counts, "File for the counts that make cuda-report reads");
   app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
   app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
 }
@@ -160,7 +159,6 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
 int run(CommandLine line, const std::string& argv) {
   const std::string no_gpu = why_no_gpu(), no_device = device::why_unusable();
   REQUIRE(!line.needs_gpu || no_gpu.empty(), "there is no GPU here: {}", no_gpu);
-  REQUIRE(!std::filesystem::exists(line.counts), "{} exists already and will not be overwritten", line.counts);
   line.run.on_host = line.place != "device";
   line.run.on_device = line.place != "host" && no_device.empty();
   line.run.cold = line.cache != "hot";
@@ -172,9 +170,7 @@ int run(CommandLine line, const std::string& argv) {
   if (!line.is_list && line.run.on_device && no_gpu.empty()) on_device = train::device_peaks();
   const std::string device_name = !no_device.empty() ? no_device : device::properties().name;
   std::optional<harness::Results> results;
-  std::vector<Row> rows;
   Runner runner(line.run, host, on_device, [&](const Row& row) {
-    rows.push_back(row);
     if (results) results->add(result_columns(row));
   });
   register_benchmarks(runner, line);
@@ -188,7 +184,6 @@ int run(CommandLine line, const std::string& argv) {
   fmt::print("# {} rows; --only HEADING/ROW reruns one\n", runner.names().size());
   const bool is_correct = runner.run();
   if (results) results->finish();
-  if (!line.counts.empty()) write_counts(line.counts, rows);
   return is_correct ? 0 : 1;
 }
 

@@ -3,12 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
-#include <fstream>
 #include <limits>
-
-#include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {
 namespace {
@@ -77,28 +72,6 @@ harness::Columns result_columns(const Row& row) {
           {"instructions", sum(row.launches, &LaunchCount::instructions)},
           {"bytes_read", sum(row.launches, &LaunchCount::bytes_read)},
           {"bytes_written", sum(row.launches, &LaunchCount::bytes_written)}};
-}
-
-void write_counts(const std::string& path, const std::vector<Row>& rows) {
-  std::string text;
-  for (const Row& row : rows) {
-    if (row.launches.empty() || row.verdict != "PASSED") continue;
-    std::string launches;
-    for (const LaunchCount& l : row.launches)
-      launches += (launches.empty() ? "" : ", ") + harness::to_json({{"kernel", l.kernel},
-                                                                     {"blocks", l.blocks},
-                                                                     {"threads", l.threads},
-                                                                     {"dynamic_shared", l.dynamic_shared},
-                                                                     {"instructions", l.instructions},
-                                                                     {"bytes_read", l.bytes_read},
-                                                                     {"bytes_written", l.bytes_written}});
-    std::string line = harness::to_json(result_columns(row));
-    line.pop_back();
-    text += fmt::format("{}{}, \"launches\": [{}]}}", text.empty() ? "" : ",\n ", line, launches);
-  }
-  std::ofstream file(path);
-  file << "[" << text << "]\n" << std::flush;
-  REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
 }
 
 std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {

@@ -17,7 +17,7 @@ using train::Peaks;
 /// The counters of one launch of an emulated kernel.
 struct LaunchCount {
   std::string kernel;  ///< mangled
-  int64_t blocks = 0, threads = 0, dynamic_shared = 0, instructions = 0, bytes_read = 0, bytes_written = 0;
+  int64_t blocks = 0, threads = 0, instructions = 0, bytes_read = 0, bytes_written = 0;
 };
 
 struct Row {
@@ -45,9 +45,6 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores);
 
 /// Returns the row's columns for the result files. Times and rates are NaN if it was not timed.
 harness::Columns result_columns(const Row& row);
-
-/// Writes the per-launch counts as a JSON list for `make cuda-report`.
-void write_counts(const std::string& path, const std::vector<Row>& rows);
 
 /// Prints rows in 80 columns, with a heading per benchmark. A row's full name is HEADING/ROW.
 class Table {

@@ -12,7 +12,7 @@ PATTERNS = (
     "python/tests/bench/bench_kernels_test.py",
     "python/tests/bench/bench_train_test.py",
     "python/tests/bench/commands_test.py",
-    "python/tests/tools/cuda_report_test.py",
+    "python/tests/tools/cuda_resources_test.py",
     "python/tests/tools/first_gpu_test.py",
     "python/tests/bench/gpu_day_test.py",
     "python/tests/tools/hosts_test.py",

@@ -31,7 +31,6 @@ struct Launch {
   const Kernel* kernel = nullptr;
   uint32_t grid[3] = {}, block[3] = {};
   uint32_t shared_bytes = 0;  ///< static and dynamic
-  uint32_t dynamic_shared_bytes = 0;
   const std::byte* parameters = nullptr;
   uint32_t number = 0;            ///< sequence number within this process
   bool is_multithreaded = false;  ///< runs on several OS threads

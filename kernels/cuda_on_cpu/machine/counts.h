@@ -1,4 +1,4 @@
-// Counts the instructions and requested bytes of kernel launches, for the benchmarks and the resource report.
+// Counts the instructions and requested bytes of kernel launches, for the benchmarks and tests.
 #pragma once
 
 #include <cstdint>
@@ -32,8 +32,7 @@ inline uint64_t stream_operations = 0;
 struct LaunchReport {
   const char* kernel;          ///< mangled
   uint32_t grid[3], block[3];  ///< x y z
-  uint32_t dynamic_shared_bytes;
-  Counts counts;  ///< zeros unless counts_launches
+  Counts counts;               ///< zeros unless counts_launches
 };
 
 /// If set, called by the launching thread after each launch that ends without a finding.

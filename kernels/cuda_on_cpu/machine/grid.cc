@@ -71,11 +71,7 @@ void run_grid(Launch& launch) {
   for (std::thread& thread : threads) thread.join();
   if (launch.is_aborted) return;
   const uint32_t(&grid)[3] = launch.grid, (&block)[3] = launch.block;
-  LaunchReport report{launch.kernel->name,
-                      {grid[0], grid[1], grid[2]},
-                      {block[0], block[1], block[2]},
-                      launch.dynamic_shared_bytes,
-                      {}};
+  LaunchReport report{launch.kernel->name, {grid[0], grid[1], grid[2]}, {block[0], block[1], block[2]}, {}};
   for (std::size_t i = 0; i <= extra_threads; ++i) report.counts.add(thread_block(i).counts);
   report.counts.launches = 1;
   report_launch(report);

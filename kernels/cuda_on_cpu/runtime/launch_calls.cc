@@ -85,7 +85,6 @@ cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** argum
   Launch& launch = queued->launch;
   launch.kernel = kernel;
   launch.parameters = queued->parameters.data();
-  launch.dynamic_shared_bytes = static_cast<uint32_t>(shared);
   launch.shared_bytes =
       shared == 0 ? kernel->static_shared_bytes : shared_begin(*kernel) + static_cast<uint32_t>(shared);
   const dim3 sizes[] = {grid, block};

@@ -79,7 +79,6 @@ class BenchKernelsTest(FolderTest):
 
     @pytest.mark.cuda
     def test_translated_kernels_give_counts_but_no_timings(self):
-        counts = self.folder / "counts.json"
         done = run(
             "cuda_on_cpu/bin/bench_kernels",
             "--place",
@@ -88,18 +87,18 @@ class BenchKernelsTest(FolderTest):
             "1",
             "--only",
             "relu/backward/lenet",
-            "--counts",
-            str(counts),
+            "--out",
+            str(self.folder / "counts"),
         )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         rows = [line for line in done.stdout.splitlines() if line.startswith("PASSED")]
         self.assertTrue(rows and all(row.endswith("not a GPU timing") for row in rows), done.stdout)
-        cases = json.loads(counts.read_text())
+        _, *cases = map(json.loads, (self.folder / "counts.jsonl").read_text().splitlines())
         self.assertGreaterEqual(len(cases), 2)
         for case in cases:
             self.assertNotIn("t_p50_s", case)
-            self.assertGreater(case["launches"][0]["instructions"], 0)
-            self.assertEqual(case["launches"][0]["bytes_written"], case["least_bytes_written"])
+            self.assertGreater(case["instructions"], 0)
+            self.assertEqual(case["bytes_written"], case["least_bytes_written"])
         self.assertIn("there is no GPU here", self.refused("--needs-gpu", program="cuda_on_cpu/bin/bench_kernels"))
 
     @pytest.mark.cuda

@@ -1,4 +1,4 @@
-"""Reads the resource usage of every CUDA kernel in a build and checks it.
+"""Reads the resource usage of every CUDA kernel in a build and checks it, for tests/tools/cuda_resources_test.py.
 
 nvcc leaves the PTX, cubins and ptxas report of kernels/OP/FILE.cu in BUILD/cuda/kernels/OP/FILE.
 No kernel may spill or use local memory. Further requirements are in kernels/resources.toml.
@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -44,14 +44,10 @@ CODE_KEYS = set(KEYS) - {"registers"}
 @dataclass
 class Kernel:
     name: str  # short, with template arguments
-    mangled: str
-    folder: str  # kernels/OP
     source: str  # its .cu file
     architecture: str  # or PTX, which has no registers yet
     usage: cuda_tools.Usage
     code: sass.Summary | None  # None if read_build() skipped disassembly
-    max_threads: int = 0  # from __launch_bounds__; 0: not given
-    problems: list = field(default_factory=list)
 
     @property
     def summary(self) -> sass.Summary:
@@ -73,7 +69,7 @@ def sources(root: Path, build: Path) -> list[tuple[Path, Path]]:
     return [(path.relative_to(root), build / "cuda" / path.relative_to(root).with_suffix("")) for path in found]
 
 
-def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Kernel]:
+def read_file(source: Path, kept: Path, expected: dict) -> list[Kernel]:
     """Returns the kernels of one .cu file for every architecture. See read_build() for `expected`."""
     stem = kept.name
     ptxas_txt, ptx = kept / "ptxas.txt", kept / f"{stem}.ptx"
@@ -81,23 +77,12 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
     for file in (ptxas_txt, ptx, *cubins.values()):
         if not file.exists():
             raise Error(f"{source} was not built or failed to compile: {file} is missing")
-    ptxas, text = cuda_tools.parse_ptxas(ptxas_txt.read_text()), ptx.read_text()
-    limits, functions = cuda_tools.block_limits(text), ptx_text.parse(text)
+    ptxas = cuda_tools.parse_ptxas(ptxas_txt.read_text())
+    functions = ptx_text.parse(ptx.read_text())
     names = cuda_tools.demangle(functions)
-    needs_code = expected is None or any(
-        CODE_KEYS & set(kernel_requirements(expected, name)) for name in names.values()
-    )
+    needs_code = any(CODE_KEYS & set(kernel_requirements(expected, name)) for name in names.values())
     kernels = [
-        Kernel(
-            names[mangled],
-            mangled,
-            str(source.parent),
-            str(source),
-            PTX,
-            cuda_tools.Usage(),
-            sass.summarise(function),
-            limits.get(mangled, 0),
-        )
+        Kernel(names[mangled], str(source), PTX, cuda_tools.Usage(), sass.summarise(function))
         for mangled, function in functions.items()
     ]
     for architecture, cubin in cubins.items():
@@ -113,30 +98,21 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
             ):
                 raise Error(f"{source}: {mangled} has registers, but no code or no report for {architecture}")
             reported = ptxas[mangled, architecture]
-            usage.spill_stores, usage.spill_loads = reported.spill_stores, reported.spill_loads
-            kernel = Kernel(
-                names[mangled],
-                mangled,
-                str(source.parent),
-                str(source),
-                architecture,
-                usage,
-                sass.summarise(code[mangled]) if code else None,
-                limits.get(mangled, 0),
-            )
             if usage.registers != reported.registers:
-                kernel.problems.append(
-                    f"the cubin has {usage.registers} registers, but ptxas reported {reported.registers}: rebuild"
+                raise Error(
+                    f"{cubin} has {usage.registers} registers, but ptxas reported {reported.registers}: rebuild"
                 )
-            kernels.append(kernel)
+            usage.spill_stores, usage.spill_loads = reported.spill_stores, reported.spill_loads
+            summary = sass.summarise(code[mangled]) if code else None
+            kernels.append(Kernel(names[mangled], str(source), architecture, usage, summary))
     return kernels
 
 
-def read_build(root: Path, build: Path, expected: dict | None = None) -> list[Kernel]:
+def read_build(root: Path, build: Path, expected: dict) -> list[Kernel]:
     """Returns every kernel of the build.
 
-    Disassembly takes half a second per file. If `expected` is given, it is skipped unless a requirement concerns the
-    machine code or a kernel has a stack, without which it cannot use local memory.
+    Disassembly takes half a second per file. It is skipped unless `expected` concerns the machine code,
+    or a kernel has a stack, without which it cannot use local memory.
     """
     with ThreadPoolExecutor(max_workers=2) as pool:
         files = [pool.submit(read_file, source, kept, expected) for source, kept in sources(root, build)]
@@ -167,7 +143,7 @@ def load_expectations(root: Path) -> tuple[dict, list[str]]:
 
 def check(kernel: Kernel, table: dict) -> list[str]:
     """Returns a message for each requirement that `kernel` violates."""
-    usage, code, problems = kernel.usage, kernel.summary, list(kernel.problems)
+    usage, code, problems = kernel.usage, kernel.summary, []
     if usage.spill_stores or usage.spill_loads:
         problems.append(f"spills registers: {usage.spill_stores} bytes stored, {usage.spill_loads} loaded")
     if usage.stack or usage.local or code.local:
@@ -202,13 +178,11 @@ def check(kernel: Kernel, table: dict) -> list[str]:
 
 
 def check_all(kernels: list[Kernel], expected: dict) -> list[str]:
-    """Returns messages for all violations and sets each kernel's `problems`."""
-    for kernel in kernels:
-        kernel.problems = check(kernel, kernel_requirements(expected, kernel.name))
+    """Returns messages for all violations, and for patterns that match no kernel."""
     problems = [
         f"{kernel.source}: {kernel.name} on {kernel.architecture} {problem}"
         for kernel in kernels
-        for problem in kernel.problems
+        for problem in check(kernel, kernel_requirements(expected, kernel.name))
     ]
     return problems + [
         f"kernels/resources.toml: there is no kernel {pattern}"

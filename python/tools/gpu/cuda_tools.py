@@ -6,7 +6,6 @@ These put the tools in a package folder, not on PATH.
 
 from __future__ import annotations
 
-import math
 import re
 import shutil
 import sys
@@ -108,12 +107,3 @@ def demangle(names: Iterable[str]) -> dict[str, str]:
     names = sorted(set(names))
     lines = launch.output("c++filt", input="\n".join(names)).splitlines()
     return {mangled: short_name(line) for mangled, line in zip(names, lines)}
-
-
-def block_limits(ptx: str) -> dict[str, int]:
-    """Returns {mangled kernel: maximum threads per block} for kernels with __launch_bounds__ (.maxntid)."""
-    limits = {}
-    for found in re.finditer(r"\.entry\s+(\S+?)\(([^{]*)\{", ptx):
-        if bound := re.search(r"\.(?:max|req)ntid\s+(\d+)(?:\s*,\s*(\d+))?(?:\s*,\s*(\d+))?", found[2]):
-            limits[found[1]] = math.prod(int(number or 1) for number in bound.groups())
-    return limits

@@ -193,7 +193,6 @@ def _is_padding(function: Function, index: int) -> bool:
 
 @dataclass
 class Summary:
-    instructions: int = 0
     loads: Counter = field(default_factory=Counter)  # by width, including copies to shared memory (LDGSTS)
     stores: Counter = field(default_factory=Counter)
     loop_loads: Counter = field(default_factory=Counter)  # the same, in loops only
@@ -209,7 +208,6 @@ def summarise(function: Function) -> Summary:
     summary, inside = Summary(slots=step_slots(function, loops)), set().union(*loops.values())
     for i, instruction in enumerate(function.instructions):
         name = instruction.name
-        summary.instructions += name != "NOP"
         if name in GLOBAL_LOADS:
             summary.loads[instruction.width] += 1
             summary.loop_loads[instruction.width] += i in inside

@@ -1,18 +1,15 @@
-"""Tests the CUDA report: its parsers on sample output, and its checks on kernels that each violate one rule.
+"""Tests the limits on CUDA kernels: the parsers on sample output, and the checks on kernels that each violate one rule.
 
-BuildTest checks the real kernels. If nvcc is installed, a missing tool or build is a failure.
+The last test checks the real kernels. If nvcc is installed, a missing tool or build is a failure.
 """
 
-import unittest
 from collections import Counter
-from unittest import mock
 
 import pytest
-from click.testing import CliRunner
 
 from skewbench import Error
 from tests.fixture import BUILD, ROOT, FolderTest, write_file
-from tools.gpu import cuda_report, cuda_resources, cuda_tools, gpu_model, ptx_text, sass
+from tools.gpu import cuda_resources, cuda_tools, ptx_text, sass
 
 SASS = """
     .section    .text._Z1fPf,"ax",@progbits
@@ -99,7 +96,7 @@ class ReadersTest(FolderTest):
         self.assertEqual(summary.loop_loads, Counter({16: 2}))
         self.assertEqual(summary.stores, Counter({16: 1, 1: 1}))
         self.assertEqual(summary.loop_stores, Counter({1: 1}))
-        self.assertEqual((summary.local, summary.loop_tensor, summary.instructions), (1, 1, 16))
+        self.assertEqual((summary.local, summary.loop_tensor), (1, 1))
 
     def test_a_backward_jump_alone_is_not_a_loop(self):
         summary = sass.summarise(sass.parse(SASS)["_Z1gPf"])
@@ -155,7 +152,6 @@ class ReadersTest(FolderTest):
         self.assertEqual(summary.loop_stores, Counter({1: 1}))
         self.assertEqual(summary.stores, Counter({4: 1, 1: 1}))
         self.assertEqual(summary.loop_tensor, 1)
-        self.assertEqual(cuda_tools.block_limits(PTX), {"_Z1fPf": 256})
 
     def test_ptxas(self):
         usages = cuda_tools.parse_ptxas(PTXAS)
@@ -184,36 +180,10 @@ class ReadersTest(FolderTest):
         self.assertEqual(cuda_tools.find_tool("no_such_tool", ["", self.folder]), tool)
 
 
-class ModelTest(unittest.TestCase):
-    """Expected values were worked out by hand, following NVIDIA's occupancy calculator."""
-
-    def occupancy(self, gpu, *launch):
-        found = gpu_model.occupancy(gpu_model.load_gpus()[gpu], *launch)
-        return found.warps, found.limit
-
-    def test_occupancy(self):
-        self.assertEqual(self.occupancy("A100", 256, 32, 0), (64, "warps"))
-        self.assertEqual(self.occupancy("A100", 32, 16, 0), (32, "blocks"))
-        self.assertEqual(self.occupancy("A100", 256, 33, 0), (48, "registers"))  # 40 per thread, 48 warps
-        self.assertEqual(self.occupancy("A100", 128, 255, 0), (8, "registers"))
-        self.assertEqual(self.occupancy("A100", 256, 32, 48 * 1024), (24, "shared memory"))  # 3 x 49 KiB of 164
-        self.assertEqual(self.occupancy("H100", 256, 32, 48 * 1024), (32, "shared memory"))  # 4 x 49 KiB of 228
-
-    def test_the_largest_bound_is_the_prediction(self):
-        gpu = gpu_model.load_gpus()["A100"]
-        self.assertEqual(gpu_model.predict(gpu, 2.039e12, 0, 0, 0, False), gpu_model.Prediction(1, "memory"))
-        self.assertEqual(gpu_model.predict(gpu, 1, 1, 19.5e12, 1, False), gpu_model.Prediction(1, "compute"))
-        self.assertEqual(gpu_model.predict(gpu, 1, 1, 156e12, 1, True), gpu_model.Prediction(1, "compute"))
-        self.assertEqual(gpu_model.predict(gpu, 1, 108 * 1.41e9 * 128, 1, 1, False), gpu_model.Prediction(1, "L1"))
-        self.assertEqual(
-            gpu_model.predict(gpu, 1, 1, 1, 32 * 4 * 108 * 1.41e9, False), gpu_model.Prediction(1, "issue")
-        )
-
-
 class RulesTest(FolderTest):
-    def kernel(self, name="f_v2_kernel", folder="kernels/f", usage=None, **code):
+    def kernel(self, name="f_v2_kernel", usage=None, **code):
         return cuda_resources.Kernel(
-            name, name, folder, folder + "/f_v2.cu", "sm_80", usage or cuda_tools.Usage(32), sass.Summary(**code)
+            name, "kernels/f/f.cu", "sm_80", usage or cuda_tools.Usage(32), sass.Summary(**code)
         )
 
     def broken(self, table, **kernel):
@@ -261,24 +231,12 @@ class RulesTest(FolderTest):
 
 
 @pytest.mark.cuda
-class BuildTest(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.build = BUILD
-        cls.expected, cls.problems = cuda_resources.load_expectations(ROOT)
-        cls.kernels = cuda_resources.read_build(ROOT, cls.build, cls.expected)
-
-    def test_every_kernel_is_as_expected(self):
-        problems = self.problems + cuda_resources.check_all(self.kernels, self.expected)
-        self.assertGreater(len(self.kernels), 0)
-        for kernel in self.kernels:
-            if cuda_resources.CODE_KEYS & set(cuda_resources.kernel_requirements(self.expected, kernel.name)):
-                self.assertIsNotNone(kernel.code, f"{kernel.name} on {kernel.architecture} was not disassembled")
-        self.assertEqual(problems, [], "\n".join(problems))
-
-    def test_the_command_shows_the_chosen_kernels(self):
-        with mock.patch.object(cuda_resources, "read_build", return_value=[one for one in self.kernels if one.code]):
-            done = CliRunner().invoke(cuda_report.main, ["--only", "add_kernel<2>"])
-        self.assertEqual(done.exit_code, 0, done.output[-500:])
-        self.assertRegex(done.output, r"(?m)^add_kernel<2> .*x16")
-        self.assertNotIn("add_kernel<3>", done.output)
+def test_every_kernel_of_the_build_is_as_expected():
+    expected, problems = cuda_resources.load_expectations(ROOT)
+    kernels = cuda_resources.read_build(ROOT, BUILD, expected)
+    assert kernels
+    for kernel in kernels:
+        if cuda_resources.CODE_KEYS & set(cuda_resources.kernel_requirements(expected, kernel.name)):
+            assert kernel.code is not None, f"{kernel.name} on {kernel.architecture} was not disassembled"
+    problems += cuda_resources.check_all(kernels, expected)
+    assert not problems, "\n".join(problems)
