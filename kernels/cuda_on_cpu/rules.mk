@@ -35,20 +35,3 @@ $(TOOL_CUDA_PROGRAMS): $(call object,$(TOOL_KERNELS)) $(call translated,$(TOOL_K
 $(TOOL_PROGRAMS) $(TOOL_CUDA_PROGRAMS): $(call object,kernels/device/device_cuda.cc)
 	$(call link)
 tests: $(TOOL_TESTS:%.cc=$(BUILD)/tests/%) $(TOOL_CUDA_TESTS:%.cc=$(ON_CPU)/tests/%)
-
-# `make on-cpu CU="FILES" OPTIONS=` builds a user's program. Its .cu files are always recompiled, since OPTIONS may have changed.
-CU_OBJECTS := $(call object,$(filter %.cu,$(abspath $(CU))))
-ON_CPU_PROGRAM := $(BUILD)/on_cpu/$(basename $(notdir $(firstword $(CU))))
-.PHONY: on-cpu compile-again
-on-cpu:
-	$(if $(CU),,$(error make on-cpu needs CU="FILE.cu ..."))
-	+$(PARALLEL_MAKE) $(ON_CPU_PROGRAM)
-ifneq ($(CU),)
-$(CU_OBJECTS): compile-again
-$(CU_OBJECTS): private NVCC_FLAGS = -O3 -lineinfo -ccbin $(CXX) -MMD -MP $(OPTIONS)
-$(CU_OBJECTS): private ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80]'
-$(ON_CPU_PROGRAM): $(CU_OBJECTS) $(call translated,$(filter %.cu,$(abspath $(CU)))) $(filter-out %.cu,$(abspath $(CU))) $(CUDA_ON_CPU)
-	mkdir -p $(@D)
-	$(CXX) -O2 $(CUDA_INCLUDE) $(filter -I% -D% -std=%,$(OPTIONS)) $(filter-out compile-again,$^) $(filter -l% -L%,$(OPTIONS)) $(DEPS_LIB) -lfmt -lpthread -o $@
-	$(say) PROGRAM $@
-endif

@@ -75,9 +75,6 @@ inline uint32_t wide_product(int16_t a, int16_t b) { return uint32_t(int32_t(a) 
 inline uint64_t wide_product(uint32_t a, uint32_t b) { return uint64_t(a) * b; }
 inline uint64_t wide_product(int32_t a, int32_t b) { return uint64_t(int64_t(a) * b); }
 
-inline uint64_t low_24(uint32_t a) { return a & 0xffffffu; }
-inline int64_t low_24(int32_t a) { return int32_t(uint32_t(a) << 8) >> 8; }
-
 /// Returns |a - b|, which always fits the unsigned type.
 template <class T>
 inline Unsigned<T> distance(T a, T b) {
@@ -114,13 +111,6 @@ inline T subtract_with_borrow(T a, T b, uint32_t in, uint32_t& out) {
              second = __builtin_sub_overflow(difference, T(in), &difference);
   out = first || second;
   return difference;
-}
-
-template <class A, class B>
-inline uint32_t dot_of_bytes(uint32_t a, uint32_t b) {
-  int32_t sum = 0;
-  for (int i = 0; i < 32; i += 8) sum += int32_t(A(a >> i)) * int32_t(B(b >> i));
-  return uint32_t(sum);
 }
 
 // --- bits ------------------------------------------------------------------------------------------------------------
@@ -166,18 +156,6 @@ inline uint32_t reversed(uint32_t value) {
   return __builtin_bswap32(value);
 }
 inline uint64_t reversed(uint64_t value) { return joined(reversed(uint32_t(value)), reversed(uint32_t(value >> 32))); }
-
-/// Finds the |n|-th set bit from `base`: upwards if n > 0, downwards if n < 0, `base` itself if n == 0.
-/// Returns all ones if none.
-inline uint32_t nth_set_bit(uint32_t mask, uint32_t base, int32_t n) {
-  const int step = n < 0 ? -1 : 1;
-  int wanted = n == 0 ? 1 : n < 0 ? -n : n;
-  for (int bit = int(base); bit >= 0 && bit < 32; bit += step) {
-    if ((mask >> bit & 1) != 0 && --wanted == 0) return uint32_t(bit);
-    if (n == 0) break;
-  }
-  return ~0u;
-}
 
 /// Uses only the low 8 bits of position and length. Bits beyond the value are filled with its sign.
 template <class T>

@@ -84,11 +84,8 @@ void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
   const AsyncCopy copy{shared_address, bytes, global_address, std::min(source_bytes, bytes), location};
-  if ((modes & kCounts) != 0) {
-    if (copy.source_bytes > 0)
-      count_access(block.counts, block.launch->number, Space::global, global_address, copy.source_bytes, Access::read);
-    count_access(block.counts, block.launch->number, Space::shared, shared_address, bytes, Access::write);
-  }
+  if ((modes & kCounts) != 0 && copy.source_bytes > 0)
+    count_access(block.counts, block.launch->number, global_address, copy.source_bytes, Access::read);
   if (block.has_checks) {
     check_alignment(block, me, copy);
     inspect_copy(block, me, copy);

@@ -127,7 +127,6 @@ bool Block::run(uint64_t linear_index) {
   timed_out = false;
   runs.fetch_add(1, std::memory_order_relaxed);
   live = static_cast<uint32_t>(threads.size());
-  at_active_mask = 0;
   started_ = 0;
   ready_.clear();
   shuffle_start_order();
@@ -164,7 +163,6 @@ ThreadFibre& Block::idle_fibre() {
 
 MachineThread* Block::pick() {
   const bool may_start = started_ < order_.size();
-  if (at_active_mask > 0 && ready_.empty() && !may_start) resolve_active_mask();
   if (order_kind_ == Order::random && !ready_.empty()) {
     if (may_start && random_below(2) == 0) return &threads[order_[started_++]];
     std::swap(ready_[random_below(static_cast<uint32_t>(ready_.size()))], ready_.back());
@@ -181,7 +179,6 @@ void Block::wait(MachineThread& me) {
   if (timed_out.load(std::memory_order_relaxed)) stop_on_timeout(me, me.location);
   MachineThread* const next = pick();
   if (next == nullptr) deadlock();
-  if (next == &me) return;  // no other thread could still reach activemask
   if (next->state == MachineThread::State::unstarted) {
     next->fibre = &idle_fibre();
     next->state = MachineThread::State::ready;

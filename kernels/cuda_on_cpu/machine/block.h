@@ -65,13 +65,12 @@ std::array<uint32_t, 3> position(const uint32_t (&size)[3], uint64_t number);
 
 /// A thread with its scheduler state.
 struct MachineThread : Thread {
-  enum class State : uint8_t { unstarted, ready, at_barrier, at_collective, at_active_mask, exited };
+  enum class State : uint8_t { unstarted, ready, at_barrier, at_collective, exited };
   uint32_t number;
   State state;
   uint8_t barrier;                               ///< barrier it is waiting at, if any
-  uint32_t mask;                                 ///< mask of the pending collective, or the result of activemask
+  uint32_t mask;                                 ///< mask of the pending collective
   const SourceLine* location;                    ///< location of the pending operation
-  const uint64_t* exchanged;                     ///< the values of the collective that released it
   uint32_t barrier_arrived, barrier_true_count;  ///< from its last barrier: number of members, and of true predicates
   ThreadFibre* fibre;
   AsyncCopies async;
@@ -149,8 +148,7 @@ struct Block {
   std::vector<MachineThread> threads;
   std::vector<Warp> warps;
   Barrier barriers[kBarriers];
-  uint32_t live = 0;            ///< threads that have not returned
-  uint32_t at_active_mask = 0;  ///< threads waiting at activemask
+  uint32_t live = 0;  ///< threads that have not returned
   MachineThread* current = nullptr;
   std::byte* shared;    ///< kMaxSharedBytes, followed by inaccessible addresses
   uint64_t number = 0;  ///< linear index in the grid, x varying fastest
@@ -168,7 +166,6 @@ struct Block {
   friend void run_threads();
   void release_full_barriers();           // barriers.cc
   void lane_returned(MachineThread& me);  // warp.cc
-  void resolve_active_mask();             // warp.cc
   MachineThread* pick();
   ThreadFibre& idle_fibre();
   void shuffle_start_order();
@@ -186,7 +183,14 @@ struct Block {
   uint32_t random_below(uint32_t n);
 };
 
-/// Like exchange(), but the last lane to arrive calls complete() before any lane resumes.
+/// The values contributed to a collective. Lanes that do not exist or have returned are not members.
+struct Gathered {
+  const uint64_t* values;  ///< by lane; valid until the thread's next collective
+  uint32_t members;
+};
+
+/// Publishes `value` and waits for all members. They must all pass the same mask, and it must include the caller.
+/// The last lane to arrive calls complete() before any lane resumes.
 Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* location,
                 void (*complete)(Block& block, Warp& warp, const uint64_t* values) = nullptr);
 

@@ -5,21 +5,18 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// Totals over all threads of one or more launches.
+/// Totals over all threads of a launch.
 struct Counts {
-  uint64_t launches = 0;
   uint64_t instructions = 0;  ///< PTX
   /// Requested bytes, ignoring caches. An atomic operation counts as a read and a write.
   uint64_t global_bytes_read = 0, global_bytes_written = 0;
-  uint64_t shared_bytes_read = 0, shared_bytes_written = 0;
-  uint64_t local_bytes_read = 0, local_bytes_written = 0;
   /// Each byte of global memory counts once per launch.
   uint64_t distinct_bytes_read = 0, distinct_bytes_written = 0;
 
   void add(const Counts& other);
 };
 
-/// Enables counting for subsequent launches, which slows them down. Independent of the settings.
+/// Enables counting for subsequent launches, which slows them down.
 inline bool counts_launches = false;
 
 /// While set, kernels are not executed, so that the stream_operations of a large problem can be counted quickly.
@@ -39,13 +36,9 @@ struct LaunchReport {
 inline void (*on_launch)(const LaunchReport& report) = nullptr;
 
 // --- internal
-enum class Space : uint32_t;
 enum class Access : uint32_t;
 
-/// Counts one access. Thread-safe as long as each OS thread uses its own `counts`.
-void count_access(Counts& counts, uint32_t launch, Space space, uint64_t address, uint32_t bytes, Access access);
-
-/// Passes a completed launch to on_launch and records it for the SKEWBENCH_CUDA_COUNTS file.
-void report_launch(const LaunchReport& report);
+/// Counts one access to global memory. Thread-safe as long as each OS thread uses its own `counts`.
+void count_access(Counts& counts, uint32_t launch, uint64_t address, uint32_t bytes, Access access);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -47,7 +47,7 @@ Block& thread_block(std::size_t i) {
 void run_grid(Launch& launch) {
   if (skips_kernels) return;
   const Settings& s = settings();
-  modes = (s.checks ? uint32_t{kChecks} : 0u) | (counts_launches || !s.counts_file.empty() ? uint32_t{kCounts} : 0u);
+  modes = (s.checks ? uint32_t{kChecks} : 0u) | (counts_launches ? uint32_t{kCounts} : 0u);
   static uint32_t launches = 0;
   launch.number = ++launches;
   const BlockOrder order(launch.blocks(), s);
@@ -69,12 +69,11 @@ void run_grid(Launch& launch) {
   for (std::size_t i = 1; i <= extra_threads; ++i) threads.emplace_back(work, std::ref(thread_block(i)));
   work(thread_block(0));
   for (std::thread& thread : threads) thread.join();
-  if (launch.is_aborted) return;
+  if (launch.is_aborted || on_launch == nullptr) return;
   const uint32_t(&grid)[3] = launch.grid, (&block)[3] = launch.block;
   LaunchReport report{launch.kernel->name, {grid[0], grid[1], grid[2]}, {block[0], block[1], block[2]}, {}};
   for (std::size_t i = 0; i <= extra_threads; ++i) report.counts.add(thread_block(i).counts);
-  report.counts.launches = 1;
-  report_launch(report);
+  on_launch(report);
 }
 
 }  // namespace skewbench::cuda_on_cpu

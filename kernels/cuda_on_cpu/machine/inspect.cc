@@ -5,6 +5,7 @@
 
 #include <cstring>
 
+#include "kernels/cuda_on_cpu/machine/memory.h"
 #include "kernels/cuda_on_cpu/machine/report.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -170,7 +171,8 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
       space = Space::local;
     }
   }
-  if ((modes & kCounts) != 0) count_access(block.counts, block.launch->number, space, what.address, bytes, access);
+  if ((modes & kCounts) != 0 && space == Space::global)
+    count_access(block.counts, block.launch->number, what.address, bytes, access);
   if (!block.has_checks) return;
   if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, location);
   if (address % bytes != 0)
@@ -210,6 +212,17 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes) {
 
 void stop(Thread& thread, const SourceLine* location, const char* what) {
   thread.block->fail_launch(thread.block->self(thread), cudaErrorAssert, location, what);
+}
+
+void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line,
+                          const std::byte* function, const std::byte*, const SourceLine* location) {
+  const auto text_at = [&](const std::byte* parameter) {
+    return reinterpret_cast<const char*>(locate(thread, Space::generic, read_parameter<uint64_t>(parameter)));
+  };
+  thread_local std::string description;  // outlives the stack that stop() abandons
+  description = fmt::format("assertion '{}' failed in {}, {}:{}", text_at(message), text_at(function), text_at(file),
+                            read_parameter<uint32_t>(line));
+  stop(thread, location, description.c_str());
 }
 
 }  // namespace skewbench::cuda_on_cpu

@@ -100,9 +100,6 @@ inline float rounded_fma(float a, float b, float c) {
 
 inline float approx_exp2(float x) { return float(__builtin_exp2(double(x))); }
 inline float approx_log2(float x) { return float(__builtin_log2(double(x))); }
-inline float approx_sin(float x) { return float(__builtin_sin(double(x))); }
-inline float approx_cos(float x) { return float(__builtin_cos(double(x))); }
-inline float approx_tanh(float x) { return float(__builtin_tanh(double(x))); }
 inline float approx_rsqrt(float x) { return float(1.0 / __builtin_sqrt(double(x))); }
 
 inline float float_abs(float x) { return __builtin_fabsf(x); }

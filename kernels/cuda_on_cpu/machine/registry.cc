@@ -15,10 +15,6 @@ std::map<std::string, Kernel>& kernels() {
   static std::map<std::string, Kernel> all;
   return all;
 }
-std::map<std::string, Variable>& variables() {
-  static std::map<std::string, Variable> all;
-  return all;
-}
 
 }  // namespace
 
@@ -36,18 +32,11 @@ RegisteredVariable::RegisteredVariable(const char* name, uint64_t bytes, const v
     std::memcpy(host_view(*address), initial, bytes);
   else
     std::memset(host_view(*address), 0, bytes);
-  Variable& variable = variables()[name];
-  variable = {*address, bytes, variable.definitions + 1};
 }
 
 const Kernel* find_kernel(const std::string& name) {
   const auto found = kernels().find(name);
   return found == kernels().end() ? nullptr : &found->second;
-}
-
-const Variable* find_variable(const std::string& name) {
-  const auto found = variables().find(name);
-  return found == variables().end() ? nullptr : &found->second;
 }
 
 }  // namespace skewbench::cuda_on_cpu

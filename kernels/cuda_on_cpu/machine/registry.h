@@ -1,4 +1,4 @@
-// Registry of translated kernels and variables, keyed by the names in nvcc's host code.
+// Registry of translated kernels, keyed by the names in nvcc's host code.
 #pragma once
 
 #include <cstdint>
@@ -13,11 +13,5 @@ const Kernel* find_kernel(const std::string& name);
 
 /// Returns the offset of dynamic shared memory.
 inline uint32_t shared_begin(const Kernel& kernel) { return (kernel.static_shared_bytes + 15) / 16 * 16; }
-
-struct Variable {
-  uint64_t address = 0, bytes = 0;
-  uint32_t definitions = 0;  ///< number of files that define this name; more than one is ambiguous
-};
-const Variable* find_variable(const std::string& name);
 
 }  // namespace skewbench::cuda_on_cpu

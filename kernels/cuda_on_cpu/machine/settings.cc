@@ -74,11 +74,6 @@ constexpr EnvironmentVariable kVariables[] = {
      [](const std::string& t, Settings& s) { return parse_version(t, s.driver); }},
     {"SKEWBENCH_CUDA_WATCHDOG", "a number of seconds above 0",
      [](const std::string& t, Settings& s) { return parse(t, s.watchdog_s) && s.watchdog_s > 0; }},
-    {"SKEWBENCH_CUDA_COUNTS", "a file",
-     [](const std::string& t, Settings& s) {
-       s.counts_file = t;
-       return !t.empty();
-     }},
 };
 
 Settings from_environment() {

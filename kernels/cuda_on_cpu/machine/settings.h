@@ -18,10 +18,9 @@ struct Settings {
   int devices = 1;                            ///< SKEWBENCH_CUDA_DEVICES: 0 or 1
   /// SKEWBENCH_CUDA_SHARED_DEVICE: all processes see one device, otherwise each has its own.
   bool shared_device = false;
-  int capability = 8000;    ///< SKEWBENCH_CUDA_CAPABILITY as 1000 major + 10 minor
-  int driver = 0;           ///< SKEWBENCH_CUDA_DRIVER as 1000 major + 10 minor; 0: same as the runtime
-  double watchdog_s = 60;   ///< SKEWBENCH_CUDA_WATCHDOG: CPU time limit per block
-  std::string counts_file;  ///< SKEWBENCH_CUDA_COUNTS
+  int capability = 8000;   ///< SKEWBENCH_CUDA_CAPABILITY as 1000 major + 10 minor
+  int driver = 0;          ///< SKEWBENCH_CUDA_DRIVER as 1000 major + 10 minor; 0: same as the runtime
+  double watchdog_s = 60;  ///< SKEWBENCH_CUDA_WATCHDOG: CPU time limit per block
 };
 
 /// Reads the environment on the first call. Prints a message and exits if a value is invalid.

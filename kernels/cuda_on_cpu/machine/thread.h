@@ -96,14 +96,6 @@ uint32_t barrier_reduce(Thread& thread, uint32_t id, uint32_t count, Reduction k
 /// bar.warp.sync
 void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* location);
 
-/// The values contributed to a collective. Lanes that do not exist or have returned are not members.
-struct Gathered {
-  const uint64_t* values;  ///< by lane; valid until the thread's next collective
-  uint32_t members;
-};
-/// Publishes `value` and waits for all members. They must all pass the same mask, and it must include the caller.
-Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* location);
-
 enum class Shuffle : uint32_t { up, down, bfly, idx };
 /// shfl.sync mode: value of the lane that `lane_operand` and `clamp` select (PTX ISA, shfl);
 /// `in_range` is its predicate.
@@ -112,20 +104,15 @@ uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_ope
 
 /// Bit l: lane l is a member and its predicate holds.
 uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members, const SourceLine* location);
-/// Returns the lanes that reach the same activemask before the block runs out of runnable threads.
-uint32_t active_mask(Thread& thread, const SourceLine* location);
 
 // --- tensor cores and asynchronous copies ----------------------------------------------------------------------------
 
-/// mma.sync.aligned m16n8kK row.col with float accumulators. Type of a and b: f16 (K = 8, 16), bf16 (K = 8, 16), tf32
-/// (K = 4, 8). Fragments as in the PTX ISA: `a` and `b` hold 32-bit registers, c and d four floats.
-/// Products are exact, summed in double and rounded once. A GPU's order and rounding are unspecified.
-enum class Element : uint32_t { f16, bf16, tf32 };
-void mma(Thread& thread, Element element, uint32_t k, const uint32_t* a, const uint32_t* b, const float* c, float* d,
-         const SourceLine* location);
+/// mma.sync.aligned.m16n8k8.row.col.f32.tf32.tf32.f32. Fragments as in the PTX ISA: `a` has four registers, `b` two,
+/// and c and d four. Products are exact, summed in double and rounded once. A GPU's order and rounding are unspecified.
+void mma(Thread& thread, const uint32_t* a, const uint32_t* b, const float* c, float* d, const SourceLine* location);
 
-/// ldmatrix.sync.aligned.m8n8.x{1,2,4}[.trans].b16: `address` points to shared memory, in `space` (shared or generic).
-void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, uint64_t address, uint32_t* destination,
+/// ldmatrix.sync.aligned.m8n8.x{1,2,4}.shared.b16
+void ldmatrix(Thread& thread, uint32_t matrices, uint32_t shared_address, uint32_t* destination,
               const SourceLine* location);
 
 /// cp.async: copies 4, 8 or 16 `bytes` from global to shared memory, zero-filling after the first source_bytes.
@@ -138,6 +125,11 @@ void async_wait_all(Thread& thread);
 
 /// Reports a finding for a trap, a failed assert or an out-of-range indirect branch.
 [[noreturn]] void stop(Thread& thread, const SourceLine* location, const char* what);
+
+/// __assertfail(message, file, line, function, character size): reports a finding with the assertion's text.
+[[noreturn]] void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file,
+                                       const std::byte* line, const std::byte* function, const std::byte* character,
+                                       const SourceLine* location);
 
 // --- registration ----------------------------------------------------------------------------------------------------
 
@@ -159,7 +151,7 @@ struct RegisteredKernel {
   explicit RegisteredKernel(const Kernel& kernel);
 };
 
-/// Registers a .global or .const variable by name, for cudaMemcpyToSymbol and kernels. Allocates its device memory
+/// A .global or .const variable, such as a table that nvcc generates. Allocates its device memory
 /// before main and fills it from `initial`, or with zeros if that is null. `address` receives the device address.
 struct RegisteredVariable {
   RegisteredVariable(const char* name, uint64_t bytes, const void* initial, uint64_t* address);

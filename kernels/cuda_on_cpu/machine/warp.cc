@@ -1,7 +1,6 @@
-// Warp collectives: bar.warp.sync, shfl, vote and the other operations that exchange one value per lane.
+// Warp collectives: bar.warp.sync, shfl and vote.
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <bit>
 
 #include "kernels/cuda_on_cpu/machine/block.h"
@@ -113,10 +112,6 @@ void Block::lane_returned(MachineThread& me) {
 
 void warp_barrier(Thread& thread, uint32_t mask, const SourceLine* location) { gather(thread, mask, 0, location); }
 
-Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* location) {
-  return gather(thread, mask, value, location);
-}
-
 uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask,
                  bool& in_range, const SourceLine* location) {
   const Gathered gathered = gather(thread, mask, value, location);
@@ -160,34 +155,6 @@ uint32_t ballot(Thread& thread, uint32_t mask, bool predicate, uint32_t& members
     result |= static_cast<uint32_t>(gathered.values[lane]) << lane;
   }
   return result;
-}
-
-uint32_t active_mask(Thread& thread, const SourceLine* location) {
-  Block& block = *thread.block;
-  MachineThread& me = block.self(thread);
-  me.state = MachineThread::State::at_active_mask;
-  me.location = location;
-  ++block.at_active_mask;
-  block.wait(me);
-  return me.mask;
-}
-
-void Block::resolve_active_mask() {
-  const MachineThread& first = *std::find_if(threads.begin(), threads.end(), [](const MachineThread& thread) {
-    return thread.state == MachineThread::State::at_active_mask;
-  });
-  const auto end =
-      threads.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(threads.size(), (first.warp + 1) * kLanes));
-  uint32_t mask = 0;
-  woken.clear();
-  for (auto thread = threads.begin() + first.number; thread != end; ++thread)
-    if (thread->state == MachineThread::State::at_active_mask && thread->location == first.location) {
-      mask |= 1u << thread->lane;
-      woken.push_back(static_cast<uint16_t>(thread->number));
-    }
-  for (const uint16_t t : woken) threads[t].mask = mask;
-  at_active_mask -= static_cast<uint32_t>(woken.size());
-  wake(woken);
 }
 
 }  // namespace skewbench::cuda_on_cpu

@@ -2,13 +2,10 @@
 // fills, copies on the device and copies between the device and page-locked memory. A pageable source is read
 // immediately and delivered later. Blocking copies and copies to pageable memory complete before the call returns.
 #include <cstring>
-#include <map>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "kernels/cuda_on_cpu/machine/findings.h"
-#include "kernels/cuda_on_cpu/machine/registry.h"
 #include "kernels/cuda_on_cpu/runtime/calls.h"
 #include "kernels/cuda_on_cpu/runtime/capture.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
@@ -72,30 +69,6 @@ cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind k
   return finish(sticky_error());
 }
 
-cudaError_t fill(void* to, int value, std::size_t bytes, cudaStream_t stream) {
-  ENTER_CALL();
-  if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
-  if (bytes == 0) return finish(cudaSuccess);
-  if (!is_within_allocation(to, bytes)) return finish(cudaErrorInvalidValue);
-  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemset, [=] { std::memset(host_pointer(to), value, bytes); }));
-  return finish(sticky_error());
-}
-
-// Variable names, keyed by the address of the host shadow variable that nvcc's code registers.
-std::map<const void*, std::string>& symbols() {
-  static std::map<const void*, std::string> all;
-  return all;
-}
-
-/// Returns the device address of `offset` within a symbol, or null unless `bytes` fit there.
-void* within_symbol(const void* symbol, std::size_t offset, std::size_t bytes) {
-  const auto name = symbols().find(symbol);
-  const Variable* const variable = name == symbols().end() ? nullptr : find_variable(name->second);
-  if (variable == nullptr || variable->definitions != 1) return nullptr;
-  if (offset > variable->bytes || bytes > variable->bytes - offset) return nullptr;
-  return reinterpret_cast<void*>(variable->address + offset);
-}
-
 }  // namespace
 
 extern "C" {
@@ -107,19 +80,13 @@ cudaError_t cudaMemcpyAsync(void* to, const void* from, std::size_t bytes, cudaM
   return copy(to, from, bytes, kind, stream, false);
 }
 
-cudaError_t cudaMemset(void* to, int value, std::size_t bytes) { return fill(to, value, bytes, nullptr); }
 cudaError_t cudaMemsetAsync(void* to, int value, std::size_t bytes, cudaStream_t stream) {
-  return fill(to, value, bytes, stream);
-}
-
-void __cudaRegisterVar(void**, char* shadow, char*, const char* name, int, std::size_t, int, int) {
-  symbols()[shadow] = name;
-}
-
-cudaError_t cudaMemcpyToSymbol(const void* symbol, const void* from, std::size_t bytes, std::size_t offset,
-                               cudaMemcpyKind kind) {
-  void* const to = within_symbol(symbol, offset, bytes);
-  return to == nullptr ? finish(cudaErrorInvalidSymbol) : cudaMemcpy(to, from, bytes, kind);
+  ENTER_CALL();
+  if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
+  if (bytes == 0) return finish(cudaSuccess);
+  if (!is_within_allocation(to, bytes)) return finish(cudaErrorInvalidValue);
+  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemset, [=] { std::memset(host_pointer(to), value, bytes); }));
+  return finish(sticky_error());
 }
 
 }  // extern "C"

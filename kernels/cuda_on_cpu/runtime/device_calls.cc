@@ -46,68 +46,7 @@ namespace {
 
 constexpr int kDriver = CUDART_VERSION;
 
-// Values match an A100 wherever a program could depend on them.
-struct DeviceAttribute {
-  constexpr DeviceAttribute(cudaDeviceAttr a, int v) : attribute(a), value(v) {}
-  constexpr DeviceAttribute(cudaDeviceAttr a, int v, int cudaDeviceProp::* member)
-      : attribute(a), value(v), number(member) {}
-  constexpr DeviceAttribute(cudaDeviceAttr a, int v, std::size_t cudaDeviceProp::* member)
-      : attribute(a), value(v), bytes(member) {}
-  cudaDeviceAttr attribute;
-  int value;
-  int cudaDeviceProp::* number = nullptr;  // the corresponding property, if any
-  std::size_t cudaDeviceProp::* bytes = nullptr;
-};
-constexpr DeviceAttribute kAttributes[] = {
-    {cudaDevAttrComputeCapabilityMajor, 8, &cudaDeviceProp::major},
-    {cudaDevAttrComputeCapabilityMinor, 0, &cudaDeviceProp::minor},
-    {cudaDevAttrMultiProcessorCount, 108, &cudaDeviceProp::multiProcessorCount},
-    {cudaDevAttrWarpSize, 32, &cudaDeviceProp::warpSize},
-    {cudaDevAttrMaxThreadsPerBlock, kMaxThreads, &cudaDeviceProp::maxThreadsPerBlock},
-    {cudaDevAttrMaxThreadsPerMultiProcessor, 2048, &cudaDeviceProp::maxThreadsPerMultiProcessor},
-    {cudaDevAttrMaxBlocksPerMultiprocessor, 32, &cudaDeviceProp::maxBlocksPerMultiProcessor},
-    {cudaDevAttrMaxBlockDimX, 1024},
-    {cudaDevAttrMaxBlockDimY, 1024},
-    {cudaDevAttrMaxBlockDimZ, 64},
-    {cudaDevAttrMaxGridDimX, 0x7FFFFFFF},
-    {cudaDevAttrMaxGridDimY, 65535},
-    {cudaDevAttrMaxGridDimZ, 65535},
-    {cudaDevAttrMaxSharedMemoryPerBlock, 48 << 10, &cudaDeviceProp::sharedMemPerBlock},
-    {cudaDevAttrMaxSharedMemoryPerBlockOptin, kMaxSharedBytes, &cudaDeviceProp::sharedMemPerBlockOptin},
-    {cudaDevAttrMaxSharedMemoryPerMultiprocessor, 228 << 10, &cudaDeviceProp::sharedMemPerMultiprocessor},
-    {cudaDevAttrReservedSharedMemoryPerBlock, 1 << 10, &cudaDeviceProp::reservedSharedMemPerBlock},
-    {cudaDevAttrMaxRegistersPerBlock, 65536, &cudaDeviceProp::regsPerBlock},
-    {cudaDevAttrMaxRegistersPerMultiprocessor, 65536, &cudaDeviceProp::regsPerMultiprocessor},
-    {cudaDevAttrTotalConstantMemory, 64 << 10, &cudaDeviceProp::totalConstMem},
-    {cudaDevAttrL2CacheSize, 40 << 20, &cudaDeviceProp::l2CacheSize},
-    {cudaDevAttrClockRate, 1410000},
-    {cudaDevAttrMemoryClockRate, 1215000},
-    {cudaDevAttrGlobalMemoryBusWidth, 5120, &cudaDeviceProp::memoryBusWidth},
-    {cudaDevAttrAsyncEngineCount, 3, &cudaDeviceProp::asyncEngineCount},
-    {cudaDevAttrConcurrentKernels, 1, &cudaDeviceProp::concurrentKernels},
-    {cudaDevAttrEccEnabled, 0},
-    {cudaDevAttrUnifiedAddressing, 1, &cudaDeviceProp::unifiedAddressing},
-    {cudaDevAttrManagedMemory, 0},
-    {cudaDevAttrCooperativeLaunch, 0},
-    {cudaDevAttrPciBusId, 0},
-    {cudaDevAttrPciDeviceId, 0},
-    {cudaDevAttrPciDomainId, 0},
-    {cudaDevAttrComputeMode, cudaComputeModeDefault},
-    {cudaDevAttrMemoryPoolsSupported, 0},
-    {cudaDevAttrGPUDirectRDMASupported, 0},
-};
-
-std::optional<int> find_attribute(cudaDeviceAttr attribute) {
-  if (const int capability = settings().capability; capability < 8000) {
-    if (attribute == cudaDevAttrComputeCapabilityMajor) return capability / 1000;
-    if (attribute == cudaDevAttrComputeCapabilityMinor) return capability % 1000 / 10;
-    if (attribute == cudaDevAttrMaxSharedMemoryPerBlockOptin) return (capability == 7000 ? 96 : 64) << 10;  // V100, T4
-  }
-  for (const DeviceAttribute& known : kAttributes)
-    if (known.attribute == attribute) return known.value;
-  return std::nullopt;
-}
-
+/// The properties that the suite reads. They are those of an A100, unless the settings choose a V100 or a T4.
 cudaDeviceProp all_properties() {
   cudaDeviceProp p;
   std::memset(&p, 0, sizeof p);
@@ -115,16 +54,22 @@ cudaDeviceProp all_properties() {
   const pid_t owner = settings().shared_device ? 0 : getpid();  // NCCL and others identify devices by UUID
   std::memcpy(p.uuid.bytes, &owner, sizeof owner);
   p.totalGlobalMem = device_bytes_total();
-  for (const DeviceAttribute& known : kAttributes) {
-    const int value = *find_attribute(known.attribute);
-    if (known.number != nullptr) p.*known.number = value;
-    if (known.bytes != nullptr) p.*known.bytes = static_cast<std::size_t>(value);
-  }
-  for (int i = 0; i < 3; ++i) {
-    p.maxThreadsDim[i] = *find_attribute(cudaDeviceAttr(cudaDevAttrMaxBlockDimX + i));  // Y and Z follow
-    p.maxGridSize[i] = *find_attribute(cudaDeviceAttr(cudaDevAttrMaxGridDimX + i));
-  }
+  p.multiProcessorCount = 108;
+  p.l2CacheSize = 40 << 20;
+  const int capability = settings().capability;
+  p.major = capability / 1000;
+  p.minor = capability % 1000 / 10;
+  p.sharedMemPerBlockOptin = kMaxSharedBytes;
+  if (capability < 8000) p.sharedMemPerBlockOptin = capability == 7000 ? 96 << 10 : 64 << 10;
   return p;
+}
+
+std::optional<int> find_attribute(cudaDeviceAttr attribute) {
+  const cudaDeviceProp p = all_properties();
+  if (attribute == cudaDevAttrComputeCapabilityMajor) return p.major;
+  if (attribute == cudaDevAttrComputeCapabilityMinor) return p.minor;
+  if (attribute == cudaDevAttrMaxSharedMemoryPerBlockOptin) return static_cast<int>(p.sharedMemPerBlockOptin);
+  return std::nullopt;
 }
 
 struct ErrorText {
@@ -136,10 +81,7 @@ constexpr ErrorText kErrors[] = {
     TEXT(cudaSuccess, "no error"),
     TEXT(cudaErrorInvalidValue, "invalid argument"),
     TEXT(cudaErrorMemoryAllocation, "out of memory"),
-    TEXT(cudaErrorInitializationError, "initialization error"),
     TEXT(cudaErrorInvalidConfiguration, "invalid configuration argument"),
-    TEXT(cudaErrorInvalidSymbol, "invalid device symbol"),
-    TEXT(cudaErrorInvalidDevicePointer, "invalid device pointer"),
     TEXT(cudaErrorInvalidMemcpyDirection, "invalid copy direction for memcpy"),
     TEXT(cudaErrorInsufficientDriver, "CUDA driver version is insufficient for CUDA runtime version"),
     TEXT(cudaErrorMissingConfiguration, "a launch without its configuration"),
@@ -155,7 +97,6 @@ constexpr ErrorText kErrors[] = {
     TEXT(cudaErrorIllegalInstruction, "an illegal instruction was encountered"),
     TEXT(cudaErrorMisalignedAddress, "misaligned address"),
     TEXT(cudaErrorLaunchFailure, "unspecified launch failure"),
-    TEXT(cudaErrorNotPermitted, "operation not permitted"),
     TEXT(cudaErrorNotSupported, "operation not supported"),
     TEXT(cudaErrorIllegalState, "the operation cannot be performed in the present state"),
     TEXT(cudaErrorStreamCaptureUnsupported, "operation not permitted when stream is capturing"),
@@ -165,7 +106,6 @@ constexpr ErrorText kErrors[] = {
          "operation would make the legacy stream depend on a capturing blocking stream"),
     TEXT(cudaErrorStreamCaptureWrongThread, "attempt to terminate a thread-local capture sequence from another thread"),
     TEXT(cudaErrorGraphExecUpdateFailure, "the graph update was not performed"),
-    TEXT(cudaErrorUnknown, "unknown error"),
 };
 #undef TEXT
 

@@ -66,10 +66,4 @@ cudaError_t cudaFreeHost(void* pointer) {
   return finish(release_pinned(pointer) ? cudaSuccess : cudaErrorInvalidValue);
 }
 
-// Not supported, because the host cannot access device memory here.
-cudaError_t cudaMallocManaged(void**, std::size_t, unsigned) {
-  ENTER_CALL();
-  return finish(cudaErrorNotSupported);
-}
-
 }  // extern "C"

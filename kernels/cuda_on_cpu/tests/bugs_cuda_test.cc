@@ -123,17 +123,8 @@ TEST_F(BugCases, MissingAndReturnedLanesAreNotMembers) {
     EXPECT_TRUE(run(start, &out).empty());
     for (int t = 0; t < 40; ++t) {
       const bool is_full = t < 32;
-      const float size = is_full ? 32 : 8, down = static_cast<float>(t % 8 == 7 ? t : t + 1);
-      const float want[] = {1,
-                            is_full ? 0.0f : 1.0f,
-                            is_full ? float(0xAAAAAAAAu) : float(0xAAu),
-                            size,
-                            is_full ? 0.0f : 32.0f,
-                            size / 2,
-                            size,
-                            1,
-                            size,
-                            down};
+      const float down = static_cast<float>(t % 8 == 7 ? t : t + 1);
+      const float want[] = {1, is_full ? 0.0f : 1.0f, is_full ? float(0xAAAAAAAAu) : float(0xAAu), down};
       for (std::size_t i = 0; i < std::size(want); ++i)
         EXPECT_EQ(out[64 * static_cast<std::size_t>(t) + i], want[i]) << "thread " << t << ", value " << i;
     }

@@ -5,9 +5,9 @@
 #define ORDERS(X, T) \
   X(T, "eq", a == b) X(T, "ne", a != b) X(T, "lt", a < b) X(T, "le", a <= b) X(T, "gt", a > b) X(T, "ge", a >= b)
 #define UNSIGNED_ORDERS(X, T) X(T, "lo", a < b) X(T, "ls", a <= b) X(T, "hi", a > b) X(T, "hs", a >= b)
-#define NANS (std::isnan(reference::real(a)) || std::isnan(reference::real(b)))
-#define LESS (reference::real(a) < reference::real(b))
-#define MORE (reference::real(a) > reference::real(b))
+#define NANS (std::isnan(f64{a}) || std::isnan(f64{b}))
+#define LESS (f64{a} < f64{b})
+#define MORE (f64{a} > f64{b})
 #define REAL_ORDERS(X, T)                                                                          \
   X(T, "eq", !NANS && !LESS && !MORE) X(T, "ne", LESS || MORE) X(T, "lt", LESS)                    \
   X(T, "le", !NANS && !MORE) X(T, "gt", MORE) X(T, "ge", !NANS && !LESS)                           \
@@ -22,11 +22,6 @@
   PAIR_TEST3(T, "setp." op ".and." #T, "r", (e) && r, !(e) && r) \
   PAIR_TEST3(T, "setp." op ".or." #T, "r", (e) || r, !(e) || r)  \
   PAIR_TEST3(T, "setp." op ".xor." #T, "!r", (e) != !r, !(e) != !r)
-#define SETP_HALF(T, op, e)                                     \
-  TEST2(T, "setp." op "." #T, e)                                \
-  TEST3(T, "setp." op ".and." #T, "r", (e) && r)                \
-  TEST3(T, "setp." op ".or." #T, "r", (e) || r)                 \
-  TEST3(T, "setp." op ".xor." #T, "!r", (e) != !r)
 #define SET(T, op, e)                                           \
   CASE2(u32, T, T, "set." op ".u32." #T, (e) ? ~u32{0} : 0)     \
   CASE2(s32, T, T, "set." op ".s32." #T, (e) ? -1 : 0)
@@ -36,12 +31,11 @@ ORDERS(SETP, s16) ORDERS(SETP, s32) ORDERS(SETP, s64) ORDERS(SETP, u16) ORDERS(S
 UNSIGNED_ORDERS(SETP, u16) UNSIGNED_ORDERS(SETP, u32) UNSIGNED_ORDERS(SETP, u64)
 SETP(b16, "eq", a == b) SETP(b16, "ne", a != b) SETP(b32, "eq", a == b) SETP(b32, "ne", a != b) SETP(b64, "eq", a == b)
 SETP(b64, "ne", a != b)
-REAL_ORDERS(SETP, f32) REAL_ORDERS(SETP, f64) REAL_ORDERS(SETP_HALF, f16)
+REAL_ORDERS(SETP, f32) REAL_ORDERS(SETP, f64)
 ORDERS(SET, s16) ORDERS(SET, s32) ORDERS(SET, s64) ORDERS(SET, u16) ORDERS(SET, u32) ORDERS(SET, u64)
 SET(b16, "eq", a == b) SET(b32, "ne", a != b) SET(b64, "eq", a == b) SET_REAL(b32, "eq", a == b)
 ORDERS(SET_REAL, s32)
 REAL_ORDERS(SET, f32) REAL_ORDERS(SET_REAL, f32) REAL_ORDERS(SET, f64) SET_REAL(f64, "lt", a < b)
-REAL_ORDERS(SET, f16)
 
 #define SET_FTZ(T, op, e)                    \
   CASE2(u32, T, T, "set." op ".ftz.u32." #T, \
@@ -49,19 +43,6 @@ REAL_ORDERS(SET, f16)
 #define WITH_FLUSHED(T, op, e) TEST2(T, "setp." op ".ftz." #T, ([](f32 a, f32 b) { return e; }(reference::flushed(a), \
     reference::flushed(b))))
 REAL_ORDERS(WITH_FLUSHED, f32) REAL_ORDERS(SET_FTZ, f32)
-
-#define SETP_HALVES(T, op, e)                                                              \
-  PAIR_TEST2(f16x2, "setp." op ".f16x2", ([](f16 a, f16 b) { return e; }(f16(a), f16(b))), \
-             ([](f16 a, f16 b) { return e; }(f16(a >> 16), f16(b >> 16))))                 \
-  CASE2(f16x2, f16x2, f16x2, "set." op ".f16x2.f16x2",                                     \
-        reference::in_halves([](f16 a, f16 b) { return f16(e ? 0x3c00 : 0); }, a, b))      \
-  CASE2(u32, f16x2, f16x2, "set." op ".u32.f16x2",                                         \
-        reference::in_halves([](f16 a, f16 b) { return f16(e ? 0xffff : 0); }, a, b))      \
-  CASE2(f16, f16, f16, "set." op ".f16.f16", e ? 0x3c00 : 0)
-#define PARENTHESES(T, op, e) SETP_HALVES(T, op, (e))
-REAL_ORDERS(PARENTHESES, f16)
-CASE2(s32, f16x2, f16x2, "set.lt.s32.f16x2",
-      reference::in_halves([](f16 a, f16 b) { return f16(LESS ? 0xffff : 0); }, a, b))
 
 #define CHOICES(T)                                                         \
   CHOOSE(T, "selp." #T, r ? a : b)                                         \
@@ -89,25 +70,21 @@ CLAMPED(s8, u8) CLAMPED(s8, u16) CLAMPED(s8, u32) CLAMPED(s8, u64) CLAMPED(s16, 
 CLAMPED(s32, u32) CLAMPED(s32, u64) CLAMPED(s64, u64)
 CLAMPED(s8, s16) CLAMPED(s8, s32) CLAMPED(s8, s64) CLAMPED(s16, s32) CLAMPED(s16, s64) CLAMPED(s32, s64)
 
-// To integers. I is the <cmath> rounding function. f16, f32 and f64 all fit into f64.
+// To integers. I is the <cmath> rounding function.
 #define ROUNDINGS(X, D, S) \
   X(D, S, "rni", std::nearbyint) X(D, S, "rzi", std::trunc) X(D, S, "rmi", std::floor) X(D, S, "rpi", std::ceil)
 #define TO_INTEGER(D, S, text, I)                                                                \
-  CASE1(D, S, "cvt." text "." #D "." #S, reference::integer_of<D>(I(reference::real(a)), #S))    \
-  CASE1(D, S, "cvt." text ".sat." #D "." #S, reference::integer_of<D>(I(reference::real(a)), #S))
+  CASE1(D, S, "cvt." text "." #D "." #S, reference::integer_of<D>(I(f64{a}), #S))    \
+  CASE1(D, S, "cvt." text ".sat." #D "." #S, reference::integer_of<D>(I(f64{a}), #S))
 #define TO_INTEGER_F32(D, S) ROUNDINGS(TO_INTEGER, D, f32)
 #define TO_INTEGER_F64(D, S) ROUNDINGS(TO_INTEGER, D, f64)
-#define TO_INTEGER_HALF(D, S, text, I) \
-  CASE1(D, S, "cvt." text "." #D "." #S, reference::integer_of<D>(I(reference::real(a)), #S))
-#define TO_INTEGER_F16(D, S) ROUNDINGS(TO_INTEGER_HALF, D, f16)
-EIGHT(TO_INTEGER_F32, ) EIGHT(TO_INTEGER_F64, ) EIGHT(TO_INTEGER_F16, )
+EIGHT(TO_INTEGER_F32, ) EIGHT(TO_INTEGER_F64, )
 #define FLUSHED(D, S, text, I) \
   CASE1(D, S, "cvt." text ".ftz." #D "." #S, reference::integer_of<D>(I(reference::flushed(a)), #S))
 ROUNDINGS(FLUSHED, s32, f32) ROUNDINGS(FLUSHED, u64, f32)
 #define INTEGRAL(T, S, text, I) CASE1(T, T, "cvt." text "." #T "." #T, I(a))
 ROUNDINGS(INTEGRAL, f32, ) ROUNDINGS(INTEGRAL, f64, )
 #define INTEGRAL_FLUSHED(T, S, text, I)                                             \
-  CASE1(f16, f16, "cvt." text ".f16.f16", reference::to_f16(I(reference::real(a)))) \
   CASE1(f32, f32, "cvt." text ".ftz.f32.f32", I(reference::flushed(a)))             \
   CASE1(f32, f32, "cvt." text ".sat.f32.f32", reference::saturated(I(a)))
 ROUNDINGS(INTEGRAL_FLUSHED, , )
@@ -119,8 +96,7 @@ ROUNDINGS(INTEGRAL_FLUSHED, , )
   CASE1(f32, S, "cvt." text ".f32." #S,                                                                           \
         reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); }))                       \
   CASE1(f32, S, "cvt." text ".sat.f32." #S,                                                                       \
-        reference::saturated(reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); }))) \
-  CASE1(f16, S, "cvt." text ".f16." #S, reference::to_f16(static_cast<long double>(a), M))
+        reference::saturated(reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); })))
 #define FROM_ALL_MODES(D, S) MODES(FROM_INTEGER, D, S)
 FROM_EIGHT(FROM_ALL_MODES, )
 #define TO_DOUBLE(D, S) CASE1(f64, S, "cvt.rn.f64." #S, static_cast<f64>(a))
@@ -133,26 +109,14 @@ CASE1(f32, f32, "cvt.sat.f32.f32", reference::saturated(a))
 CASE1(f32, f32, "cvt.ftz.sat.f32.f32", reference::saturated(reference::flushed(a)))
 CASE1(f64, f32, "cvt.f64.f32", a)
 CASE1(f64, f32, "cvt.ftz.f64.f32", reference::flushed(a))
-CASE1(f32, f16, "cvt.f32.f16", reference::half_value(a))
-CASE1(f64, f16, "cvt.f64.f16", reference::half_value(a))
-CASE1(f16, f32, "cvt.rn.sat.f16.f32", reference::to_f16(reference::saturated(a)))
 #define NARROW(D, S, text, M)                                                                                     \
   CASE1(f32, f64, "cvt." text ".f32.f64",                                                                         \
         reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); }))                       \
   CASE1(f32, f64, "cvt." text ".ftz.f32.f64",                                                                     \
         reference::flushed(reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); })))   \
   CASE1(f32, f64, "cvt." text ".sat.f32.f64",                                                                     \
-        reference::saturated(reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); }))) \
-  CASE1(f16, f32, "cvt." text ".f16.f32", reference::to_f16(a, M))                                                \
-  CASE1(f16, f64, "cvt." text ".f16.f64", reference::to_f16(a, M))
+        reference::saturated(reference::rounded(M, [&] { return static_cast<f32>(reference::at_run_time(a)); })))
 MODES(NARROW, , )
-#define PACKED(F, text, M)                                        \
-  CASE2(F##x2, f32, f32, "cvt." text "." #F "x2.f32", u32{reference::to_##F(a, M)} << 16 | reference::to_##F(b, M))
-PACKED(f16, "rn", FE_TONEAREST) PACKED(f16, "rz", FE_TOWARDZERO) PACKED(bf16, "rn", FE_TONEAREST)
-PACKED(bf16, "rz", FE_TOWARDZERO)
-CASE1(bf16, f32, "cvt.rn.bf16.f32", reference::to_bf16(a))
-CASE1(bf16, f32, "cvt.rz.bf16.f32", reference::to_bf16(a, FE_TOWARDZERO))
-CASE1(tf32, f32, "cvt.rna.tf32.f32", reference::to_tf32(a))
 
 // Moves
 #define MOVED(T) CASE1(T, T, "mov." #T, a)

@@ -1,8 +1,7 @@
-// Test kernels for branches, jump tables, calls, parameters, addresses, variables, fences, printf, assert and trap.
+// Test kernels for branches, jump tables, calls, parameters, addresses, variables, fences, assert and trap.
 // They use plain CUDA where nvcc generates the intended instruction (a test verifies this) and
 // inline assembly elsewhere.
 #include <cassert>
-#include <cstdio>
 
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
@@ -189,17 +188,11 @@ __global__ void exits(uint64_t* out) {
 __global__ void positions(uint64_t* out) {
   const uint32_t block = blockIdx.x + gridDim.x * (blockIdx.y + gridDim.y * blockIdx.z);
   const uint32_t thread = threadIdx.x + blockDim.x * (threadIdx.y + blockDim.y * threadIdx.z);
-  uint32_t warps, dynamic, total;
-  asm volatile("mov.u32 %0, %%nwarpid; mov.u32 %1, %%dynamic_smem_size; mov.u32 %2, %%total_smem_size;"
-               : "=r"(warps), "=r"(dynamic), "=r"(total));
-  uint64_t* const mine = out + 7 * (block * blockDim.x * blockDim.y * blockDim.z + thread);
+  uint64_t* const mine = out + 4 * (block * blockDim.x * blockDim.y * blockDim.z + thread);
   mine[0] = threadIdx.x + 100 * threadIdx.y + 10000 * threadIdx.z;
   mine[1] = blockIdx.x + 100 * blockIdx.y + 10000 * blockIdx.z;
   mine[2] = blockDim.x + 100 * blockDim.y + 10000 * blockDim.z;
   mine[3] = gridDim.x + 100 * gridDim.y + 10000 * gridDim.z;
-  mine[4] = warps;
-  mine[5] = dynamic;
-  mine[6] = total;
 }
 
 __device__ void put_spaces(uint64_t*& out, const void* generic) {
@@ -240,34 +233,15 @@ __global__ void addresses(int32_t* global, uint64_t* out) {
   *out++ = __float_as_uint(*reinterpret_cast<const float*>(generic));
 }
 
-/// Fences and hints have no visible effect. Clocks advance.
+/// Fences have no visible effect on one thread. global_races.cu tests what they order.
 __global__ void fences(uint64_t* out) {
-  uint32_t low[3];
-  uint64_t before, after, time;
-  asm volatile("mov.u64 %0, %%clock64;" : "=l"(before));
+  out[0] = 1;
   asm volatile(
       "membar.cta; membar.gl; membar.sys; fence.gpu; fence.sc.gpu; fence.acq_rel.cta; fence.acq_rel.gpu; fence.sc.sys;"
       :
       :
       : "memory");
-  asm volatile("nanosleep.u32 20; prefetch.global.L1 [%0]; prefetch.global.L2 [%0]; prefetch.L1 [%0];"
-               :
-               : "l"(out)
-               : "memory");
-  asm volatile(
-      "{ .reg .u32 x; mov.u32 x, %%clock_hi; mov.u32 %0, %%clock; mov.u32 %1, %%globaltimer_lo; mov.u32 %2, "
-      "%%globaltimer_hi; }"
-      : "=r"(low[0]), "=r"(low[1]), "=r"(low[2]));
-  asm volatile("mov.u64 %0, %%globaltimer; mov.u64 %1, %%clock64;" : "=l"(time), "=l"(after));
-  out[0] = after - before;
-  out[1] = time != 0 && after >= before;
-  out[2] = low[2] == static_cast<uint32_t>(time >> 32) || low[1] > static_cast<uint32_t>(time);
-}
-
-__global__ void print(int32_t a, float b) {
-  printf("plain\n");
-  const int count = printf("%d %5.2f%% %s %llu %c|%-4u|%*d\n", a, b, "text", 12345678901ull, 'x', 7u, 4, a);
-  printf("%d\n", count);
+  out[1] = 2;
 }
 
 __global__ void asserts_three(int32_t value) { assert(value == 3 && "must be three"); }

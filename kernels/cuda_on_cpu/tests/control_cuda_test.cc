@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <string>
 #include <vector>
 
@@ -142,17 +141,14 @@ TEST(Control, ExitEndsAThread) {
 TEST(Control, PositionsInBlockAndGrid) {
   constexpr size_t kBlock = 5 * 3 * 3, kGrid = 2 * 3 * 2;
   const auto out =
-      output_of(7 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 48, to); });
+      output_of(4 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 0, to); });
   for (size_t block = 0; block < kGrid; ++block)
     for (size_t thread = 0; thread < kBlock; ++thread) {
-      const Bits* const mine = &out[7 * (block * kBlock + thread)];
+      const Bits* const mine = &out[4 * (block * kBlock + thread)];
       EXPECT_EQ(mine[0], thread % 5 + 100 * (thread / 5 % 3) + 10000 * (thread / 15));
       EXPECT_EQ(mine[1], block % 2 + 100 * (block / 2 % 3) + 10000 * (block / 6));
       EXPECT_EQ(mine[2], 5 + 300 + 30000);
       EXPECT_EQ(mine[3], 2 + 300 + 20000);
-      EXPECT_EQ(mine[4], 2u);
-      EXPECT_EQ(mine[5], 48u);
-      EXPECT_EQ(mine[6], 48u);
     }
 }
 
@@ -163,19 +159,8 @@ TEST(Control, AddressesOfAllSpaces) {
   EXPECT_EQ(out, (std::vector<Bits>{11, 4, 12, 3, 13, 3, 14, 0, 15 + 13, word(1.5f)}));
 }
 
-TEST(Control, FencesHintsAndClocks) {
-  const auto out = output_of(3, [](Bits* to) { launch(fences, 1, 1, 0, to); });
-  EXPECT_LT(out[0], Bits{1} << 40);
-  EXPECT_EQ(out[1], 1u);
-  EXPECT_EQ(out[2], 1u);
-}
-
-TEST(Control, Printf) {
-  testing::internal::CaptureStdout();
-  launch(print, 1, 1, 0, -42, 2.719f);
-  CUDA_CALL(cudaDeviceSynchronize());
-  std::fflush(stdout);
-  EXPECT_EQ(testing::internal::GetCapturedStdout(), "plain\n-42  2.72% text 12345678901 x|7   | -42\n7\n");
+TEST(Control, Fences) {
+  EXPECT_EQ(output_of(2, [](Bits* to) { launch(fences, 1, 1, 0, to); }), (std::vector<Bits>{1, 2}));
 }
 
 TEST(Control, Assert) {

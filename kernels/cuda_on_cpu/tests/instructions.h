@@ -8,8 +8,7 @@
 //   CASE2, CASE3, CASE4             the same with operands b, c, d
 //   TEST1(A, text, e), TEST2        the destination is a predicate
 //   PAIR_TEST2(A, text, e, f)       text p|q, a, b;       e is p, f is q
-//   TEST3(A, text, R, e)            text p, a, b, R;      R names the predicate r as an operand
-//   PAIR_TEST3(A, text, R, e, f)    text p|q, a, b, R;
+//   PAIR_TEST3(A, text, R, e, f)    text p|q, a, b, R;    R names the predicate r as an operand
 //   TEST_PREDICATES(text, e)        text p, p, q;
 //   CHOOSE(T, text, e)              text d, a, b, r;
 //   RAW1(D, A, text, e) ... RAW3    verbatim text, with %0 for d and %1, %2, %3 for a, b, c
@@ -35,12 +34,10 @@ namespace skewbench::cuda_on_cpu {
   X(u16, "h", uint16_t, bits16) X(s16, "h", int16_t, bits16) X(b16, "h", uint16_t, bits16)       \
   X(u32, "r", uint32_t, bits32) X(s32, "r", int32_t, bits32) X(b32, "r", uint32_t, bits32)       \
   X(u64, "l", uint64_t, bits64) X(s64, "l", int64_t, bits64) X(b64, "l", uint64_t, bits64)       \
-  X(f32, "f", float, real32) X(f64, "d", double, real64) X(f16, "h", uint16_t, half)             \
-  X(bf16, "h", uint16_t, brain) X(f16x2, "r", uint32_t, halves) X(bf16x2, "r", uint32_t, brains) \
-  X(tf32, "r", uint32_t, bits32) X(u5, "r", uint32_t, lane) X(s8bit, "r", int32_t, small)
+  X(f32, "f", float, real32) X(f64, "d", double, real64)
 // clang-format on
 
-enum class Values { bits16, bits32, bits64, real32, real64, half, brain, halves, brains, lane, small, count };
+enum class Values { bits16, bits32, bits64, real32, real64, lane, count };
 #define X(name, letter, type, values) [[maybe_unused]] constexpr Values k_##name = Values::values;
 CASE_TYPES(X)
 #undef X
@@ -50,7 +47,7 @@ constexpr int kOperands = 4;
 constexpr int kMemoryThreads = 8, kWarpThreads = 64, kControlThreads = 8;
 constexpr int kSlotWords = 2;  ///< 64-bit words per memory slot
 constexpr int kSlots = 4;      ///< per thread: load source, store target, values and one extra
-constexpr int kAsyncForms = 11;
+constexpr int kAsyncForms = 8;
 
 #if defined(__CUDACC__)
 #define KERNEL __global__
@@ -67,16 +64,9 @@ CASE_TYPES(X)
 #define LETTER_u16 "h"
 #define LETTER_s16 "h"
 #define LETTER_b16 "h"
-#define LETTER_f16 "h"
-#define LETTER_bf16 "h"
 #define LETTER_u32 "r"
 #define LETTER_s32 "r"
 #define LETTER_b32 "r"
-#define LETTER_u5 "r"
-#define LETTER_s8bit "r"
-#define LETTER_f16x2 "r"
-#define LETTER_bf16x2 "r"
-#define LETTER_tf32 "r"
 #define LETTER_u64 "l"
 #define LETTER_s64 "l"
 #define LETTER_b64 "l"
@@ -142,7 +132,6 @@ KERNEL void compare_and_convert_cases(const uint64_t* inputs, uint64_t* outputs)
 
 // --- memory.cu. inputs: the slots of each thread; outputs: [result][thread], in the order of memory_cases.h
 void run_memory_cases(uint64_t* inputs, uint64_t* outputs);
-KERNEL void copy_by_policies(const uint32_t* from, uint32_t* to);  ///< 4 words
 
 // --- warp.cu. outputs: [result][thread]
 KERNEL void barriers(uint32_t three, uint32_t count, uint64_t* outputs);
@@ -150,20 +139,15 @@ KERNEL void arrivals(uint64_t* outputs);
 /// The predicate holds in threads `from` to `to`.
 KERNEL void reductions(uint32_t from, uint32_t to, uint64_t* outputs);
 KERNEL void shuffles(uint64_t* outputs);
-KERNEL void collectives(const int32_t* values, uint64_t* outputs);  ///< one value per thread
+KERNEL void votes(const int32_t* values, uint64_t* outputs);  ///< one value per thread
 KERNEL void lanes(uint64_t* outputs);
 
-// --- matrix.cu. d [16][8] = a [16][k] b [k][8] + c [16][8], all row-major; a and b have 16-bit elements,
-// or 32-bit ones for tf32
-KERNEL void mma_f16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
-KERNEL void mma_f16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
-KERNEL void mma_bf16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
-KERNEL void mma_bf16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
-KERNEL void mma_tf32_4(const uint32_t* a, const uint32_t* b, float* c, float* d);
-KERNEL void mma_tf32_8(const uint32_t* a, const uint32_t* b, float* c, float* d);
-/// Four [8][8] inputs; outputs [14 registers][lane].
+// --- matrix.cu
+/// d [16][8] = a [16][8] b [8][8] + c [16][8], all row-major
+KERNEL void multiply_and_add(const uint32_t* a, const uint32_t* b, float* c, float* d);
+/// Four [8][8] inputs; outputs [7 registers][lane].
 KERNEL void load_matrices(const uint16_t* matrices, uint32_t* outputs);
-/// Copies 16 bytes for each of 32 lanes to to[form][lane]. Forms 4, 5, 6, 9 and 10 zero-fill after source_bytes.
+/// Copies 16 bytes for each of 32 lanes to to[form][lane]. Forms 4 to 7 zero-fill after source_bytes.
 KERNEL void copy_asynchronously(const char* from, uint32_t source_bytes, char* to);
 
 // --- control.cu: branches, calls, parameters, variables, addresses
@@ -179,7 +163,6 @@ KERNEL void exits(uint64_t* out);
 KERNEL void positions(uint64_t* out);
 KERNEL void addresses(int32_t* global, uint64_t* out);
 KERNEL void fences(uint64_t* out);
-KERNEL void print(int32_t a, float b);
 KERNEL void asserts_three(int32_t value);
 KERNEL void traps(uint32_t thread);
 

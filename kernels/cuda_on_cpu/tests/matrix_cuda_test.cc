@@ -10,20 +10,19 @@ namespace skewbench::cuda_on_cpu::matrix_cuda_test {
 
 using namespace reference;
 
-/// Small integers, so every sum of products is exact in float. The largest inputs need all 11 bits of an f16.
+/// Small integers, so every sum of products is exact in float.
 f64 small(size_t i, size_t step) { return static_cast<f64>(i * step % 61) - 30; }
 
-/// `encode` gives the bits of an element of a and b.
-template <class T>
-void check_mma(void (*kernel)(const T*, const T*, f32*, f32*), size_t k, T (*encode)(f64)) {
-  std::vector<T> a, b;
+TEST(Matrix, MultiplyAndAdd) {
+  constexpr size_t k = 8;
+  std::vector<u32> a, b;
   std::vector<f32> c;
-  for (size_t i = 0; i < 16 * k; ++i) a.push_back(encode(small(i, 17)));
-  for (size_t i = 0; i < k * 8; ++i) b.push_back(encode(small(i, 23) / 4));
+  for (size_t i = 0; i < 16 * k; ++i) a.push_back(pattern(static_cast<f32>(small(i, 17))));
+  for (size_t i = 0; i < k * 8; ++i) b.push_back(pattern(static_cast<f32>(small(i, 23) / 4)));
   for (size_t i = 0; i < 16 * 8; ++i) c.push_back(static_cast<f32>(small(i, 7) * 100 + 0.25));
-  const Device<T> of_a(a), of_b(b);
+  const Device<u32> of_a(a), of_b(b);
   const Device<f32> of_c(c), of_d(std::vector<f32>(128, NAN));
-  launch(kernel, 1, 32, 0, of_a.get(), of_b.get(), of_c.get(), of_d.get());
+  launch(multiply_and_add, 1, 32, 0, of_a.get(), of_b.get(), of_c.get(), of_d.get());
   const std::vector<f32> d = of_d.read();
   for (size_t row = 0; row < 16; ++row)
     for (size_t column = 0; column < 8; ++column) {
@@ -33,46 +32,30 @@ void check_mma(void (*kernel)(const T*, const T*, f32*, f32*), size_t k, T (*enc
     }
 }
 
-TEST(Matrix, MultiplyAndAdd) {
-  const auto f16_bits = [](f64 x) { return u16{to_f16(x)}; };
-  const auto bf16_bits = [](f64 x) { return u16{to_bf16(x)}; };
-  const auto f32_bits = [](f64 x) { return pattern(static_cast<f32>(x)); };
-  check_mma<u16>(mma_f16_8, 8, f16_bits);
-  check_mma<u16>(mma_f16_16, 16, f16_bits);
-  check_mma<u16>(mma_bf16_8, 8, bf16_bits);
-  check_mma<u16>(mma_bf16_16, 16, bf16_bits);
-  check_mma<u32>(mma_tf32_4, 4, f32_bits);
-  check_mma<u32>(mma_tf32_8, 8, f32_bits);
-}
-
 // A tensor core sees only the upper 19 bits of a tf32: kernels that forget to round must not get more accuracy than
 // on a GPU.
 TEST(Matrix, Tf32HasTenBitsOfMantissa) {
-  const Device<u32> a(std::vector<u32>(16 * 4, pattern(1 + 0x1p-11f))), b(std::vector<u32>(4 * 8, pattern(1.0f)));
+  const Device<u32> a(std::vector<u32>(16 * 8, pattern(1 + 0x1p-11f))), b(std::vector<u32>(8 * 8, pattern(1.0f)));
   const Device<f32> c(std::vector<f32>(128, 0)), d(std::vector<f32>(128, NAN));
-  launch(mma_tf32_4, 1, 32, 0, a.get(), b.get(), c.get(), d.get());
-  for (const f32 value : d.read()) EXPECT_EQ(value, 4.0f);
+  launch(multiply_and_add, 1, 32, 0, a.get(), b.get(), c.get(), d.get());
+  for (const f32 value : d.read()) EXPECT_EQ(value, 8.0f);
 }
 
 TEST(Matrix, Ldmatrix) {
   std::vector<u16> matrices;
   for (size_t i = 0; i < 4 * 64; ++i) matrices.push_back(static_cast<u16>(i * 259 + 7));
   const Device<u16> of_matrices(matrices);
-  const Device<u32> of_outputs(std::vector<u32>(42 * 32));
+  const Device<u32> of_outputs(std::vector<u32>(7 * 32));
   launch(load_matrices, 1, 32, 0, of_matrices.get(), of_outputs.get());
   const std::vector<u32> outputs = of_outputs.read();
   size_t at = 0;
-  for (const bool transposed : {false, false, false, true, true, true})
-    for (const size_t count : {1, 2, 4})
-      for (size_t matrix = 0; matrix < count; ++matrix, ++at)
-        for (size_t lane = 0; lane < 32; ++lane) {
-          const auto element = [&](size_t column) {
-            return matrices[matrix * 64 + (transposed ? column * 8 + lane / 4 : lane / 4 * 8 + column)];
-          };
-          const size_t column = 2 * (lane % 4);
-          EXPECT_EQ(outputs[at * 32 + lane], u32{element(column)} | u32{element(column + 1)} << 16)
-              << at << ", lane " << lane;
-        }
+  for (const size_t count : {1, 2, 4})
+    for (size_t matrix = 0; matrix < count; ++matrix, ++at)
+      for (size_t lane = 0; lane < 32; ++lane) {
+        const size_t first = matrix * 64 + 2 * lane;
+        EXPECT_EQ(outputs[at * 32 + lane], u32{matrices[first]} | u32{matrices[first + 1]} << 16)
+            << at << ", lane " << lane;
+      }
 }
 
 TEST(Matrix, AsyncCopies) {
@@ -83,7 +66,7 @@ TEST(Matrix, AsyncCopies) {
     launch(copy_asynchronously, 1, 32, 0, of_from.get(), source_bytes, of_to.get());
     const std::vector<char> to = of_to.read();
     for (size_t form = 0; form < kAsyncForms; ++form) {
-      const bool whole = form < 4 || form == 7 || form == 8;
+      const bool whole = form < 4;
       for (size_t i = 0; i < 512; ++i)
         EXPECT_EQ(int{to[form * 512 + i]}, whole || i % 16 < source_bytes ? int{from[i]} : 0)
             << "form " << form << ", byte " << i << " of " << source_bytes;

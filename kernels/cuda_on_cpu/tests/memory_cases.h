@@ -2,10 +2,9 @@
 // memory.cu executes the cases, and memory_cuda_test.cc computes the expected results.
 //
 // Each thread has two 16-byte slots in every space: a prefilled one for loads and one for stores and atomics.
-// S is the space: GLOBAL, SHARED, LOCAL, CONSTANT, or GENERIC_* of those.
+// S is the space: GLOBAL, SHARED, LOCAL, or GENERIC_* of those. control.cu reads constants.
 //   LOAD(S, D, n, text)           text {d ...}, [address];    n elements of type D
 //   STORE(S, D, n, text)          text [address], {d ...};    into bytes prefilled with 0xee
-//   LOAD_BY_POLICY, STORE_BY_POLICY  the same with a cache policy as last operand
 //   ATOM(S, T, text, e)           text d, [address], b;       e is the new value of v
 //   RED(S, T, text, e)            text [address], b;
 //   CAS(S, T, text)               text d, [address], b, c;    b matches the stored value in every second thread
@@ -32,7 +31,6 @@ EACH_PAIR(VECTOR_LOADS_AND_STORES) EACH_VECTOR(VECTOR_LOADS_AND_STORES, 4)
   LOAD(GLOBAL, T, 1, "ld.volatile.global." #T)              \
   LOAD(GLOBAL, T, 1, "ld.relaxed.gpu.global." #T)           \
   LOAD(GLOBAL, T, 1, "ld.global.nc." #T)                    \
-  LOAD(GLOBAL, T, 1, "ldu.global." #T)                      \
   STORE(GLOBAL, T, 1, "st.volatile.global." #T)             \
   STORE(GLOBAL, T, 1, "st.relaxed.gpu.global." #T)
 EACH_TYPE(ATOMIC_LIKE)
@@ -44,9 +42,8 @@ IN_SHARED(s8, 1) IN_SHARED(u16, 1) IN_SHARED(f32, 1) IN_SHARED(u64, 1) IN_SHARED
 IN_SHARED(f64, 2)
 IN_SHARED(u32, 2)
 LOAD(SHARED, u32, 1, "ld.shared::cta.u32") LOAD(LOCAL, u32, 1, "ld.local.u32") LOAD(LOCAL, f32, 4, "ld.local.v4.f32")
-LOAD(CONSTANT, u32, 1, "ld.const.u32") LOAD(CONSTANT, f32, 4, "ld.const.v4.f32")
 LOAD(GENERIC_GLOBAL, u32, 1, "ld.u32") LOAD(GENERIC_SHARED, u32, 1, "ld.u32") LOAD(GENERIC_LOCAL, u32, 1, "ld.u32")
-LOAD(GENERIC_CONSTANT, u32, 1, "ld.u32") LOAD(GENERIC_GLOBAL, u32, 1, "ld.weak.u32")
+LOAD(GENERIC_GLOBAL, u32, 1, "ld.weak.u32")
 STORE(SHARED, u32, 1, "st.shared::cta.u32") STORE(LOCAL, u32, 1, "st.local.u32") STORE(LOCAL, f32, 4, "st.local.v4.f32")
 STORE(GENERIC_GLOBAL, u32, 1, "st.u32") STORE(GENERIC_SHARED, u32, 1, "st.u32") STORE(GENERIC_LOCAL, u32, 1, "st.u32")
 STORE(GENERIC_GLOBAL, u32, 1, "st.weak.u32")
@@ -55,36 +52,19 @@ LOAD(SHARED, u32, 4, "ld.volatile.shared::cta.v4.u32")
 STORE(GENERIC_SHARED, u32, 1, "st.volatile.u32")
 STORE(SHARED, u32, 2, "st.volatile.shared.v2.u32") STORE(SHARED, u32, 4, "st.volatile.shared::cta.v4.u32")
 
-// Cache operators and hints, which do not affect values
+// Cache operators, which do not affect values
 #define CACHED(op) LOAD(GLOBAL, f32, 1, "ld.global." op ".f32")
 CACHED("ca") CACHED("cg") CACHED("cs") CACHED("lu") CACHED("cv") CACHED("ca.nc") CACHED("cg.nc") CACHED("cs.nc")
 #define WRITTEN(op) STORE(GLOBAL, f32, 1, "st.global." op ".f32")
 WRITTEN("wb") WRITTEN("cg") WRITTEN("cs") WRITTEN("wt")
-#define EVICTED(policy)                                                       \
-  LOAD(GLOBAL, u32, 1, "ld.global.L1::" policy ".u32")                        \
-  LOAD(GLOBAL, u32, 1, "ld.global.nc.L1::" policy ".u32")                     \
-  LOAD(GLOBAL, u32, 1, "ld.relaxed.gpu.global.L1::" policy ".u32")            \
-  STORE(GLOBAL, u32, 1, "st.global.L1::" policy ".u32")                       \
-  STORE(GLOBAL, u32, 1, "st.relaxed.gpu.global.L1::" policy ".u32")
-EVICTED("evict_normal") EVICTED("evict_unchanged") EVICTED("evict_first") EVICTED("evict_last") EVICTED("no_allocate")
-#define PREFETCHED(bytes)                                                     \
-  LOAD(GLOBAL, u32, 1, "ld.global.L2::" bytes ".u32")                         \
-  LOAD(GLOBAL, u32, 4, "ld.global.nc.L2::" bytes ".v4.u32")                   \
-  LOAD(GLOBAL, u32, 2, "ld.relaxed.sys.global.L2::" bytes ".v2.u32")
-PREFETCHED("64B") PREFETCHED("128B") PREFETCHED("256B")
-LOAD_BY_POLICY(GLOBAL, u32, 1, "ld.global.L2::cache_hint.u32")
-LOAD_BY_POLICY(GLOBAL, u32, 4, "ld.global.nc.L2::cache_hint.L2::128B.v4.u32")
-LOAD_BY_POLICY(GLOBAL, u32, 2, "ld.global.nc.L1::no_allocate.L2::cache_hint.v2.u32")
-LOAD_BY_POLICY(GLOBAL, u32, 1, "ld.relaxed.gpu.global.L2::cache_hint.u32")
-STORE_BY_POLICY(GLOBAL, u32, 1, "st.global.L2::cache_hint.u32")
-STORE_BY_POLICY(GLOBAL, u32, 4, "st.relaxed.gpu.global.L2::cache_hint.v4.u32")
+LOAD(GLOBAL, u32, 2, "ld.global.nc.v2.u32") LOAD(GLOBAL, u32, 4, "ld.global.nc.v4.u32")
 
 // Scopes
+LOAD(GLOBAL, u32, 2, "ld.relaxed.sys.global.v2.u32")
 LOAD(GLOBAL, u32, 1, "ld.relaxed.cta.global.u32") LOAD(GENERIC_GLOBAL, u32, 1, "ld.acquire.gpu.u32")
 LOAD(SHARED, u32, 1, "ld.acquire.cta.shared.u32")
 LOAD(SHARED, u32, 1, "ld.relaxed.cta.shared::cta.u32") LOAD(GLOBAL, u32, 4, "ld.relaxed.gpu.global.v4.u32")
-LOAD(GLOBAL, u32, 2, "ldu.global.v2.u32")
-LOAD(GLOBAL, u32, 4, "ldu.global.v4.u32") LOAD(GLOBAL, u32, 2, "ld.volatile.global.v2.u32")
+LOAD(GLOBAL, u32, 2, "ld.volatile.global.v2.u32")
 STORE(GENERIC_GLOBAL, u32, 1, "st.release.gpu.u32") STORE(GLOBAL, u32, 1, "st.release.sys.global.u32")
 STORE(SHARED, u32, 1, "st.release.cta.shared.u32")
 STORE(SHARED, u32, 2, "st.relaxed.cta.shared::cta.v2.u32") STORE(GLOBAL, u32, 4, "st.relaxed.gpu.global.v4.u32")
@@ -104,9 +84,6 @@ ENDS(u32) ENDS(s32) ENDS(u64) ENDS(s64)
 ATOMIC_LOGIC(b32) ATOMIC_LOGIC(b64)
 CAS(GLOBAL, b16, "atom.global.cas.b16")
 BOTH(GLOBAL, u32, ".global", "inc", v >= b ? 0 : v + 1) BOTH(GLOBAL, u32, ".global", "dec", v == 0 || v > b ? b : v - 1)
-BOTH(GLOBAL, f16, ".global", "add.noftz", reference::to_f16(reference::half_value(v) + reference::half_value(b)))
-BOTH(GLOBAL, f16x2, ".global", "add.noftz", reference::in_halves([](f16 x,
-    f16 y) { return reference::to_f16(reference::half_value(x) + reference::half_value(y)); }, v, b))
 // In all spaces, orders and scopes
 #define EVERYWHERE(T, op, e)                                                                              \
   BOTH(SHARED, T, ".shared", op, e) BOTH(SHARED, T, ".shared::cta", op, e) BOTH(GENERIC_GLOBAL, T, "", op, e) \
@@ -116,8 +93,6 @@ BOTH(GLOBAL, f16x2, ".global", "add.noftz", reference::in_halves([](f16 x,
   ATOM(GLOBAL, T, "atom.acq_rel.gpu.global." op "." #T, e)
 EVERYWHERE(u32, "add", v + b) EVERYWHERE(u32, "max", std::max(v, b)) EVERYWHERE(b32, "or", v | b)
 EVERYWHERE(u32, "inc", v >= b ? 0 : v + 1)
-EVERYWHERE(f16x2, "add.noftz", reference::in_halves([](f16 x,
-    f16 y) { return reference::to_f16(reference::half_value(x) + reference::half_value(y)); }, v, b))
 CAS(SHARED, b32, "atom.shared.cas.b32") CAS(SHARED, b32, "atom.shared::cta.cas.b32")
 CAS(GENERIC_SHARED, b64, "atom.cas.b64")
 CAS(GLOBAL, b32, "atom.relaxed.gpu.global.cas.b32") CAS(GLOBAL, b32, "atom.acquire.cta.global.cas.b32")

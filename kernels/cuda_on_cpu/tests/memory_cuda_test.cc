@@ -84,8 +84,6 @@ Results swapped(const Memory& memory) {
 
 #define LOAD(S, D, n, text) {text, #D, loaded<D, n>},
 #define STORE(S, D, n, text) {text, #D, stored<D, n>},
-#define LOAD_BY_POLICY LOAD
-#define STORE_BY_POLICY STORE
 #define ATOM(S, T, text, e)                                                                        \
   {text, #T, [](const Memory& memory) {                                                            \
      return updated<T>(memory, []([[maybe_unused]] T v, T b) { return static_cast<T>(e); }, true); \
@@ -142,12 +140,6 @@ TEST(MemoryCases, LoadsStoresAndAtomics) {
     }
     at += length;
   }
-}
-
-TEST(MemoryCases, Policies) {
-  const Device<uint32_t> from({0x11223344, 0x55667788, 0x99aabbcc, 0xddeeff00}), to({0, 0, 0, 0});
-  launch(copy_by_policies, 1, 1, 0, from.get(), to.get());
-  EXPECT_EQ(to.read(), from.read());
 }
 
 }  // namespace skewbench::cuda_on_cpu::memory_cuda_test

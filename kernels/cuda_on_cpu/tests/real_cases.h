@@ -1,4 +1,4 @@
-// Cases for instructions.h: arithmetic of f32, f64, f16, bf16 and pairs of halves.
+// Cases for instructions.h: arithmetic of f32 and f64.
 // clang-format off
 
 // Every rounding mode, with and without flushing and saturation.
@@ -62,9 +62,6 @@ CASE1(f64, f64, "rsqrt.approx.ftz.f64", 1 / std::sqrt(a))
   CASE1(f32, f32, name ".approx.f32", static_cast<f32>([](long double x) { return e; }(a))) \
   CASE1(f32, f32, name ".approx.ftz.f32", FTZ(static_cast<f32>([](long double x) { return e; }(FTZ(a)))))
 FUNCTION("rsqrt", 1 / std::sqrt(x)) FUNCTION("ex2", std::exp2(x)) FUNCTION("lg2", std::log2(x))
-FUNCTION("sin", std::sin(x))
-FUNCTION("cos", std::cos(x))
-CASE1(f32, f32, "tanh.approx.f32", std::tanh(static_cast<long double>(a)))
 
 #define SIGNS(T) \
   CASE1(T, T, "abs." #T, std::fabs(a)) \
@@ -87,46 +84,3 @@ CASE2(f32, f32, f32, "min.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : refer
 CASE2(f32, f32, f32, "max.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -reference::smaller(-a, -b))
 CASE2(f32, f32, f32, "min.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : reference::smaller(FTZ(a), FTZ(b)))
 CASE2(f32, f32, f32, "max.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -reference::smaller(-FTZ(a), -FTZ(b)))
-
-// --- halves. V(x) converts to a type in which every operation on halves is exact.
-// Pairs apply the formula to both elements.
-
-#define V(x) reference::half_value(x)
-#define HALF1(F, text, e)                             \
-  CASE1(F, F, text "." #F, reference::to_##F(e))      \
-  CASE1(F##x2, F##x2, text "." #F "x2", reference::in_halves([](F a) { return reference::to_##F(e); }, a))
-#define HALF2(F, text, e)                           \
-  CASE2(F, F, F, text "." #F, reference::to_##F(e)) \
-  CASE2(F##x2, F##x2, F##x2, text "." #F "x2",      \
-        reference::in_halves([](F a, F b) { return reference::to_##F(e); }, a, b))
-#define HALF3(F, text, e)                              \
-  CASE3(F, F, F, F, text "." #F, reference::to_##F(e)) \
-  CASE3(F##x2, F##x2, F##x2, F##x2, text "." #F "x2",  \
-        reference::in_halves([](F a, F b, F c) { return reference::to_##F(e); }, a, b, c))
-
-HALF2(f16, "add", V(a) + V(b))
-HALF2(f16, "add.rn", V(a) + V(b))
-HALF2(f16, "add.sat", reference::saturated(V(a) + V(b)))
-HALF2(f16, "add.rn.sat", reference::saturated(V(a) + V(b)))
-HALF2(f16, "sub", V(a) - V(b))
-HALF2(f16, "sub.rn", V(a) - V(b))
-HALF2(f16, "sub.sat", reference::saturated(V(a) - V(b)))
-HALF2(f16, "sub.rn.sat", reference::saturated(V(a) - V(b)))
-HALF2(f16, "mul", V(a) * V(b))
-HALF2(f16, "mul.rn", V(a) * V(b))
-HALF2(f16, "mul.sat", reference::saturated(V(a) * V(b)))
-HALF2(f16, "mul.rn.sat", reference::saturated(V(a) * V(b)))
-HALF3(f16, "fma.rn", reference::sum(V(a) * V(b), V(c)))
-HALF3(f16, "fma.rn.sat", reference::saturated(reference::sum(V(a) * V(b), V(c))))
-HALF3(bf16, "fma.rn", reference::sum(V(a) * V(b), V(c)))
-HALF1(f16, "ex2.approx", std::exp2(static_cast<long double>(V(a))))
-HALF1(f16, "tanh.approx", std::tanh(static_cast<long double>(V(a))))
-
-#define SIGNS_OF_HALVES(F) \
-  HALF1(F, "neg", -V(a)) \
-  HALF1(F, "abs", V(a) < 0 || 1 / V(a) < 0 ? -V(a) : V(a)) \
-  HALF2(F, "min", reference::smaller(V(a), V(b))) \
-  HALF2(F, "max", -reference::smaller(-V(a), -V(b))) \
-  HALF2(F, "min.NaN", V(a) != V(a) ? V(a) : V(b) != V(b) ? V(b) : reference::smaller(V(a), V(b))) \
-  HALF2(F, "max.NaN", V(a) != V(a) ? V(a) : V(b) != V(b) ? V(b) : -reference::smaller(-V(a), -V(b)))
-SIGNS_OF_HALVES(f16) SIGNS_OF_HALVES(bf16)

@@ -142,9 +142,11 @@ BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure,
     "a matrix operation needs all 32 lanes of a warp, but lane 7 has returned") {
   if (kBug && threadIdx.x == 7) return;
   float d[4];
-  asm volatile("mma.sync.aligned.m16n8k8.row.col.f32.f16.f16.f32 {%0, %1, %2, %3}, {%4, %4}, {%4}, {%5, %5, %5, %5};"
-               : "=f"(d[0]), "=f"(d[1]), "=f"(d[2]), "=f"(d[3])
-               : "r"(0), "f"(1.0f));
+  asm volatile(
+      "mma.sync.aligned.m16n8k8.row.col.f32.tf32.tf32.f32 {%0, %1, %2, %3}, {%4, %4, %4, %4}, {%4, %4}, "
+      "{%5, %5, %5, %5};"
+      : "=f"(d[0]), "=f"(d[1]), "=f"(d[2]), "=f"(d[3])
+      : "r"(0), "f"(1.0f));
   data[threadIdx.x] = d[0];
 }
 
@@ -153,9 +155,10 @@ BUG(lanes_do_not_exist_for_ldmatrix, 1, 40, cudaErrorLaunchFailure, "a matrix op
   __shared__ alignas(16) float s[32];
   if (threadIdx.x < 32) s[threadIdx.x] = data[threadIdx.x];
   __syncthreads();
+  const auto row = static_cast<unsigned>(__cvta_generic_to_shared(s + threadIdx.x % 8 * 4));
   unsigned word = 0;
   if (kBug || threadIdx.x < 32)
-    asm volatile("ldmatrix.sync.aligned.m8n8.x1.b16 {%0}, [%1];" : "=r"(word) : "l"(s + threadIdx.x % 8 * 4));
+    asm volatile("ldmatrix.sync.aligned.m8n8.x1.shared.b16 {%0}, [%1];" : "=r"(word) : "r"(row));
   data[threadIdx.x] = static_cast<float>(word);
 }
 
@@ -190,14 +193,7 @@ __global__ void partial_warp(float* data) {
   out[0] = static_cast<float>(__all_sync(~0u, 1));
   out[1] = static_cast<float>(__any_sync(~0u, t == 35));
   out[2] = static_cast<float>(__ballot_sync(~0u, t % 2));
-  out[3] = static_cast<float>(__reduce_add_sync(~0u, 1u));
-  out[4] = static_cast<float>(__reduce_min_sync(~0u, t));
-  out[5] = static_cast<float>(__popc(__match_any_sync(~0u, t % 2)));
-  int is_same = 0;
-  out[6] = static_cast<float>(__popc(__match_all_sync(~0u, 7, &is_same)));
-  out[7] = static_cast<float>(is_same);
-  out[8] = static_cast<float>(__popc(__activemask()));
-  out[9] = __shfl_down_sync(~0u, static_cast<float>(t), 1, 8);
+  out[3] = __shfl_down_sync(~0u, static_cast<float>(t), 1, 8);
   __syncwarp();
 }
 

@@ -229,7 +229,7 @@ TEST(PtxUnknown, ModifiersAndTypesOfKnownNames) {
         {"add.f32x2 %rd1, %rd2, %rd3;", "'add.f32x2'"},
         {"ld.global.v8.f32 %f1, [%rd1];", "'ld.global.v8.f32'"},
         {"ld.shared::cluster.u32 %r1, [%r2];", "'ld.shared::cluster.u32'"},
-        {"atom.global.add.bf16 %rs1, [%rd1], %rs2;", "bf16"},
+        {"add.f16 %rs1, %rs2, %rs3;", "unknown instruction 'add.f16'"},
         {"mma.sync.aligned.m16n8k16.row.col.f16.f16.f16.f16 {%r1}, {%r2}, {%r3}, {%r4};", "f16.f16.f16.f16"},
         {"cvt.rn.satfinite.e4m3x2.f32 %rs1, %f1, %f2;", "e4m3x2"},
         {"shfl.bfly.b32 %r1, %r2, 1, 31;", "'shfl.bfly.b32'"}})
@@ -247,7 +247,6 @@ TEST(PtxUnknown, OperandsOfKnownInstructions) {
                              {"add.f32 %f1, %fd1, %f2;", "wrong width"},
                              {"ld.global.v2.f32 {%f1, %f2, %f3}, [%rd1];", "wrong vector length"},
                              {"cp.async.cg.shared.global [%r1], [%rd1], 8;", "unknown form of operands"},
-                             {"ld.global.L2::cache_hint.u32 %r1, [%rd1];", "unknown form of operands"},
                              {"setp.lt.and.s32 %p1, %r1, %r2;", "unknown form of operands"},
                              {"call.uni malloc, (%rd1);", "unknown form of argument"},
                              {"call.uni malloc;", "call to unknown function 'malloc'"},

@@ -50,10 +50,6 @@ __device__ T operand(const uint64_t* inputs, Values values, int which) {
   PUT_PREDICATES("{ .reg .pred p, q, r; .reg .u32 x; setp.ne.u32 r, %3, 0; " text " p|q, %1, %2, " R            \
                  "; selp.u32 %0, 1, 0, p; selp.u32 x, 2, 0, q; add.u32 %0, %0, x; }" : "=r"(result) : IN(A, 0), \
                  IN(A, 1), "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
-#define TEST3(A, text, R, e)                                                       \
-  PUT_PREDICATES("{ .reg .pred p, r; setp.ne.u32 r, %3, 0; " text " p, %1, %2, " R \
-                 "; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(A, 0),            \
-                 IN(A, 1), "r"(operand<uint32_t>(inputs, Values::lane, 2) & 1))
 #define TEST_PREDICATES(text, e)                                                        \
   PUT_PREDICATES("{ .reg .pred p, q; setp.ge.s32 p, %1, 0; setp.ge.s32 q, %2, 0; " text \
                  " p, p, q; selp.u32 %0, 1, 0, p; }" : "=r"(result) : IN(s32, 0),       \

@@ -15,7 +15,7 @@
 #include "kernels/cuda_on_cpu/translator/patterns.h"
 #include "kernels/cuda_on_cpu/translator/translate.h"
 
-// Formulas for one half reuse the operand names of the pair.
+// Formulas for flushed operands reuse the names of the operands.
 #pragma GCC diagnostic ignored "-Wshadow"
 
 namespace skewbench::cuda_on_cpu::values_cuda_test {
@@ -49,7 +49,6 @@ struct Case {
 #define RAW3 CASE3
 #define TEST1(A, text, e) ENTRY(u32, text, (e) ? 1 : 0, A_(A), k_##A, NONE, NONE, NONE)
 #define TEST2(A, text, e) ENTRY(u32, text, (e) ? 1 : 0, A_(A) B_(A), k_##A, k_##A, NONE, NONE)
-#define TEST3(A, text, R, e) ENTRY(u32, text " " R, (e) ? 1 : 0, A_(A) B_(A) R_, k_##A, k_##A, Values::lane, NONE)
 #define PAIR_TEST2(A, text, e, f) \
   ENTRY(u32, text " p|q", ((e) ? 1 : 0) + ((f) ? 2 : 0), A_(A) B_(A), k_##A, k_##A, NONE, NONE)
 #define PAIR_TEST3(A, text, R, e, f) \
@@ -80,13 +79,6 @@ std::vector<Bits> bits_of_all(const std::vector<f32>& values) {
 std::vector<Bits> bits_of_all(const std::vector<f64>& values) {
   std::vector<Bits> list;
   for (const f64 value : values) list.push_back(to_bits(value));
-  return list;
-}
-
-/// Packs the halves into pairs.
-std::vector<Bits> pairs(const std::vector<Bits>& halves, size_t step) {
-  std::vector<Bits> list;
-  for (size_t i = 0; i < halves.size(); ++i) list.push_back(halves[i] << 16 | halves[(i * step + 7) % halves.size()]);
   return list;
 }
 
@@ -201,26 +193,9 @@ std::vector<Bits> edges(Values values) {
                                           1e300,
                                           -static_cast<f64>(inf),
                                           std::numeric_limits<f64>::quiet_NaN()});
-    case Values::half:
-      return {0x0000, 0x8000, 0x0001, 0x8001, 0x03ff, 0x0400, 0x8400, 0x3c00, 0xbc00, 0x3c01, 0x3bff,
-              0x3800, 0xb800, 0x3e00, 0x4100, 0xc100, 0x4248, 0x2e66, 0x1400, 0x0a3d, 0x5140, 0x5bfc,
-              0xd808, 0x6400, 0x7800, 0x7bff, 0xfbff, 0x7bfe, 0x7c00, 0xfc00, 0x7e00, 0xfe01};
-    case Values::brain:
-      return {0x0000, 0x8000, 0x0001, 0x8001, 0x007f, 0x0080, 0x8080, 0x3f80, 0xbf80, 0x3f81, 0x3f7f,
-              0x3f00, 0xbf00, 0x3fc0, 0x4020, 0xc020, 0x4049, 0x3dcd, 0x1400, 0x2a3d, 0x5140, 0x5bfc,
-              0xd808, 0x6400, 0x7f00, 0x7f7f, 0xff7f, 0x4380, 0x7f80, 0xff80, 0x7fc0, 0xffc1};
-    case Values::halves:
-      return pairs(edges(Values::half), 13);
-    case Values::brains:
-      return pairs(edges(Values::brain), 13);
     case Values::lane: {
       std::vector<Bits> list;
       for (Bits i = 0; i < 32; ++i) list.push_back(i);
-      return list;
-    }
-    case Values::small: {
-      std::vector<Bits> list;
-      for (int i = -16; i < 16; ++i) list.push_back(to_bits(i));
       return list;
     }
     case Values::count:
@@ -246,20 +221,11 @@ std::vector<Bits> operands() {
 
 // --- comparison ------------------------------------------------------------------------------------------------------
 
-bool both_nan(const std::string& type, Bits a, Bits b) {
-  if (type == "f32") return std::isnan(from_bits<float>(a)) && std::isnan(from_bits<float>(b));
-  if (type == "f64") return std::isnan(from_bits<double>(a)) && std::isnan(from_bits<double>(b));
-  const Bits exponent = type.starts_with("b") ? 0x7f80 : 0x7c00;
-  const auto nan = [&](Bits half) { return (half & 0x7fff) > exponent; };
-  return type.ends_with("f16") && nan(a) && nan(b);
-}
-
 /// NaN payloads are ignored because PTX leaves them unspecified.
 bool agree(const std::string& type, Bits a, Bits b) {
   if (a == b) return true;
-  if (!type.ends_with("f16x2")) return both_nan(type, a, b);
-  const std::string half = type.substr(0, type.size() - 2);
-  return agree(half, a & 0xffff, b & 0xffff) && agree(half, a >> 16, b >> 16);
+  if (type == "f32") return std::isnan(from_bits<float>(a)) && std::isnan(from_bits<float>(b));
+  return type == "f64" && std::isnan(from_bits<double>(a)) && std::isnan(from_bits<double>(b));
 }
 
 void check(void (*kernel)(const uint64_t*, uint64_t*), std::span<const Case> cases) {

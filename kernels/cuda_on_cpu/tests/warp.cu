@@ -132,58 +132,26 @@ __global__ void shuffles(uint64_t* __restrict__ outputs) {
     PUT(uniform);                                                                                                 \
     PUT(lanes);                                                                                                   \
   }
-#define COMBINED(op, type, letter, value, mask)                                                       \
-  {                                                                                                   \
-    uint32_t result;                                                                                  \
-    asm volatile("redux.sync." op "." type " %0, %1, %2;" : "=r"(result) : letter(value), "r"(mask)); \
-    PUT(result);                                                                                      \
-  }
-#define MATCHED(type, letter, value, mask)                                                  \
-  {                                                                                         \
-    uint32_t same, whole, all, alone;                                                       \
-    asm volatile("{ .reg .pred p; match.any.sync." type " %0, %4, %5; match.all.sync." type \
-                 " %1|p, %4, %5; selp.u32 %2, 1, 0, p;"                                     \
-                 " match.all.sync." type " %3, %4, %5; }"                                   \
-                 : "=r"(same), "=r"(whole), "=r"(all), "=r"(alone)                          \
-                 : letter(value), "r"(mask));                                               \
-    PUT(same);                                                                              \
-    PUT(whole);                                                                             \
-    PUT(all);                                                                               \
-    PUT(alone);                                                                             \
-  }
-// clang-format off
-#define COLLECTIVES(mask, value)                                                                      \
-  VOTED((value) % 3 == 0, mask) VOTED((value) >= 0, mask) VOTED((value) > 1000, mask)                 \
-  COMBINED("add", "u32", "r", value, mask) COMBINED("min", "u32", "r", value, mask)                   \
-  COMBINED("max", "u32", "r", value, mask) COMBINED("add", "s32", "r", value, mask)                   \
-  COMBINED("min", "s32", "r", value, mask) COMBINED("max", "s32", "r", value, mask)                   \
-  COMBINED("and", "b32", "r", value, mask) COMBINED("or", "b32", "r", value, mask)                    \
-  COMBINED("xor", "b32", "r", value, mask)                                                            \
-  MATCHED("b32", "r", (value) / 4, mask) MATCHED("b64", "l", int64_t{(value) % 4} << 40, mask)        \
-  MATCHED("b32", "r", 7, mask) MATCHED("b64", "l", int64_t{7} << 35, mask)
-// clang-format on
+#define VOTES(mask, value) VOTED((value) % 3 == 0, mask) VOTED((value) >= 0, mask) VOTED((value) > 1000, mask)
 
 /// Runs with all lanes, then with odd and even lanes separately. `values` has one entry per thread.
-__global__ void collectives(const int32_t* values, uint64_t* __restrict__ outputs) {
+__global__ void votes(const int32_t* values, uint64_t* __restrict__ outputs) {
   const int32_t value = values[threadIdx.x];
-  COLLECTIVES(0xffffffffu, value);
+  VOTES(0xffffffffu, value);
   if (threadIdx.x % 2 == 0) {
-    COLLECTIVES(0x55555555u, value);
+    VOTES(0x55555555u, value);
   } else {
-    COLLECTIVES(0xaaaaaaaau, value);
+    VOTES(0xaaaaaaaau, value);
   }
 }
 
-/// Lanes exit in groups of 8. The remaining ones report the active mask and exchange words across a warp barrier.
+/// Lanes exit in groups of 8. The remaining ones exchange words across a warp barrier.
 __global__ void lanes(uint64_t* __restrict__ outputs) {
   __shared__ uint32_t words[kWarpThreads];
   const uint32_t lane = threadIdx.x % 32, first = threadIdx.x - lane;
-  uint32_t known[7];
-  asm volatile(
-      "mov.u32 %0, %%laneid; mov.u32 %1, %%warpid; mov.u32 %2, %%lanemask_eq; mov.u32 %3, %%lanemask_lt;"
-      " mov.u32 %4, %%lanemask_le; mov.u32 %5, %%lanemask_gt; mov.u32 %6, %%lanemask_ge;"
-      : "=r"(known[0]), "=r"(known[1]), "=r"(known[2]), "=r"(known[3]), "=r"(known[4]), "=r"(known[5]), "=r"(known[6]));
-  for (const uint32_t word : known) PUT(word);
+  uint32_t lane_id;
+  asm volatile("mov.u32 %0, %%laneid;" : "=r"(lane_id));
+  PUT(lane_id);
   PUT(static_cast<uint32_t>(warpSize));
   for (uint32_t stays = 32; stays > 0; stays -= 8) {
     if (lane >= stays) return;
@@ -193,9 +161,6 @@ __global__ void lanes(uint64_t* __restrict__ outputs) {
     words[threadIdx.x] = 10 * threadIdx.x + stays;
     asm volatile("bar.warp.sync %0;" : : "r"(mask) : "memory");
     PUT(words[first + (lane + 1) % stays]);
-    uint32_t active;
-    asm volatile("activemask.b32 %0;" : "=r"(active));
-    PUT(active);
     asm volatile("bar.warp.sync %0;" : : "r"(mask) : "memory");  // all have read before the next round writes
   }
 }

@@ -101,9 +101,9 @@ Members members(uint32_t thread, uint32_t mask) {
   return list;
 }
 
-/// Checks all results of one COLLECTIVES expansion. mask(thread) gives the members.
-void expect_collectives(Results& results, const std::vector<int32_t>& values,
-                        const std::function<uint32_t(uint32_t)>& mask) {
+/// Checks all results of one VOTES expansion. mask(thread) gives the members.
+void expect_all_votes(Results& results, const std::vector<int32_t>& values,
+                      const std::function<uint32_t(uint32_t)>& mask) {
   const auto lanes_where = [&](uint32_t thread, const auto& holds) {
     uint32_t lanes = 0;
     for (const uint32_t other : members(thread, mask(thread)))
@@ -120,71 +120,22 @@ void expect_collectives(Results& results, const std::vector<int32_t>& values,
   expect_votes([](int32_t value) { return value % 3 == 0; });
   expect_votes([](int32_t value) { return value >= 0; });
   expect_votes([](int32_t value) { return value > 1000; });
-  const auto expect_combined = [&](const char* what, const std::function<int64_t(int64_t, int64_t)>& combine,
-                                   bool is_signed) {
-    results.expect(what, [&](uint32_t thread) {
-      const Members all = members(thread, mask(thread));
-      const auto value = [&](uint32_t of) {
-        return is_signed ? int64_t{values[of]} : int64_t{static_cast<uint32_t>(values[of])};
-      };
-      int64_t result = value(all[0]);
-      for (size_t i = 1; i < all.size(); ++i) result = combine(result, value(all[i]));
-      return static_cast<uint32_t>(result);
-    });
-  };
-  const auto sum = [](int64_t a, int64_t b) { return a + b; };
-  const auto lowest = [](int64_t a, int64_t b) { return std::min(a, b); };
-  const auto highest = [](int64_t a, int64_t b) { return std::max(a, b); };
-  for (const bool is_signed : {false, true}) {
-    expect_combined("redux add", sum, is_signed);
-    expect_combined("redux min", lowest, is_signed);
-    expect_combined("redux max", highest, is_signed);
-  }
-  expect_combined("redux and", [](int64_t a, int64_t b) { return a & b; }, false);
-  expect_combined("redux or", [](int64_t a, int64_t b) { return a | b; }, false);
-  expect_combined("redux xor", [](int64_t a, int64_t b) { return a ^ b; }, false);
-  for (const auto& of : std::vector<std::function<int32_t(int32_t)>>{
-           [](int32_t value) { return value / 4; }, [](int32_t value) { return value % 4; }, [](int32_t) { return 7; },
-           [](int32_t) { return 7; }}) {
-    const auto same = [&](uint32_t thread) {
-      return lanes_where(thread, [&](int32_t value) { return of(value) == of(values[thread]); });
-    };
-    const auto whole = [&](uint32_t thread) { return same(thread) == mask(thread) ? mask(thread) : 0; };
-    results.expect("match any", same);
-    results.expect("match all", whole);
-    results.expect("match all's predicate", [&](uint32_t thread) { return whole(thread) != 0; });
-    results.expect("match all", whole);
-  }
 }
 
-TEST(Warp, CollectivesOfAllLanesAndOfHalfOfThem) {
+TEST(Warp, VotesOfAllLanesAndOfHalfOfThem) {
   std::vector<int32_t> values;
   for (int32_t i = 0; i < kWarpThreads; ++i) values.push_back((i * 37 + 11) % 50 - (i < 32 ? 0 : 25));
   const Device<int32_t> on_device(values);
-  constexpr size_t kEach = 3 * 4 + 9 + 4 * 4;
-  Results results(2 * kEach, collectives, on_device.get());
-  expect_collectives(results, values, [](uint32_t) { return 0xffffffffu; });
-  expect_collectives(results, values, [](uint32_t thread) { return thread % 2 == 0 ? 0x55555555u : 0xaaaaaaaau; });
+  constexpr size_t kEach = 3 * 4;
+  Results results(2 * kEach, votes, on_device.get());
+  expect_all_votes(results, values, [](uint32_t) { return 0xffffffffu; });
+  expect_all_votes(results, values, [](uint32_t thread) { return thread % 2 == 0 ? 0x55555555u : 0xaaaaaaaau; });
   EXPECT_EQ(results.taken(), 2 * kEach);
 }
 
 TEST(Warp, RemainingLanes) {
-  Results results(16, lanes);
-  const auto mask = [](const auto& wanted) {
-    return [=](uint32_t thread) {
-      uint32_t lanes = 0;
-      for (uint32_t other = 0; other < 32; ++other)
-        if (wanted(other, thread % 32)) lanes |= 1u << other;
-      return lanes;
-    };
-  };
+  Results results(6, lanes);
   results.expect("%laneid", [](uint32_t thread) { return thread % 32; });
-  results.expect("%warpid", [](uint32_t thread) { return thread / 32; });
-  results.expect("%lanemask_eq", mask([](uint32_t other, uint32_t lane) { return other == lane; }));
-  results.expect("%lanemask_lt", mask([](uint32_t other, uint32_t lane) { return other < lane; }));
-  results.expect("%lanemask_le", mask([](uint32_t other, uint32_t lane) { return other <= lane; }));
-  results.expect("%lanemask_gt", mask([](uint32_t other, uint32_t lane) { return other > lane; }));
-  results.expect("%lanemask_ge", mask([](uint32_t other, uint32_t lane) { return other >= lane; }));
   results.expect("WARP_SZ", [](uint32_t) { return 32u; });
   for (uint32_t stays = 32; stays > 0; stays -= 8) {
     const auto if_here = [&](uint32_t thread, Bits value) { return thread % 32 < stays ? value : kUntouched; };
@@ -192,8 +143,6 @@ TEST(Warp, RemainingLanes) {
       const uint32_t next = thread / 32 * 32 + (thread % 32 + 1) % stays;
       return if_here(thread, 10 * next + stays);
     });
-    results.expect("activemask",
-                   [&](uint32_t thread) { return if_here(thread, stays == 32 ? 0xffffffff : (1u << stays) - 1); });
   }
 }
 

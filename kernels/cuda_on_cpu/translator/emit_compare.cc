@@ -30,11 +30,6 @@ std::string compare_floats(const std::string& comparison, const std::string& a, 
   return fmt::format("!({})", compare_floats(opposite.at(comparison), a, b));
 }
 
-/// Returns an expression for the half that starts at bit `shift` of a pair.
-std::string extract_half(const std::string& pair, int shift) {
-  return fmt::format("F16::value(uint16_t({} >> {}))", pair, shift);
-}
-
 /// Returns the comparison as a C++ expression.
 std::string comparison(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
@@ -46,7 +41,6 @@ std::string comparison(Emitter& emitter, const Instruction& instruction) {
     }
     return compare_floats(instruction.choice("op"), a, b);
   }
-  if (type == Type::f16) return compare_floats(instruction.choice("op"), extract_half(a, 0), extract_half(b, 0));
   return fmt::format("{} {} {}", a, ordered_operator(instruction.choice("op")), b);
 }
 
@@ -70,34 +64,10 @@ void emit_setp(Emitter& emitter, const Instruction& instruction) {
 /// set.op.type.source: all ones or 1.0 where the comparison holds
 void emit_set(Emitter& emitter, const Instruction& instruction) {
   const Type result = instruction.type(0);
-  const char* const true_value = result == Type::f16 ? "F16::kOne" : is_float(result) ? "1" : "-1";
+  const char* const true_value = is_float(result) ? "1" : "-1";
   emitter.assign(instruction.operand(0), result,
                  fmt::format("{} ? {}({}) : {}(0)", comparison(emitter, instruction), cpp_type(result), true_value,
                              cpp_type(result)));
-}
-
-/// setp of pairs: p|q are the comparisons of the low and of the high halves
-void emit_setp_pair(Emitter& emitter, const Instruction& instruction) {
-  const Operand& to = instruction.operand(0);
-  if (!to.is(Operand::Kind::pair)) emitter.fail("unknown form of operands");
-  const std::string a = emitter.value(1, Type::u32), b = emitter.value(2, Type::u32);
-  emitter.line(fmt::format("{{ const bool low_ = {}, high_ = {};",
-                           compare_floats(instruction.choice("op"), extract_half(a, 0), extract_half(b, 0)),
-                           compare_floats(instruction.choice("op"), extract_half(a, 16), extract_half(b, 16))));
-  emitter.line(emitter.assignment(to.parts[0], Type::pred, "low_") + " " +
-               emitter.assignment(to.parts[1], Type::pred, "high_") + " }");
-}
-
-/// set on pairs: each half is 1.0 or all ones if its comparison holds
-void emit_set_pair(Emitter& emitter, const Instruction& instruction) {
-  const std::string a = emitter.value(1, Type::u32), b = emitter.value(2, Type::u32),
-                    true_value = instruction.type(0) == Type::f16x2 ? "F16::kOne" : "0xffff";
-  const auto half = [&](int shift) {
-    return fmt::format("uint16_t({} ? {} : 0)",
-                       compare_floats(instruction.choice("op"), extract_half(a, shift), extract_half(b, shift)),
-                       true_value);
-  };
-  emitter.assign(instruction.operand(0), Type::u32, fmt::format("pack_halves({}, {})", half(16), half(0)));
 }
 
 /// slct: a where c >= 0, else b; a NaN selects b.
@@ -125,12 +95,6 @@ std::vector<Row> compare_rows() {
       {"set op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) [ftz] (u32|s32|f32) (f32)", "x x x", nullptr,
        emit_set},
       {"set op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) (u32|s32|f32) (f64)", "x x x", nullptr, emit_set},
-      {"setp op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) join:[and|or|xor] (f16)", "x x x x?", nullptr,
-       emit_setp},
-      {"setp op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) (f16x2)", "x x x", nullptr, emit_setp_pair},
-      {"set op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) (f16|u32|s32) (f16)", "x x x", nullptr, emit_set},
-      {"set op:(eq|ne|lt|le|gt|ge|equ|neu|ltu|leu|gtu|geu|num|nan) (f16x2|u32|s32) (f16x2)", "x x x", nullptr,
-       emit_set_pair},
       {"selp (b16|b32|b64|u16|u32|u64|s16|s32|s64|f32|f64)", "T T T pred", "$3 ? $1 : $2", nullptr},
       {"slct (b16|b32|b64|u16|u32|u64|s16|s32|s64|f32|f64) (s32)", "x x x x", nullptr, emit_slct},
       {"slct [ftz] (b16|b32|b64|u16|u32|u64|s16|s32|s64|f32|f64) (f32)", "x x x x", nullptr, emit_slct},

@@ -51,14 +51,10 @@ void emit_call(Emitter& emitter, const Instruction& instruction) {
   const auto& functions = emitter.context().functions;
   if (const auto found = functions.find(*name); found != functions.end() && found->second->defined)
     return emitter.line(fmt::format("{}({});", function_name(*name), arguments));
-  if (*name == "vprintf") return emitter.line(fmt::format("device_printf({});", arguments));
   if (*name == "__assertfail")
     return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.location()));
   emitter.fail(fmt::format("call to unknown function '{}'", *name));
 }
-
-// The threads of a block run sequentially on one core. Ordering by barriers or the end of a kernel needs no fence.
-void emit_nothing(Emitter&, const Instruction&) {}
 
 /// The race detector needs fences to track ordering between blocks.
 void emit_fence(Emitter& emitter, const Instruction& instruction) {
@@ -77,8 +73,6 @@ std::vector<Row> control_rows() {
       {"call [uni]", "x x? x?", nullptr, emit_call},
       {"membar (cta|gl|sys)", "", nullptr, emit_fence},
       {"fence [sc|acq_rel] (cta|gpu|sys)", "", nullptr, emit_fence},
-      {"nanosleep u32", "x", nullptr, emit_nothing},
-      {"prefetch [global] (L1|L2)", "x", nullptr, emit_nothing},
   };
 }
 

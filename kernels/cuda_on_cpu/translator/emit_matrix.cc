@@ -19,20 +19,14 @@ std::string values(Emitter& emitter, const std::vector<Operand>& elements, Type 
   return list;
 }
 
-/// mma d, a, b, c. A 32-bit register holds two f16 or bf16, or one tf32; a has 16 x K elements, b K x 8,
-/// c and d 16 x 8, on 32 lanes.
+/// mma d, a, b, c. On 32 lanes, a has 16 x 8 elements, b 8 x 8, and c and d 16 x 8.
 void emit_mma(Emitter& emitter, const Instruction& instruction) {
-  const std::string& shape = instruction.choice("shape");
-  const unsigned k = static_cast<unsigned>(std::stoul(shape.substr(shape.find('k') + 1)));
-  const Type element = instruction.type(1);
-  const size_t b_registers = k * 8 / 32 / (element == Type::tf32 ? 1 : 2), a_registers = 2 * b_registers;
   emitter.line(fmt::format("{{ const uint32_t a_[] = {{{}}}, b_[] = {{{}}};",
-                           values(emitter, fragment(emitter, instruction, 1, a_registers), Type::u32),
-                           values(emitter, fragment(emitter, instruction, 2, b_registers), Type::u32)));
+                           values(emitter, fragment(emitter, instruction, 1, 4), Type::u32),
+                           values(emitter, fragment(emitter, instruction, 2, 2), Type::u32)));
   emitter.line(fmt::format("const float c_[] = {{{}}}; float d_[4];",
                            values(emitter, fragment(emitter, instruction, 3, 4), Type::f32)));
-  emitter.line(
-      fmt::format("mma(thread, Element::{}, {}, a_, b_, c_, d_, {});", type_name(element), k, emitter.location()));
+  emitter.line(fmt::format("mma(thread, a_, b_, c_, d_, {});", emitter.location()));
   const std::vector<Operand>& to = fragment(emitter, instruction, 0, 4);
   for (size_t i = 0; i < to.size(); ++i) emitter.assign(to[i], Type::f32, fmt::format("d_[{}]", i));
   emitter.line("}");
@@ -42,23 +36,21 @@ void emit_ldmatrix(Emitter& emitter, const Instruction& instruction) {
   const std::string& count = instruction.choice("count");
   const size_t matrices = count == "x4" ? 4 : count == "x2" ? 2 : 1;
   const std::vector<Operand>& to = fragment(emitter, instruction, 0, matrices);
-  const char* const space = instruction.choice("space").empty() ? "generic" : "shared";
-  emitter.line(fmt::format("{{ uint32_t d_[{}]; ldmatrix(thread, {}, {}, Space::{}, {}, d_, {});", matrices, matrices,
-                           instruction.has("trans"), space, emitter.address(1), emitter.location()));
+  emitter.line(fmt::format("{{ uint32_t d_[{0}]; ldmatrix(thread, {0}, uint32_t({1}), d_, {2});", matrices,
+                           emitter.address(1), emitter.location()));
   for (size_t i = 0; i < matrices; ++i) emitter.assign(to[i], Type::u32, fmt::format("d_[{}]", i));
   emitter.line("}");
 }
 
-/// cp.async [shared], [global], bytes[, source bytes][, cache policy]
+/// cp.async [shared], [global], bytes[, source bytes]
 void emit_async_copy(Emitter& emitter, const Instruction& instruction) {
   const Operand& bytes = instruction.operand(2);
-  const size_t without_policy = instruction.operands() - (instruction.has("L2::cache_hint") ? 1 : 0);
   const bool sizes = bytes.is(Operand::Kind::integer) &&
                      (bytes.bits == 16 || (instruction.has("ca") && (bytes.bits == 4 || bytes.bits == 8)));
-  if (!sizes || without_policy < 3 || without_policy > 4) emitter.fail("unknown form of operands");
-  emitter.line(fmt::format("async_copy(thread, uint32_t({}), {}, {}, {}, {});", emitter.address(0), emitter.address(1),
-                           bytes.bits, without_policy == 4 ? emitter.value(3, Type::u32) : std::to_string(bytes.bits),
-                           emitter.location()));
+  if (!sizes) emitter.fail("unknown form of operands");
+  emitter.line(fmt::format(
+      "async_copy(thread, uint32_t({}), {}, {}, {}, {});", emitter.address(0), emitter.address(1), bytes.bits,
+      instruction.operands() == 4 ? emitter.value(3, Type::u32) : std::to_string(bytes.bits), emitter.location()));
 }
 
 void emit_commit(Emitter& emitter, const Instruction&) { emitter.line("async_commit(thread);"); }
@@ -74,21 +66,12 @@ void emit_wait(Emitter& emitter, const Instruction& instruction) {
 
 std::vector<Row> matrix_rows() {
   return {
-      {"mma sync aligned shape:(m16n8k8|m16n8k16) row col (f32) (f16) (f16) (f32)", "x x x x", nullptr, emit_mma},
-      {"mma sync aligned shape:(m16n8k8|m16n8k16) row col (f32) (bf16) (bf16) (f32)", "x x x x", nullptr, emit_mma},
-      {"mma sync aligned shape:(m16n8k4|m16n8k8) row col (f32) (tf32) (tf32) (f32)", "x x x x", nullptr, emit_mma},
-      {"ldmatrix sync aligned m8n8 count:(x1|x2|x4) [trans] space:[shared|shared::cta] b16", "x x", nullptr,
-       emit_ldmatrix},
-      {"ldmatrix sync aligned count:(x1|x2|x4) [trans] m8n8 space:[shared|shared::cta] b16", "x x", nullptr,
-       emit_ldmatrix},
-      {"cp async (ca|cg) (shared|shared::cta) global [L2::cache_hint] [L2::64B|L2::128B|L2::256B]", "x x x x? x?",
-       nullptr, emit_async_copy},
+      {"mma sync aligned m16n8k8 row col f32 tf32 tf32 f32", "x x x x", nullptr, emit_mma},
+      {"ldmatrix sync aligned m8n8 count:(x1|x2|x4) shared b16", "x x", nullptr, emit_ldmatrix},
+      {"cp async (ca|cg) shared global", "x x x x?", nullptr, emit_async_copy},
       {"cp async commit_group", "", nullptr, emit_commit},
       {"cp async wait_group", "x", nullptr, emit_wait},
       {"cp async wait_all", "", nullptr, emit_wait},
-      // Cache policies do not affect values.
-      {"createpolicy fractional (L2::evict_last|L2::evict_normal|L2::evict_first|L2::evict_unchanged) b64", "b64 x?",
-       "0", nullptr},
   };
 }
 

@@ -1,6 +1,6 @@
 // Loads, stores, atomics.
 //
-// Cache operators and hints (.ca .cg .cs .lu .cv .nc .wb .wt, .L1::*, .L2::*) do not affect values here.
+// Cache operators (.ca .cg .cs .lu .cv .nc .wb .wt) do not affect values here.
 // Nor do .weak .volatile .relaxed .acquire .release .acq_rel and their scopes,
 // because a block runs on one core and atomics are sequentially consistent.
 // The race detector does distinguish atomic accesses, and treats a release as starting with a fence.
@@ -54,11 +54,6 @@ std::string joined_elements(Emitter& emitter, const Instruction& instruction) {
   return fmt::format("{}{{{{{}}}}}", access_type(instruction), list);
 }
 
-/// Checks that a trailing cache policy operand is present exactly when L2::cache_hint is.
-void check_policy(Emitter& emitter, const Instruction& instruction) {
-  if (instruction.has("L2::cache_hint") != (instruction.operands() == 3)) emitter.fail("unknown form of operands");
-}
-
 void emit_release(Emitter& emitter, const Instruction& instruction) {
   if ((instruction.has("release") || instruction.has("acq_rel")) && !instruction.has("cta"))
     emitter.line("memory.fence();");
@@ -66,7 +61,6 @@ void emit_release(Emitter& emitter, const Instruction& instruction) {
 
 /// The plain load before a compare-and-swap loop is not a race, since a stale value only causes another iteration.
 void emit_ld(Emitter& emitter, const Instruction& instruction) {
-  check_policy(emitter, instruction);
   const bool is_atomic =
       instruction.has("relaxed") || instruction.has("acquire") || emitter.is_cas_address(instruction.operand(1));
   assign_elements(emitter, instruction,
@@ -75,7 +69,6 @@ void emit_ld(Emitter& emitter, const Instruction& instruction) {
 }
 
 void emit_st(Emitter& emitter, const Instruction& instruction) {
-  check_policy(emitter, instruction);
   emit_release(emitter, instruction);
   const char* const access = instruction.has("relaxed") || instruction.has("release") ? ", Access::atomic_write" : "";
   emitter.line(fmt::format("memory.store<{}, {}{}>({}, {}, {});", address_space(instruction), access_type(instruction),
@@ -95,7 +88,6 @@ void emit_st_param(Emitter& emitter, const Instruction& instruction) {
 
 /// Returns the expression that an atomic stores, in terms of the old value `v` and the operands `b` and (for cas) `c`.
 std::string update_expression(const std::string& operation, Type type) {
-  if (type == Type::f16 || type == Type::f16x2) return "half_sum<F16>(v, b)";
   if (operation == "add") return "v + b";
   if (operation == "min") return is_float(type) ? "minimum(v, b)" : "v < b ? v : b";
   if (operation == "max") return is_float(type) ? "maximum(v, b)" : "v > b ? v : b";
@@ -131,9 +123,6 @@ void emit_atom(Emitter& emitter, const Instruction& instruction) { emit_update(e
 void emit_red(Emitter& emitter, const Instruction& instruction) { emit_update(emitter, instruction, 0); }
 
 #define TYPES "(b8|b16|b32|b64|u8|u16|u32|u64|s8|s16|s32|s64|f32|f64)"
-#define WRITE_HINTS \
-  "[L1::evict_normal|L1::evict_unchanged|L1::evict_first|L1::evict_last|L1::no_allocate] [L2::cache_hint] "
-#define HINTS WRITE_HINTS "[L2::64B|L2::128B|L2::256B] "
 #define ORDER "[relaxed|acquire|release|acq_rel] [cta|gpu|sys] space:[global|shared|shared::cta] "
 #define RED_ORDER "[relaxed|release] [cta|gpu|sys] space:[global|shared|shared::cta] "
 
@@ -141,29 +130,23 @@ void emit_red(Emitter& emitter, const Instruction& instruction) { emit_update(em
 
 std::vector<Row> memory_rows() {
   return {
-      {"ld [weak] space:[global|shared|shared::cta|local|const] [ca|cg|cs|lu|cv] " HINTS "[v2|v4] " TYPES, "x x x?",
-       nullptr, emit_ld},
+      {"ld [weak] space:[global|shared|shared::cta|local|const] [ca|cg|cs|lu|cv] [v2|v4] " TYPES, "x x", nullptr,
+       emit_ld},
       {"ld volatile space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_ld},
-      {"ld (relaxed|acquire) (cta|gpu|sys) space:[global|shared|shared::cta] " HINTS "[v2|v4] " TYPES, "x x x?",
-       nullptr, emit_ld},
-      {"ld space:(global) [ca|cg|cs] nc " HINTS "[v2|v4] " TYPES, "x x x?", nullptr, emit_ld},
-      {"ldu space:(global) [v2|v4] " TYPES, "x x", nullptr, emit_ld},
+      {"ld (relaxed|acquire) (cta|gpu|sys) space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_ld},
+      {"ld space:(global) [ca|cg|cs] nc [v2|v4] " TYPES, "x x", nullptr, emit_ld},
       {"ld param [v2|v4] (b8|b16|b32|b64|u8|u16|u32|u64|s8|s16|s32|f32|f64)", "x x", nullptr, emit_ld_param},
-      {"st [weak] space:[global|shared|shared::cta|local] [wb|cg|cs|wt] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?",
-       nullptr, emit_st},
+      {"st [weak] space:[global|shared|shared::cta|local] [wb|cg|cs|wt] [v2|v4] " TYPES, "x x", nullptr, emit_st},
       {"st volatile space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_st},
-      {"st (relaxed|release) (cta|gpu|sys) space:[global|shared|shared::cta] " WRITE_HINTS "[v2|v4] " TYPES, "x x x?",
-       nullptr, emit_st},
+      {"st (relaxed|release) (cta|gpu|sys) space:[global|shared|shared::cta] [v2|v4] " TYPES, "x x", nullptr, emit_st},
       {"st param [v2|v4] (b8|b16|b32|b64|f32|f64)", "x x", nullptr, emit_st_param},
 
       {"atom " ORDER "op:(add) (u32|s32|u64|f32|f64)", "x x x", nullptr, emit_atom},
-      {"atom " ORDER "op:(add) noftz (f16|f16x2)", "x x x", nullptr, emit_atom},
       {"atom " ORDER "op:(min|max) (u32|s32|u64|s64)", "x x x", nullptr, emit_atom},
       {"atom " ORDER "op:(and|or|xor|exch) (b32|b64)", "x x x", nullptr, emit_atom},
       {"atom " ORDER "op:(inc|dec) (u32)", "x x x", nullptr, emit_atom},
       {"atom " ORDER "op:(cas) (b16|b32|b64)", "x x x x", nullptr, emit_atom},
       {"red " RED_ORDER "op:(add) (u32|s32|u64|f32|f64)", "x x", nullptr, emit_red},
-      {"red " RED_ORDER "op:(add) noftz (f16|f16x2)", "x x", nullptr, emit_red},
       {"red " RED_ORDER "op:(min|max) (u32|s32|u64|s64)", "x x", nullptr, emit_red},
       {"red " RED_ORDER "op:(and|or|xor) (b32|b64)", "x x", nullptr, emit_red},
       {"red " RED_ORDER "op:(inc|dec) (u32)", "x x", nullptr, emit_red},

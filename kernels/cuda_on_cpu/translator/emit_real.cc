@@ -1,4 +1,4 @@
-// Arithmetic on f32, f64 and the 16-bit floating-point types.
+// Arithmetic on f32 and f64.
 #include "kernels/cuda_on_cpu/translator/rows.h"
 
 namespace skewbench::cuda_on_cpu::ptx {
@@ -30,9 +30,6 @@ std::vector<Row> real_rows() {
       {"rsqrt approx [ftz] f64", "T T", "1.0 / __builtin_sqrt($1)", nullptr},
       {"ex2 approx [ftz] f32", "T T", "approx_exp2($1)", nullptr},
       {"lg2 approx [ftz] f32", "T T", "approx_log2($1)", nullptr},
-      {"sin approx [ftz] f32", "T T", "approx_sin($1)", nullptr},
-      {"cos approx [ftz] f32", "T T", "approx_cos($1)", nullptr},
-      {"tanh approx f32", "T T", "approx_tanh($1)", nullptr},
 
       {"abs [ftz] f32", "T T", "float_abs($1)", nullptr},
       {"abs f64", "T T", "float_abs($1)", nullptr},
@@ -47,33 +44,6 @@ std::vector<Row> real_rows() {
       {"copysign f32", "T T T", "__builtin_copysignf($2, $1)", nullptr},
       {"copysign f64", "T T T", "__builtin_copysign($2, $1)", nullptr},
       {"testp op:(finite|infinite|number|notanumber|normal|subnormal) (f32|f64)", "pred T", "test_{op}($1)", nullptr},
-
-      // f16, bf16 and their pairs. bf16 covers only sm_80, where nvcc builds sums and products from fma.
-      {"add [rn] (f16|f16x2)", "T T T", "half_sum<F16>($1, $2)", nullptr},
-      {"add [rn] sat (f16|f16x2)", "T T T", "half_saturated<F16>(half_sum<F16>($1, $2))", nullptr},
-      {"sub [rn] (f16)", "T T T", "half_sum<F16>($1, {T}($2 ^ 0x8000u))", nullptr},
-      {"sub [rn] (f16x2)", "T T T", "half_sum<F16>($1, $2 ^ 0x80008000u)", nullptr},
-      {"sub [rn] sat (f16)", "T T T", "half_saturated<F16>(half_sum<F16>($1, {T}($2 ^ 0x8000u)))", nullptr},
-      {"sub [rn] sat (f16x2)", "T T T", "half_saturated<F16>(half_sum<F16>($1, $2 ^ 0x80008000u))", nullptr},
-      {"mul [rn] (f16|f16x2)", "T T T", "half_product<F16>($1, $2)", nullptr},
-      {"mul [rn] sat (f16|f16x2)", "T T T", "half_saturated<F16>(half_product<F16>($1, $2))", nullptr},
-      {"fma rn (f16|f16x2)", "T T T T", "half_fma<F16>($1, $2, $3)", nullptr},
-      {"fma rn sat (f16|f16x2)", "T T T T", "half_saturated<F16>(half_fma<F16>($1, $2, $3))", nullptr},
-      {"fma rn (bf16|bf16x2)", "T T T T", "half_fma<Bf16>($1, $2, $3)", nullptr},
-      {"neg (f16|bf16)", "T T", "$1 ^ 0x8000u", nullptr},
-      {"neg (f16x2|bf16x2)", "T T", "$1 ^ 0x80008000u", nullptr},
-      {"abs (f16|bf16)", "T T", "$1 & 0x7fffu", nullptr},
-      {"abs (f16x2|bf16x2)", "T T", "$1 & 0x7fff7fffu", nullptr},
-      {"min (f16|f16x2)", "T T T", "half_minimum<F16>($1, $2)", nullptr},
-      {"max (f16|f16x2)", "T T T", "half_maximum<F16>($1, $2)", nullptr},
-      {"min NaN (f16|f16x2)", "T T T", "half_minimum_or_nan<F16>($1, $2)", nullptr},
-      {"max NaN (f16|f16x2)", "T T T", "half_maximum_or_nan<F16>($1, $2)", nullptr},
-      {"min (bf16|bf16x2)", "T T T", "half_minimum<Bf16>($1, $2)", nullptr},
-      {"max (bf16|bf16x2)", "T T T", "half_maximum<Bf16>($1, $2)", nullptr},
-      {"min NaN (bf16|bf16x2)", "T T T", "half_minimum_or_nan<Bf16>($1, $2)", nullptr},
-      {"max NaN (bf16|bf16x2)", "T T T", "half_maximum_or_nan<Bf16>($1, $2)", nullptr},
-      {"ex2 approx (f16|f16x2)", "T T", "half_exp2<F16>($1)", nullptr},
-      {"tanh approx (f16|f16x2)", "T T", "half_tanh<F16>($1)", nullptr},
   };
 }
 

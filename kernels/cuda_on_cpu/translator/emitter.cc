@@ -229,7 +229,6 @@ void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   const bool flushes = instruction.has("ftz");
   std::string expression = row.expression;
   for (size_t i = instruction.operands(); i-- > 1;) {
-    if (words[i][0] == 'x') continue;  // not part of the expression
     const Type type = operand_type(words[i], instruction);
     std::string operand = value(i, type);
     if (flushes && type == Type::f32) operand = fmt::format("flushed({})", operand);
@@ -240,8 +239,7 @@ void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   replace_all(expression, "{A}", cpp_type(instruction.type(0)));
   if (bit_width(own) > 1) replace_all(expression, "{U}", cpp_type(unsigned_type(own)));
   if (bit_width(own) > 1 && bit_width(own) < 64) replace_all(expression, "{W}", cpp_type(widened_type(own)));
-  replace_all(expression, "{bits}", std::to_string(bit_width(own)));
-  for (const auto& name : {"round", "op", "mode", "format"})
+  for (const auto& name : {"round", "op", "mode"})
     replace_all(expression, fmt::format("{{{}}}", name), instruction.choice(name));
   const Type result = operand_type(words[0], instruction);
   if (flushes && result == Type::f32) expression = fmt::format("flushed({})", expression);

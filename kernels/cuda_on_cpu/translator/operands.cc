@@ -85,22 +85,7 @@ std::string Emitter::constant(uint64_t bits, Type type, Type wanted) {
 
 std::string Emitter::special(const std::string& name, Type type) {
   static const std::map<std::string, std::string> known = [] {
-    std::map<std::string, std::string> result{{"%laneid", "thread.lane"},
-                                              {"%warpid", "thread.warp"},
-                                              {"%nwarpid", "warp_count(thread)"},
-                                              {"%lanemask_eq", "(1u << thread.lane)"},
-                                              {"%lanemask_lt", "((1u << thread.lane) - 1)"},
-                                              {"%lanemask_le", "((2u << thread.lane) - 1)"},
-                                              {"%lanemask_gt", "~((2u << thread.lane) - 1)"},
-                                              {"%lanemask_ge", "~((1u << thread.lane) - 1)"},
-                                              {"%clock", "uint32_t(clock_ticks())"},
-                                              {"%clock_hi", "uint32_t(clock_ticks() >> 32)"},
-                                              {"%clock64", "clock_ticks()"},
-                                              {"%globaltimer", "clock_ticks()"},
-                                              {"%globaltimer_lo", "uint32_t(clock_ticks())"},
-                                              {"%globaltimer_hi", "uint32_t(clock_ticks() >> 32)"},
-                                              {"%dynamic_smem_size", ""},
-                                              {"%total_smem_size", "thread.shared_bytes"}};
+    std::map<std::string, std::string> result{{"%laneid", "thread.lane"}};
     for (int d = 0; d < 3; ++d)
       for (const char* const array : {"tid", "ntid", "ctaid", "nctaid"})
         result[fmt::format("%{}.{}", array, "xyz"[d])] = fmt::format("thread.{}[{}]", array, d);
@@ -108,10 +93,7 @@ std::string Emitter::special(const std::string& name, Type type) {
   }();
   const auto found = known.find(name);
   if (found == known.end()) fail(fmt::format("unknown special register '{}'", name));
-  const std::string text = name == "%dynamic_smem_size"
-                               ? fmt::format("(thread.shared_bytes - {}u)", context_.static_shared_bytes)
-                               : found->second;
-  return fmt::format("{}({})", cpp_type(type), text);
+  return fmt::format("{}({})", cpp_type(type), found->second);
 }
 
 std::string Emitter::symbol_address(const Operand& operand) {

@@ -5,7 +5,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-enum class Kind { none, predicate, bits, unsigned_integer, integer, packed, real };
+enum class Kind { none, predicate, bits, unsigned_integer, integer, real };
 
 struct Description {
   Type type;
@@ -31,11 +31,7 @@ constexpr std::array kTypes{
     Description{Type::s16, "s16", 16, Kind::integer, "int16_t"},
     Description{Type::s32, "s32", 32, Kind::integer, "int32_t"},
     Description{Type::s64, "s64", 64, Kind::integer, "int64_t"},
-    Description{Type::f16, "f16", 16, Kind::packed, "uint16_t"},
-    Description{Type::bf16, "bf16", 16, Kind::packed, "uint16_t"},
-    Description{Type::f16x2, "f16x2", 32, Kind::packed, "uint32_t"},
-    Description{Type::bf16x2, "bf16x2", 32, Kind::packed, "uint32_t"},
-    Description{Type::tf32, "tf32", 32, Kind::packed, "uint32_t"},
+    Description{Type::tf32, "tf32", 32, Kind::bits, "uint32_t"},
     Description{Type::f32, "f32", 32, Kind::real, "float"},
     Description{Type::f64, "f64", 64, Kind::real, "double"},
 };

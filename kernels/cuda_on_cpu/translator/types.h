@@ -21,11 +21,7 @@ enum class Type {
   s16,
   s32,
   s64,
-  f16,
-  bf16,
-  f16x2,
-  bf16x2,
-  tf32,  // held as bits: uint16_t and uint32_t
+  tf32,  // held as bits
   f32,
   f64,
 };
