@@ -186,7 +186,7 @@ clean: ## remove what make has built
 	rmdir $(BUILD)/bin $(BUILD)/lib $(BUILD) 2>/dev/null || true
 
 # --- Not in the help: more tools for developers, beside compile_commands.json and those of kernels/cuda.mk ---
-.PHONY: answers bit-identical same-bits
+.PHONY: answers bit-identical
 
 # Rewrites the known answers in results/answers.csv.
 answers: build
@@ -196,7 +196,6 @@ answers: build
 bit-identical: build
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
 	$(HEARTBEAT) $(PYTHON) -m tools.bit_identical $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
-same-bits: bit-identical  # the former name
 
 # --- Steps of other targets, and of python/tools/setup/pip_build.py ---
 .PHONY: programs tests venv tools ready-to-test try-pytorch bundle-setup missing in-parallel

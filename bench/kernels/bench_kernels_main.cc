@@ -73,7 +73,6 @@ void require_known_benchmark_option(const CLI::App& app, const std::string& word
 void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
   app.add_option("--models", line.models, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
-  app.add_option("--networks", line.models)->delimiter(',')->group("");  // hidden alias
   app.add_option("--batches", line.batches, "Batch sizes")
       ->delimiter(',')
       ->check(CLI::PositiveNumber)

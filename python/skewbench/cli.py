@@ -26,8 +26,6 @@ COMMANDS = {
     "convert": "Import a graph, latency matrix or data partition.",
     "bench": "Measure communication, kernels and training speed.",
 }
-# {former name: current name}. The help does not list them.
-ALIASES = {"graph": "topology", "race": "leaderboard"}
 
 
 class Commands(Group):
@@ -37,7 +35,6 @@ class Commands(Group):
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        name = ALIASES.get(name, name)
         if name not in COMMANDS:
             return None
         return importlib.import_module(f"skewbench.commands.{name}").command

@@ -6,13 +6,13 @@ import re
 
 from skewbench.file_names import LAUNCH
 
-NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "timeout", "patience"}
+NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "timeout"}
 # These say where a case runs and what it writes. A change of any other option needs a new learning rate.
 KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
     *LAUNCH,
     *("device", "threads", "kernels", "exchange", "replica-check"),
-    *("checkpoint-every", "if-changed", "preflight", "save-model", "comm-trace", "timetable", "trace"),
+    *("checkpoint-every", "if-changed", "preflight", "save-model", "comm-trace", "trace"),
 }
 
 

@@ -85,13 +85,8 @@ std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
   return groups;
 }
 
-/// Former option names, which are accepted but not listed.
-const std::map<std::string, std::string> kRenamedOptions = {{"--patience", "--timeout"},
-                                                            {"--timetable", "--comm-trace"}};
-
 Option find_option(const std::string& dashed_name) {
   const std::string name = in_lower_case(dashed_name);
-  if (kRenamedOptions.contains(name)) return find_option(kRenamedOptions.at(name));
   static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
   std::vector<std::string> known;
   for (const OptionGroup& group : groups)
@@ -295,7 +290,6 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}",
           given["checkpoint-every"]);
-  if (given["if-changed"] == "refuse") given["if-changed"] = "error";       // the former name
   const std::vector<std::string> actions = {"error", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);

@@ -20,13 +20,6 @@ TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
 
 
-class TrainPart(click.Choice):
-    """Accepts `networks`, the former name of `models`."""
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return super().convert("models" if value.lower() == "networks" else value, param, ctx)
-
-
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:
     """Adds --cluster and --dry-run. The function gets them as a Target, and returns the exit code."""
 
@@ -87,7 +80,7 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
 
 
 @command.command("train")
-@click.option("--only", type=TrainPart(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
+@click.option("--only", type=click.Choice(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
 @click.option("--ranks", type=POSITIVE, default=2, metavar="N", help="MPI processes. [2]")
 @click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the default.")
 @benchmark

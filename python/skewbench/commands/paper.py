@@ -34,14 +34,7 @@ format_option = click.option(
 READING = "Comparing the runs with the papers"
 
 
-class PaperGroup(shared.Group):
-    """Accepts the former name of `paper status` as a hidden alias."""
-
-    def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        return super().get_command(ctx, "status" if name == "scoreboard" else name)
-
-
-@click.group(cls=PaperGroup)
+@click.group(cls=shared.Group)
 def command() -> None:
     """Reproduce published tables."""
 

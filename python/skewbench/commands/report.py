@@ -10,7 +10,7 @@ import click
 from skewbench import Error, names, paths
 from skewbench.bench import comm, comm_report, comm_results
 from skewbench.report import answer, findings_report, layout, table
-from skewbench.report.result_table import CLOCKS, METRICS, Grid
+from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
 from skewbench.spinner import Spinner
@@ -46,8 +46,7 @@ MAX_LINES = 80  # of tables in the terminal
 )
 @click.option(
     "--clock",
-    type=click.Choice([*CLOCKS, "simulated"]),
-    metavar="[measured|simulated]",
+    type=click.Choice(["measured", "simulated"]),
     help="Which times to show. [simulated if a case sets a network model or is stored, else measured]",
 )
 @click.option(

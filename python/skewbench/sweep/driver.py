@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from skewbench import Error, paths
 
 TIMEOUT = 300  # seconds
-HIDDEN_ALIASES = {"patience", "timetable"}  # former option names, which the driver accepts but does not list
 # Lines of the log (bench/train/io/progress.cc). The driver prints a row after it has written it to the result.
 EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<minutes>\d+):(?P<seconds>\d+)")
 # A row, or the step that a long silence has reached. NAME.running.txt has neither that step nor the total.
@@ -64,7 +63,7 @@ def arguments(options: dict) -> list[str]:
 def option_names() -> set[str]:
     """Returns the driver's options, without their dashes. Raises Error if it is not built."""
     entries = [line.split("\t") for line in _query("--list").splitlines()]
-    return {entry[1] for entry in entries if entry[0] == "option"} | HIDDEN_ALIASES
+    return {entry[1] for entry in entries if entry[0] == "option"}
 
 
 def parameter_defaults() -> dict[str, dict[str, str]]:

@@ -16,7 +16,7 @@ from skewbench.sweep.case import Case
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
 # These are off unless they are given.
-SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "comm_trace", "timetable", "trace")
+SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "comm_trace", "trace")
 
 
 @dataclass

@@ -42,12 +42,6 @@ class BenchKernelsTest(FolderTest):
             self.assertEqual(file["rows/case"][0].decode(), ROW)
             self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
 
-    def test_networks_is_a_hidden_alias_of_models(self):
-        rows = run("bin/bench_kernels", "--list", "--models=lenet").stdout
-        self.assertIn(ROW, rows)
-        self.assertEqual(run("bin/bench_kernels", "--list", "--networks=lenet").stdout, rows)
-        self.assertNotIn("--networks", run("bin/bench_kernels", "--help").stdout)
-
     def test_the_options_of_google_benchmark(self):
         def listed(pattern):
             options = ("--models=lenet", "--batches=8", "--benchmark_min_time=0.1s", "--benchmark_list_tests=true")

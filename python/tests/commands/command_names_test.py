@@ -7,7 +7,6 @@ from click.testing import CliRunner
 
 from skewbench import Error, cli, paths
 from skewbench.launch import progress
-from skewbench.sweep import expansion
 from skewbench.sweep.sweep_file import SweepFile
 
 
@@ -32,25 +31,6 @@ def test_commands_options_and_choices_work_in_any_letter_case():
 )
 def test_only_a_near_name_is_a_hint(line, ending):
     assert skewbench(line).endswith(f"{ending}\n")
-
-
-def test_graph_is_a_hidden_alias_of_topology():
-    assert "minimum spanning tree" in skewbench("graph tree --help")
-    assert "\n  graph " not in skewbench("--help")
-
-
-def test_networks_is_a_hidden_alias_of_models():
-    for part in ("networks", "models"):
-        assert skewbench(f"bench train --only {part} --dry-run").endswith("/bench_train\n")
-
-
-def test_a_sweep_with_former_option_names_has_the_same_case():
-    def case_name(options):
-        file = SweepFile({"name": "a", "defaults": {"dataset": "quadratics"}, "grid": [options]})
-        (case,) = expansion.expand(file).cases
-        return case.name
-
-    assert case_name({"patience": 5, "timetable": True}) == case_name({"timeout": 5, "comm-trace": True})
 
 
 def test_the_table_of_local_accuracy_can_be_printed_alone():

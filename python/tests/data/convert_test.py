@@ -366,4 +366,4 @@ def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(
         warning = read_attributes(file["environment"])["warning"]
         assert "uses 7 of 40 training samples, some of them repeatedly" in warning and unused in warning
         assert file["step"][-1] == 3
-    assert unused in run("graph tree --network links.csv --workers 2 --out tree.txt")
+    assert unused in run("topology tree --network links.csv --workers 2 --out tree.txt")

@@ -179,10 +179,6 @@ def test_an_entry_that_lacks_one_run_is_left_out_of_all_workloads_until_store_tr
     assert "Runs to train: 1," in capsys.readouterr().out
 
 
-def test_the_former_command_name_works(cli):
-    assert "--html" in cli("race", "--help").stdout
-
-
 def test_runs_stored_under_the_former_name_are_read(tmp_path, monkeypatch):
     for path in stored.SHIPPED.glob("leaderboard-gpt.*"):
         shutil.copy(path, tmp_path / path.name.replace("leaderboard", "race"))

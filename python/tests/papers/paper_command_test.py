@@ -86,11 +86,6 @@ def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypa
     assert "FAILED without a result" in paper("show", "qgm-introduction")
 
 
-def test_the_former_name_of_status_is_a_hidden_alias():
-    assert "reproduction status" in paper("scoreboard", "--help")
-    assert "scoreboard" not in paper("--help")
-
-
 def test_a_number_that_differs_is_shown_with_its_interval():
     rows = ReproductionStatus(comparison.stored_runs()).disagreements().rows
     assert ["dpa-fashion-mnist", "QG-DSGDm/0.01", "-12.3 [-21.9, -2.7]"] in rows

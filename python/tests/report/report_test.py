@@ -239,7 +239,6 @@ def test_a_missing_sweep_file_ends_with_one_line(cli):
     assert re.fullmatch(r"skewbench: .*absent.toml.*\n", cli("report", "absent.toml", code=1).stderr)
 
 
-def test_the_former_name_of_the_simulated_clock_is_an_alias(runs):
+def test_the_simulated_clock_can_be_chosen(runs):
     runs.write()
-    for name in ("simulated", "virtual"):
-        assert "simulated time" in report(runs.folder, "--table", "cost", "--clock", name)
+    assert "simulated time" in report(runs.folder, "--table", "cost", "--clock", "simulated")

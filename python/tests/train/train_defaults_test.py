@@ -2,7 +2,6 @@
 
 import re
 
-from skewbench.sweep import driver
 from tests.train.helpers import TrainTest, small
 
 
@@ -52,13 +51,6 @@ class SpellingsAndDefaults(TrainTest):
         self.assert_refused("try --model mlp", *data)
         self.assert_refused("need 512 samples per step, .* has 60; lower --batch", *data, "--model", "mlp")
         self.assert_refused("try --workers 3", *data, "--skew", "label-mod")
-
-    def test_renamed_options_keep_hidden_aliases(self):
-        self.assert_refused("--timeout must be", "--patience", "-1", "--show-case", out=None)
-        self.assert_refused("--comm-trace is given twice", "--timetable", "--comm-trace", "--show-case", out=None)
-        self.assertEqual(self.case("--if-changed refuse"), self.case("--if-changed error"))
-        self.assertNotRegex(self.run_train("--help-all")[1], "patience|timetable|refuse")
-        self.assertLessEqual({"patience", "timetable"}, driver.option_names())
 
     def test_a_network_without_links_inside_its_sites_gets_advice(self):
         path = self.folder / "links.csv"

@@ -36,7 +36,7 @@ def _escape(text: str) -> str:
 
 
 def _command_sections(context: click.Context, level: int) -> str:
-    """Returns the help of a command and of its subcommands, without the hidden aliases."""
+    """Returns the help of a command and of its subcommands, without the hidden ones."""
     if context.command.add_help_option:
         help_text = context.get_help()
     else:  # the command passes --help on to a program
