@@ -86,15 +86,19 @@ def command() -> None:
 @file_argument
 @out_option
 @click.option("--directed/--undirected", default=None, help="How to read the edges. [from the file]")
-@click.option("--header/--no-header", default=None, help="Whether to skip the first line. [from the file]")
-@click.option("--adjacency-list/--no-adjacency-list", default=None, help="A line is a node and its neighbours.")
+@click.option("--header/--no-header", default=None, help="Whether the first line is a header. [from the file]")
+@click.option(
+    "--format",
+    type=click.Choice(["edge-list", "matrix", "adjacency-list"]),
+    help="Format of a text file. [if its shape allows only one]",
+)
 @click.option("--largest-component", is_flag=True, help="Drop the nodes outside the largest component.")
 def convert_topology(
     file: Path,
     out: Path | None,
     directed: bool | None,
     header: bool | None,
-    adjacency_list: bool | None,
+    format: str | None,
     largest_component: bool,
 ) -> None:
     """Convert a graph for --topology.
@@ -106,7 +110,7 @@ def convert_topology(
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
     with Spinner("Converting the graph"):
-        _write_text(out, topology.convert(file, directed, header, adjacency_list, largest_component, notes))
+        _write_text(out, topology.convert(file, directed, header, format, largest_component, notes))
     _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
 
 
@@ -116,8 +120,8 @@ def convert_topology(
 @click.option("--unit", type=click.Choice(["s", "ms", "us", "km"]), help="Latency unit; 200 km = 1 ms. [required]")
 @click.option("--round-trip/--one-way", default=None, help="Round-trip times are halved. [required]")
 @click.option("--bandwidth", metavar="RATE", help="Link bandwidth, such as 1Gbit/s. [required]")
-@click.option("--column", metavar="NAME", help="Column or edge attribute with the latency.")
-@click.option("--header/--no-header", default=None, help="Whether a matrix starts with site IDs. [from the file]")
+@click.option("--column", metavar="NAME", help="Latency column of a table of links or a graph.")
+@click.option("--header/--no-header", default=None, help="Whether a matrix starts with site names. [from the file]")
 @click.option("--shortest-paths", is_flag=True, help="Route over other sites where a link is missing.")
 def convert_network(
     file: Path,
@@ -156,9 +160,9 @@ def convert_network(
 @click.option("--dataset", metavar="NAME", required=True, help="As in `skewbench train`; `own` for a task's data.")
 @click.option("--data", type=click.Path(path_type=Path), help="The folder of the dataset.")
 @click.option("--key", "keys", metavar="NAME", multiple=True, help="Key of the indices in a nested file. Repeatable.")
-@click.option("--clients", metavar="REGEX", help="The keys that are clients. Others are ignored.")
+@click.option("--clients", metavar="REGEX", help="The keys that are clients. [all, if they are numbered]")
 @click.option("--columns", nargs=2, metavar="SAMPLE CLIENT", help="Table columns, by name or zero-based index.")
-@click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0]")
+@click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0 if it occurs]")
 @click.option("--zero-padded", is_flag=True, help="Drop the zeros at the end of each list.")
 @click.option("--allow-repeats", is_flag=True, help="Keep samples that are listed more than once.")
 @click.option("--allow-pickle", is_flag=True, help="Load pickled objects. Only for files that you trust.")

@@ -78,16 +78,11 @@ def shards():
         ('Source,Target,Type\nSão Paulo,"b, c",x\n"b, c",a,x\na,NA,x\n', "São Paulo -> 0, b, c -> 1"),
         ("id,source,target\n7,0,1\n8,1,2\n9,2,3\n", "Skipped the header"),
         (",a,b,c,d\na,0,5,0,0\nb,5,0,1,0\nc,0,1,0,1\nd,0,0,1,0\n", "attributes: weight"),
-        ("a,b,c,d\n0,1,0,0\n1,0,1,0\n0,1,0,1\n0,0,1,0\n", "a -> 0"),
-        (",u,v\n0,2,3\n1,0,1\n2,1,2\n", "Skipped the header"),
+        ("i,j,weight\n0,1,5\n1,0,5\n1,2,5\n2,1,5\n2,3,5\n3,2,5\n", "Skipped the header"),
         ("0 1 {'weight': 4, 'a': 1}\n1 2 {}\n2 3 {'weight': 4, 'a': 1}\n", "such as weights"),
         ("(0, 0) (0, 1) {}\n(0, 1) (1, 0) {}\n(1, 0) (1, 1) {}\n", "(0, 1) -> 1"),
         ("%%MatrixMarket matrix coordinate pattern symmetric\n4 4 3\n2 1\n3 2\n4 3\n", "header '4 4 3'"),
-        ("1.0e+01 9.0e+00 0.5\r\n9.0e+00 2.0e+00 0.5\r\n1.0e+01 1.1e+01 2\r\n", "2 -> 0"),
         ("0 1 #first\n1\t2\n2\t3\n", "Workers: 4"),
-        ("0,1,2010-01-01\n1,2,2010-01-02\n2,3,2010-01-03\n", "Ignored all"),
-        ("0 1 inf inf\n1 0 1 inf\ninf 1 0 1\ninf inf 1 0\n", "adjacency matrix"),
-        ("0 1 0 0\n1 0 1 0\n0 1 0 1\n0 0 1 0\n", "adjacency matrix"),
         (
             'graph [ node [ id 1 label "é" ] node [ id 2 label "é" ] node [ id 3 ] node [ id 4 ]\n'
             + "".join(f"edge [ source {i} target {i + 1} km 5 ]\n" for i in (1, 1, 2, 3))
@@ -108,6 +103,24 @@ def test_what_networkx_writes_keeps_its_edges(suffix):
     convert("topology", None, name=f"in.{suffix}.gz")
     names = [line.split("'")[1] for line in Path("out").read_text().splitlines() if line.startswith("#")]
     assert {frozenset((names[i], names[j])) for i, j in edges()} == set(map(frozenset, graph.edges))
+
+
+@pytest.mark.parametrize(
+    "text, format",
+    [
+        ("0 1 2\n1 2 3\n2 3 0\n", "edge-list"),
+        ("1.0e+01 9.0e+00 0.5\r\n9.0e+00 2.0e+00 0.5\r\n1.0e+01 1.1e+01 2\r\n", "edge-list"),
+        (",u,v\n0,2,3\n1,0,1\n2,1,2\n", "edge-list"),
+        ("0 1 inf inf\n1 0 1 inf\ninf 1 0 1\ninf inf 1 0\n", "matrix"),
+        ("a,b,c,d\n0,1,0,0\n1,0,1,0\n0,1,0,1\n0,0,1,0\n", "matrix"),
+        ("1 0 2\n2 1 3\n0 1\n3 2\n", "adjacency-list"),
+    ],
+)
+def test_a_table_that_fits_several_formats_needs_the_option(text, format):
+    with pytest.raises(Error, match=f"--format {format}"):
+        convert("topology", text)
+    convert("topology", text, f"--format {format}")
+    assert edges() == CHAIN
 
 
 def test_an_adjacency_list_keeps_its_names_and_directions():
@@ -146,15 +159,12 @@ def test_an_ambiguous_graph_names_the_command_that_resolves_it(text, message, no
         ("in.txt", "  a b c\na - 20ms 40ms\nb 22ms - 60ms\nc 42ms 62ms -\n"),
         ("in.txt", "0 20 40\n22 0 60\n42 62 0\n"),
         ("in.csv", ",20,40\n22,,60\n42,62,\n"),
-        ("in.csv", ",0,1,2\n0,0,20,40\n1,22,0,60\n2,42,62,0\n"),
         ("in.csv", "a;b;c\n0;20;40\n22;0;60\n42;62;0\n"),
         ("in.csv", "0;20,0;40,0\n22,0;0;60,0\n42,0;62,0;0\n"),
         ("in.csv", "a,0,20,40\nb,22,0,60\nc,42,62,0\n"),
         ("in.txt", "3\n0 20 40\n22 0 60\n42 62 0\n"),
         ("in.txt", "3 3\na b c\n0 20 40\n22 0 60\n42 62 0\n"),
         ("in.txt", "3\na 0 20 40\nb 22 0 60\nc 42 62 0\n"),
-        ("in.csv", "1,2,3\n0,20,40\n22,0,60\n42,62,0\n"),
-        ("in.txt", "7 5 9\n7 0 20 40\n5 22 0 60\n9 42 62 0\n"),
         ("in.json", "[[null, 20, 40], [22, null, 60], [42, 62, null]]"),
         ("in.json", '{"a": {"c": 40, "b": 20}, "b": {"a": 22, "c": 60}, "c": {"a": 42, "b": 62}}'),
     ],
@@ -164,23 +174,35 @@ def test_a_latency_matrix_keeps_its_order_and_directions(name, text):
     assert latencies() == [10, 20, 11, 30, 21, 31]
 
 
-@pytest.mark.parametrize("text", [",2,4\n2,,6\n4,6,\n", "0\n2 0\n4 6 0\n", "0 2 4\n0 0 6\n-1 nan 0\n"])
-def test_symmetric_and_triangular_matrices(text):
-    convert("network", text, "--unit s --one-way --bandwidth 1GB/s")
+@pytest.mark.parametrize(
+    "text, option",
+    [
+        (",2,4\n2,,6\n4,6,\n", "--no-header"),
+        ("1,2,3\n0,2,4\n2,0,6\n4,6,0\n", "--header"),
+        ("7 5 9\n7 0 2 4\n5 2 0 6\n9 4 6 0\n", "--header"),
+        ("0\n2 0\n4 6 0\n", ""),
+        ("3\na\nb 2\nc 4 6\n", ""),
+        ("0 2 4\n0 0 6\n-1 nan 0\n", ""),
+    ],
+)
+def test_symmetric_and_triangular_matrices(text, option):
+    options = "--unit s --one-way --bandwidth 1GB/s"
+    if option:
+        with pytest.raises(Error, match=option):
+            convert("network", text, options)
+    convert("network", text, f"{options} {option}")
     assert latencies() == [2000, 4000, 2000, 6000, 4000, 6000]
 
 
 @pytest.mark.parametrize(
     "text, options, message",
     [
-        ("0 2 6\n2 0 4\n6 4 0\n", "", "needs --unit"),
-        ("0 1 2 3\n1 0 2 6\n2 2 0 4\n3 6 4 0\n", PINGS, "site IDs or latencies"),
-        ("0,0,1,2\n0,0,2,6\n1,2,0,4\n2,6,4,0\n", PINGS, "site IDs or latencies"),
-        ("0.0 11.0 25.0 70.0\n11 0 2 6\n25 2 0 4\n70 6 4 0\n", PINGS, "site IDs or latencies"),
-        ("0 9 5 7\n9 0.1 2 6\n5 2 0.1 4\n7 6 4 0.1\n", PINGS, "site IDs or latencies"),
+        ("a 0 2 6\nb 2 0 4\nc 6 4 0\n", "", "needs --unit"),
+        (",0,1,2\n0,0,2,6\n1,2,0,4\n2,6,4,0\n", PINGS, "names or values"),
+        ("0.0 11.0 25.0 70.0\n11 0 2 6\n25 2 0 4\n70 6 4 0\n", PINGS, "names or values"),
         ("0 2 *\n2 0 4\n* 4 0\n", PINGS, "no positive latency for 0 to 2"),
-        ("0 2 0\n2 0 4\n0 4 0\n", PINGS, "no positive latency for 0 to 2"),
-        ("a,b,rtt,speed\nx,y,1,9\nx,y,3,9\nx,z,6,9\ny,z,4,9\n", PINGS, "--column must name"),
+        ("0 2 0\n2 0 4\n0 4 0\n", f"{PINGS} --no-header", "no positive latency for 0 to 2"),
+        ("from,to,rtt,speed\nx,y,1,9\nx,y,3,9\nx,z,6,9\ny,z,4,9\n", PINGS, "--column must name"),
         (
             "graph [ node [ id 0 ] node [ id 1 ] node [ id 2 ] "
             "edge [ source 0 target 1 length 200 ] edge [ source 1 target 2 length 400 ] ]",
@@ -231,19 +253,10 @@ def test_a_client_for_each_sample():
 @pytest.mark.parametrize(
     "content, message",
     [
-        ([[6, 1, 3], [2, 40, 5]], "the index 40"),
-        ([[5, 0, 2, 0], [1, 39, 4, 0], [0, 0, 0, 0]], "repeats the sample indices 0"),
-        ([[5, 0, 2, 0, 0], [1, 39, 4, 0, 0]], "--zero-padded"),
-        (PAIRS, "a table"),
-        ([(f"c{client}", sample) for sample, client in PAIRS], "a table"),
-        (list(zip(*PAIRS)), "a table"),
-        ([{"index": sample, "client": client} for sample, client in PAIRS], "a table"),
-        ({"client": [0, 1, 0, 1, 0, 1], "index": [5, 1, 0, 39, 2, 4]}, "a table"),
-        ({"0": SHARDS[0], "1": SHARDS[1], "server": [7], "rest": [8]}, "server, rest may not be"),
-        ({"split": {"ann": SHARDS[0], "bob": SHARDS[1], "val": [7]}}, "val may not be"),
-        ({"train0": SHARDS[0], "train1": SHARDS[1], "val0": [7], "val1": [8]}, "under train0"),
-        ({"clients": SHARDS, "server": [7]}, "under clients, server"),
-        ({"train": SHARDS, "test": [[1], [2]], "alpha": 0.1}, "under train, test"),
+        ([[6, 1, 3], [2, 40, 5]], "no client has sample 0"),
+        ({"0": SHARDS[0], "1": SHARDS[1], "server": [7]}, "not all of 0, 1, server"),
+        ({"train0": SHARDS[0], "train1": SHARDS[1], "val0": [7], "val1": [8]}, "not all of train0"),
+        ({"train": SHARDS, "test": [[1], [2]], "alpha": 0.1}, "not all of train, test"),
         ([{"train": shard, "test": [3]} for shard in SHARDS], "under train, test"),
     ],
 )
@@ -252,39 +265,21 @@ def test_an_ambiguous_partition_names_the_command_that_resolves_it(content, mess
     assert shards() == SHARDS
 
 
-def test_indices_that_start_at_one_need_a_choice():
-    resolve("1 to 39, without 0", "partition", str([[1, 2], list(range(3, 40))]))
-    assert shards() == [[0, 1], list(range(2, 39))]
-
-
-@pytest.mark.parametrize("degree", [2, 3, 5])
-@pytest.mark.parametrize("header, separator", [("", " "), ("", ": "), ("6\n", "\t"), ("node neighbours\n", " ")])
-def test_a_regular_adjacency_list_is_not_read_as_weights(degree, header, separator):
-    graph = networkx.circulant_graph(6, {2: [1], 3: [1, 3], 5: [1, 2, 3]}[degree])
-    lines = [f"{node}{separator}{' '.join(map(str, graph[node]))}\n" for node in graph]
-    resolve("neighbours", "topology", header + "".join(lines))
-    assert edges() == set(graph.edges)
-
-
 @pytest.mark.parametrize(
-    "kind, text, options, note",
+    "content, options",
     [
-        ("topology", "0 1 1\n1 2 2\n2 3 1\n3 0 2\n", "", "edges: 4"),
-        ("topology", "0 1 2\n1 2 3\n2 3 0\n", "--no-adjacency-list", "edges: 3"),
-        ("network", "0 9 5 7\n9 0 2 6\n5 2 0 4\n7 6 4 0\n", PINGS, "If they are site IDs, pass --header."),
-        ("network", "0 1 2\n1 0 3\n2 3 0\n", f"{PINGS} --no-header", "Sites: 3."),
-        ("network", "a 0\nb 2 0\nc 4 6 0\n", PINGS, "Sites: 3."),
-        ("network", "7,5\n7,\n5,8,\n", PINGS, "latency: 4 to 4 ms"),
-        ("network", "3\na 0\nb 2 0\nc 4 6 0\n", PINGS, "Sites: 3."),
-        ("partition", "[[0, 1], [2, -1], [4, -1]]", "", "Workers: 3."),
-        ("partition", '{"valencia": [0], "laval": [1], "paris13": [2]}', "", "Workers: 3."),
-        ("partition", '{"0": [0], "1": [1], "server": [2]}', "--clients .*", "Workers: 3."),
-        ("partition", "[[1, 2], [3]]", "--zero-based", "Workers: 2."),
-        ("partition", "[[1, 2], [7]]", "", "If the file counts from 1, pass --one-based."),
+        ([[5, 0, 2, 0, 0], [1, 39, 4, 0, 0]], "--zero-padded"),
+        (PAIRS, "--columns 0 1"),
+        (list(zip(*PAIRS)), "--columns 0 1"),
+        ([{"index": sample, "client": client} for sample, client in PAIRS], "--columns index client"),
+        ({"ann": SHARDS[0], "bob": SHARDS[1]}, "--clients .*"),
     ],
 )
-def test_files_that_resemble_another_format_still_convert(kind, text, options, note):
-    assert note in convert(kind, text, options)
+def test_other_layouts_of_a_partition_need_their_option(content, options):
+    with pytest.raises(Error, match=options.split()[0]):
+        convert("partition", json.dumps(content))
+    convert("partition", json.dumps(content), options)
+    assert shards() == SHARDS
 
 
 def test_the_file_names_of_leaf_must_match_the_labels():
@@ -305,11 +300,12 @@ def test_the_file_names_of_leaf_must_match_the_labels():
     [
         ("topology", "# nothing\n", "", "no data"),
         ("topology", "New York Lima {}\nNew York Oslo {}\n", "", "names that contain blanks"),
-        ("topology", "0 1 2\n1 2\n", "", "adjacency list"),
+        ("topology", "0 1 2\n1 2\n", "--format edge-list", "not an edge like the others"),
+        ("topology", "node neighbours\n0 1 2\n1 2\n", "--format adjacency-list", "may be a header"),
         ("topology", "<graphml><graph", "", "NetworkX cannot read"),
         ("network", ",a,b\na,0,1\nc,1,0\n", PINGS, "is named b, c"),
-        ("network", "0 1 2\n0 3\n0\n", PINGS, "row 1 has 2 values for 3 sites"),
-        ("network", "0 1 2\n1 0 3\n", PINGS, "2 rows and 3 columns"),
+        ("network", "0 1 2\n0 3\n0\n", PINGS, "row 1 has 2 values, in a matrix of 3 rows"),
+        ("network", "0 1 2\n1 0 3\n", PINGS, "row 0 has 3 values"),
         ("network", "0 1 20\n0 2 30\n1 2 40\n", PINGS, "a matrix or links"),
         ("network", ",a,b\na,0,1s\nb,1,0\n", PINGS, "'1s', not a number of ms"),
         ("network", "0 1\n1 0\n", f"{PINGS} --bandwidth 100", "not '100'"),
@@ -317,7 +313,7 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("network", "0 2 lost\n2 0 4\nlost 4 0\n", PINGS, "'lost', not a number"),
         ("network", ",,\n2,,\n3,4,\n", PINGS, "include the diagonal"),
         ("partition", "[[0, 1, 1], [1, 0, 0]]", "", "mask"),
-        ("partition", '{"Train": [1, 2], "Test": [3]}', "", "under Train, Test"),
+        ("partition", '{"Train": [1, 2], "Test": [3]}', "", "not all of Train, Test"),
         ("partition", "[[0.5], [1]]", "", "client 0 has 0.5"),
         ("partition", "[[true], [false]]", "", "client 0 has True"),
         ("partition", '{"a": [0], "a": [1]}', "", "repeats the keys a"),
@@ -325,7 +321,7 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("partition", "[[0, 1, 2], [2, 3]]", "", "--allow-repeats"),
         ("partition", "[[0], [1]]", "--clients (", "not a regular expression"),
         ("partition", "[[0], [1]]", "--columns a b", "must name two columns"),
-        ("network", "1 2 3\n1 3 5\n2 3 4\n3 4 7\n", PINGS, "4 rows and 3 columns"),
+        ("network", "a,b,rtt\nx,y,1\nx,z,6\n", PINGS, "needs a header and --column"),
         ("partition", "[3, 1, 2]", "", "one list of 3 values"),
     ],
 )

@@ -7,20 +7,16 @@ import math
 import re
 import statistics
 from pathlib import Path
-from typing import Any
 
 import networkx
 
 from skewbench import Error
 from skewbench.data.convert import reading, topology
-from skewbench.data.convert.reading import Ambiguous, is_number
+from skewbench.data.convert.reading import NO_VALUE, Ambiguous, Entry, is_number
 from skewbench.names import first_few
 
 MILLISECONDS = {"s": 1000, "ms": 1, "us": 0.001, "km": 0.005}  # light in fibre travels 200 km in 1 ms
-NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null", "*", "?", "timeout")
-HEADER_HINT = "a list of links needs a header such as from,to,latency"
-
-Entry = tuple[str, str, Any]  # sender, receiver and latency, as the file has them
+SHAPE_HINT = "numeric site names need --header, and a table of links needs a header and --column"
 
 
 def read_latencies(
@@ -96,42 +92,22 @@ def _read_entries(
     path: Path, column: str | None, has_header: bool | None, notes: list[str]
 ) -> tuple[list[str], list[Entry]]:
     if reading.uncompressed(path).suffix in (".json", *reading.ARRAY_SUFFIXES):
-        return _object_entries(path, has_header, notes)
+        return _object_entries(path, has_header)
     graph = topology.read_graph_format(path)
     if graph is not None:
         return _link_entries(list(graph), list(graph.edges(data=True)), column, notes)
     rows = reading.table_rows(reading.read_text(path))
-    if _starts_with_count(rows):
-        if has_header is None:
-            has_header = len(rows) == int(rows[0][0]) + 2
-        notes.append(f"Skipped the count line '{' '.join(rows.pop(0))}'.")
-    rows = reading.with_endpoints_first(rows)
-    header, *body = rows
-    if column is None and not _lists_links(rows):
-        return _matrix_entries(rows, has_header, notes)
+    if column is None and not reading.names_endpoints(rows[0]):
+        counts = [str(count) for count in (len(rows) - 1, len(rows) - 2) if count > 1]  # without or with a header
+        if any(rows[0] in ([count], [count, count]) for count in counts):
+            notes.append(f"Skipped the count line '{' '.join(rows.pop(0))}'.")
+        return _matrix_entries(rows, has_header)
+    header, *body = reading.with_endpoints_first(rows)
     if is_number(header[-1]) or len(header) < 3 or any(not 2 <= len(row) <= len(header) for row in body):
-        raise Error("it is neither a square matrix nor a list of links below a header such as from,to,latency")
+        raise Error("it is not a table of links below a header such as from,to,latency")
     links = [(row[0], row[1], dict(zip(header[2:], row[2:]))) for row in body]
     sites = list(dict.fromkeys(site for row in body for site in row[:2]))
     return _link_entries(sites, links, column, notes)
-
-
-def _starts_with_count(rows: list[list[str]]) -> bool:
-    """Returns whether the first line is `n` or `n n`, above n rows and perhaps a header."""
-    first, *others = rows
-    is_triangle = all(len(row) == width and not _is_name(row[0]) for width, row in enumerate(rows, 1))
-    counts = [str(count) for count in (len(others), len(others) - 1) if count > 1]
-    return not is_triangle and any(first in ([count], [count, count]) for count in counts)
-
-
-def _lists_links(rows: list[list[str]]) -> bool:
-    """In a matrix, the first row is numeric or names other rows."""
-    header, *body = rows
-    senders = {row[0] for row in body}
-    if not header[0] or not _is_name(header[-1]) or not senders.isdisjoint(header):
-        return False
-    is_square = len(body) == len(header) and all(is_number(cell) for row in body for cell in row)
-    return not is_square or [cell.lower() for cell in header[:2]] in reading.ENDPOINT_COLUMNS
 
 
 def _link_entries(
@@ -139,7 +115,7 @@ def _link_entries(
 ) -> tuple[list[str], list[Entry]]:
     numeric = sorted({name for _, _, data in links for name, value in data.items() if re.match(r"\.?\d", str(value))})
     if not numeric:
-        raise Error("it is not a square matrix, and has no links with a numeric column or attribute")
+        raise Error("it has no links with a numeric column or attribute")
     if column not in numeric:
         raise Ambiguous("--column must name the latency of its links", *(["--column", name] for name in numeric))
     if len(numeric) > 1:
@@ -147,7 +123,7 @@ def _link_entries(
     return reading.in_worker_order(sites), [(sender, receiver, data.get(column)) for sender, receiver, data in links]
 
 
-def _object_entries(path: Path, has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
+def _object_entries(path: Path, has_header: bool | None) -> tuple[list[str], list[Entry]]:
     try:
         content = reading.read_object(path)
     except Ambiguous:
@@ -155,99 +131,20 @@ def _object_entries(path: Path, has_header: bool | None, notes: list[str]) -> tu
     while isinstance(content, dict) and len(content) == 1:
         (content,) = content.values()
     if content and isinstance(content, list) and all(row and isinstance(row, list) for row in content):
-        return _matrix_entries([[str(cell) for cell in row] for row in content], has_header, notes)
+        return _matrix_entries([[str(cell) for cell in row] for row in content], has_header)
     if not isinstance(content, dict) or not all(isinstance(row, dict) for row in content.values()):
         raise Error("it is neither a list of rows nor {sender: {receiver: latency}}")
     entries = [(sender, receiver, cell) for sender, row in content.items() for receiver, cell in row.items()]
     return list(dict.fromkeys(itertools.chain(content, *content.values()))), entries
 
 
-def _matrix_entries(rows: list[list[str]], has_header: bool | None, notes: list[str]) -> tuple[list[str], list[Entry]]:
-    senders, receivers, cells = _split_off_names(rows, has_header, notes)
-    if reading.repeated(senders):
-        raise Error(f"it has several rows for {first_few(reading.repeated(senders))}; {HEADER_HINT}")
-    if len(senders) != len(receivers):
-        shape = f"{len(senders)} rows and {len(receivers)} columns"
-        raise Error(f"its matrix has {shape}; a row of site IDs needs --header, and {HEADER_HINT}")
-    if set(senders) != set(receivers):
-        raise Error(f"only a row or only a column is named {first_few(sorted(set(senders) ^ set(receivers)))}")
-    is_lower_triangle = all(len(row) in (index, index + 1) for index, row in enumerate(cells))
-    entries = []
-    for sender, row in zip(senders, cells):
-        if any(row[len(receivers) :]) or (len(row) < len(receivers) and not is_lower_triangle):
-            raise Error(f"row {sender} has {len(row)} values for {len(receivers)} sites")
-        entries += [(sender, receiver, cell) for receiver, cell in zip(receivers, row)]
-    return senders, entries
-
-
-def _is_name(cell: str) -> bool:
-    return cell.lower() not in NO_VALUE and not is_number(re.sub(r"[mu]?s$", "", cell))
-
-
-def _has_header(rows: list[list[str]], notes: list[str]) -> bool:
-    """Returns whether the first row has the names or numeric IDs of the sites. Raises Ambiguous."""
-    header, *body = rows
-    first_column = [row[0] for row in body]
-    is_extra_row = len(header) == len(body)
-    ids = header if is_extra_row else header[1:]
-    if any(map(_is_name, header[1:])):
-        return is_extra_row or not any(map(is_number, first_column))
-    if len(ids) < 2 or not all(map(str.isdecimal, ids)) or reading.repeated(ids):
-        return False
-    if is_extra_row and len(body[-1]) <= len(ids):
-        return all(_is_smallest(row, index) for index, row in enumerate(body))
-    if sorted(ids) != sorted(first_column):
-        return False
-    if is_extra_row or _is_name(header[0]):
-        return True
-    numbers = list(map(int, ids))
-    counts_up = numbers in (list(range(len(ids))), list(range(1, len(ids) + 1)))
-    has_diagonal = all(len(row) > index and is_number(row[index]) for index, row in enumerate(body, 1))
-    if not is_number(header[0]) and (counts_up or has_diagonal):
-        return True
-    # The first row of a symmetric matrix of integers also equals its first column.
-    is_symmetric = rows == [list(column) for column in zip(*rows)]
-    has_fractions = any("." in cell for row in body for cell in row)
-    if counts_up or (len(ids) > 2 and (numbers == sorted(numbers) or has_fractions or not is_symmetric)):
-        message = f"its first row and column ({first_few(ids)}) may be site IDs or latencies"
-        raise Ambiguous(message, ["--header"], ["--no-header"])
-    notes.append("Read the first row and column as latencies. If they are site IDs, pass --header.")
-    return False
-
-
-def _is_smallest(row: list[str], index: int) -> bool:
-    """Returns whether a cell can be on the diagonal: it is missing, or no latency in its row is lower."""
-    if index >= len(row) or not is_number(row[index]):
-        return True
-    return not any(0 < float(cell) < float(row[index]) for cell in row if is_number(cell))
-
-
-def _split_off_names(
-    rows: list[list[str]], has_header: bool | None, notes: list[str]
-) -> tuple[list[str], list[str], list[list[str]]]:
-    """Returns the names of the rows, those of the columns, and the values. Unnamed sites get numbers."""
-    rows = [list(map(reading.plain_name, row)) for row in rows]
-    header, *body = rows
-    first_column = [row[0] for row in body]
-    numbers = [str(number) for number in range(len(rows))]
-    if has_header is None:
-        has_header = _has_header(rows, notes)
-    names_rows = any(map(_is_name, first_column)) and not any(map(is_number, first_column))
-    if has_header:
-        has_row_ids = sorted(header) == sorted(first_column) and len(body[-1]) > len(header)
-        if len(header) == len(body) and not names_rows and not has_row_ids:
-            return header, header, body
-        has_corner = len(header) > len(body) or header[0] not in first_column
-        return first_column, header[1:] if has_corner else header, [row[1:] for row in body]
-    if names_rows:
-        names = [header[0], *first_column]
-        return names, names, [row[1:] for row in rows]
+def _matrix_entries(rows: list[list[str]], has_header: bool | None) -> tuple[list[str], list[Entry]]:
     pairs = sorted(sorted(row[:2]) for row in rows)
     if pairs in ([["0", "1"], ["0", "2"], ["1", "2"]], [["1", "2"], ["1", "3"], ["2", "3"]]):
-        raise Error(
-            f"its three rows may be a matrix or links; a matrix needs the names of its sites, and {HEADER_HINT}"
-        )
-    is_lower_triangle = not any(any(row[index + 1 :]) for index, row in enumerate(rows))
-    if is_lower_triangle and is_number(header[0]) and float(header[0]) > 0:
-        raise Error("its triangle may or may not include the diagonal; start the row of each site with a name")
-    return numbers, [str(number) for number in range(max(map(len, rows)))], rows
+        raise Error("its three rows may be a matrix or links; add a header with the names of its sites or columns")
+    try:
+        return reading.matrix_entries(rows, has_header)
+    except Ambiguous:
+        raise
+    except Error as error:
+        raise Error(f"{error}; {SHAPE_HINT}") from None

@@ -17,17 +17,14 @@ from skewbench.data.graphs import programs
 from skewbench.names import first_few
 
 PADDING = -1
+MAX_CHOICES = 3  # that an error offers from a longer list
 MAX_INDEX = 2**53  # floats are exact up to here
-NOT_A_CLIENT = re.compile(
-    r"train|test|label|offsets|indices|sizes|counts|server|global|public|shared|holdout|validation"
-    r"|(?<![a-z])(e?val|valid|dev|index)(?![a-z])",
-    re.IGNORECASE,
-)
+TABLE_HINT = "a table of samples and their clients needs --columns"
 
 
 @dataclass(frozen=True)
 class Options:
-    """The options of `skewbench convert partition` that say how to read a file. None means auto-detect."""
+    """The options of `skewbench convert partition` that say how to read a file."""
 
     clients: str | None
     columns: tuple[str, str] | None
@@ -76,14 +73,13 @@ def convert(content: Any, labels: np.ndarray | None, options: Options, notes: li
     shards = {name: shard for name, shard in shards.items() if len(shard)}
     _check_repeats(list(shards.values()), options, notes)
     used = np.unique(np.concatenate(list(shards.values())))
+    has_known_base = options.one_based is not None or _is_flat_list(content) or (is_leaf and labels is not None)
+    if used[0] > 0 and not has_known_base:
+        raise Ambiguous("no client has sample 0, so it may count from 1", ["--one-based"], ["--zero-based"])
     if labels is not None:
-        _check_coverage(used, len(labels), options.one_based, notes)
+        _check_coverage(used, len(labels), bool(options.one_based), notes)
     if is_leaf and labels is not None:
         _check_leaf_labels(shards, select(content, ("user_data", "y")), labels)
-    elif used[0] > 0 and options.one_based is None and not _is_flat_list(content):
-        if used[-1] == len(used):
-            raise Ambiguous(f"its indices are 1 to {used[-1]}, without 0", ["--one-based"], ["--zero-based"])
-        notes.append("Counted from 0, but no client has sample 0. If the file counts from 1, pass --one-based.")
     reading.report_renumbering(list(shards), "clients", notes)
     sizes = [len(shard) for shard in shards.values()]
     notes.append(f"Workers: {len(shards)}. Shard size: {min(sizes)} to {max(sizes)}. Samples per epoch: {sum(sizes)}.")
@@ -123,7 +119,6 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
     if options.columns:
         return _clients_from_columns(_columns(entries), *options.columns)
     if options.clients is None:
-        _check_not_a_table(entries, options)
         _check_names(entries)
     if all(map(_is_flat_list, values)):
         return entries
@@ -131,9 +126,12 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
         entries = values[0]
     keys = [key for key, value in entries.items() if isinstance(value, (list, dict))]
     if not keys:
-        raise Error(f"it has no list of sample indices under {first_few(entries)}")
-    choices = [["--key", key] for key in keys]
-    raise Ambiguous(f"the training indices may be under {first_few(keys)}", *choices[: reading.MAX_CHOICES])
+        raise Error(f"it has no list of sample indices under {first_few(entries)}; {TABLE_HINT}")
+    raise Ambiguous(f"the training indices may be under {first_few(keys)}", *_first_choices("--key", keys))
+
+
+def _first_choices(option: str, values: list[str]) -> list[list[str]]:
+    return [[option, value] for value in values[:MAX_CHOICES]]
 
 
 def _matching(entries: dict, pattern: str, notes: list[str]) -> dict:
@@ -152,21 +150,13 @@ def _matching(entries: dict, pattern: str, notes: list[str]) -> dict:
 
 
 def _check_names(entries: dict) -> None:
-    """Raises Ambiguous for a key such as `test`, or one without a number among numbered clients."""
+    """Raises Ambiguous unless the keys differ only in their numbers. Other keys, such as `test`, may not be clients."""
     patterns = list(dict.fromkeys(map(reading.name_pattern, entries)))
-    likely = [pattern for pattern in patterns if not NOT_A_CLIENT.search(pattern)]
-    numbered = [pattern for pattern in likely if r"\d" in pattern]
-    if len(numbered) == 1 and len(patterns) < len(entries):
-        likely = numbered
-    if len(patterns) == 1 or likely == patterns:
+    if len(patterns) <= 1:
         return
-    others = [name for name in entries if reading.name_pattern(name) not in likely]
-    if len(entries) - len(others) > 1 and (numbered or all(map(_is_flat_list, entries.values()))):
-        message = f"{first_few(others)} may not be among its clients"
-        raise Ambiguous(message, ["--clients", "|".join(likely)], ["--clients", ".*"])
-    choices = [["--key", key] for key in entries if not re.search(r"\d", key)]
-    choices += [["--clients", pattern] for pattern in patterns if r"\d" in pattern]
-    raise Ambiguous(f"the training indices may be under {first_few(entries)}", *choices, ["--clients", ".*"])
+    numbered = [pattern for pattern in patterns if r"\d" in pattern]
+    choices = _first_choices("--clients", numbered) if numbered else _first_choices("--key", list(entries))
+    raise Ambiguous(f"not all of {first_few(entries)} may be clients", *choices, ["--clients", ".*"])
 
 
 def _columns(entries: dict) -> dict[str, list]:
@@ -179,22 +169,6 @@ def _columns(entries: dict) -> dict[str, list]:
             return {}
         entries = {key: [_by_name(row).get(key) for row in values] for key in _by_name(values[0])}
     return entries if all(map(_is_flat_list, entries.values())) else {}
-
-
-def _check_not_a_table(entries: dict, options: Options) -> None:
-    """Raises Ambiguous if one column may hold samples, and another, with fewer distinct values, their clients."""
-    columns = _columns(entries)
-    if options.zero_padded or (len(columns) > 2 and len(set(map(reading.name_pattern, columns))) == 1):
-        return
-    columns = {name: [value for value in column if not _is_padding(value)] for name, column in columns.items()}
-    samples = max(columns, key=lambda name: len(set(columns[name])), default="")
-    owners = [name for name in columns if name != samples and reading.repeated(columns[name])]
-    if owners and len(set(columns[samples])) > 2:  # else it is a mask
-        choices = [["--columns", samples, name] for name in owners[: reading.MAX_CHOICES]]
-        message = "it may be a table of samples and their clients, or a list for each client"
-        if all(reading.repeated(columns[name]) == [0] == columns[name][-1:] for name in owners):
-            choices.insert(0, ["--zero-padded"])
-        raise Ambiguous(message, *choices, ["--clients", ".*", "--allow-repeats"])
 
 
 def _clients_from_columns(columns: dict[str, list], samples: str, owners: str) -> dict[str, list]:
@@ -272,16 +246,13 @@ def _check_repeats(shards: list[np.ndarray], options: Options, notes: list[str])
     if used.tolist() == [0, 1]:
         raise Error("it has only zeros and ones; turn each client's mask into indices with numpy.flatnonzero()")
     if not options.allow_repeats:
-        padding = [["--zero-padded"]] if repeats[0] == 0 and any(shard[-1] == 0 for shard in shards) else []
-        raise Ambiguous(f"it repeats the sample indices {first_few(repeats)}", *padding, ["--allow-repeats"])
+        hints = f"{TABLE_HINT}, and lists that are padded with zeros need --zero-padded"
+        raise Ambiguous(f"it repeats the sample indices {first_few(repeats)}; {hints}", ["--allow-repeats"])
     notes.append(f"Samples that are listed repeatedly, and stay so: {len(repeats)}.")
 
 
-def _check_coverage(used: np.ndarray, size: int, one_based: bool | None, notes: list[str]) -> None:
+def _check_coverage(used: np.ndarray, size: int, one_based: bool, notes: list[str]) -> None:
     if used[-1] >= size:
-        message = f"it has the index {used[-1] + bool(one_based)}, but the dataset has {size} training samples"
-        if used[0] > 0 and used[-1] == size and one_based is None:
-            raise Ambiguous(message, ["--one-based"])
-        raise Error(message)
+        raise Error(f"it has the index {used[-1] + one_based}, but the dataset has {size} training samples")
     if len(used) < size:
         notes.append(f"Samples on no worker: {size - len(used)} of {size}.")

@@ -21,10 +21,12 @@ import numpy as np
 from skewbench import Error
 from skewbench.names import first_few
 
-MAX_CHOICES = 3  # that an Ambiguous error offers from a longer list
+NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null", "*", "?", "timeout")
 ARRAY_SUFFIXES = (".npy", ".npz", ".pkl", ".pickle")
 ENDPOINT_COLUMNS = (["source", "target"], ["source", "destination"], ["from", "to"], ["src", "dst"])
 ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge attributes of NetworkX
+
+Entry = tuple[str, str, Any]  # sender, receiver and value, as the file has them
 
 
 class Ambiguous(Error):
@@ -130,6 +132,11 @@ def table_rows(text: str) -> list[list[str]]:
     return rows
 
 
+def names_endpoints(row: list[str]) -> bool:
+    """Returns whether a row is the header of a table of edges, with columns such as source and target."""
+    return any(set(names) <= {cell.lower() for cell in row} for names in ENDPOINT_COLUMNS)
+
+
 def with_endpoints_first(rows: list[list[str]]) -> list[list[str]]:
     """Moves columns such as source and target to the front, if the first row names them."""
     header = [cell.lower() for cell in rows[0]]
@@ -140,6 +147,60 @@ def with_endpoints_first(rows: list[list[str]]) -> list[list[str]]:
             padding = [""] * len(header)
             return [[(row + padding)[column] for column in order] + row[len(header) :] for row in rows]
     return rows
+
+
+def matrix_entries(rows: list[list[str]], has_header: bool | None) -> tuple[list[str], list[Entry]]:
+    """Returns the names of the rows of a square matrix or of its lower triangle, and all its entries.
+
+    The first row and column may hold the names; otherwise they are numbers. None reads `has_header` from the first row.
+    Raises Ambiguous if that could be numeric names, and Error for another shape.
+    """
+    rows = [list(map(plain_name, row)) for row in rows]
+    if has_header is None:
+        has_header = _starts_with_names(rows)
+    header, body = (rows[0], rows[1:]) if has_header else ([], rows)
+    size = len(body)
+    if has_header and len(header) not in (size, size + 1):
+        raise Error(f"it has {size} rows below {len(header)} column names")
+    receivers = header[-size:] or [str(number) for number in range(size)]
+    senders = receivers
+    is_wider = has_header and (len(header) > size or any(any(row[size:]) for row in body))
+    has_row_names = is_wider or _are_names([row[0] for row in body])
+    if has_row_names:
+        senders = [row[0] for row in body]
+        body = [row[1:] for row in body]
+        if not has_header:
+            receivers = senders
+    if repeated(senders):
+        raise Error(f"it has several rows for {first_few(repeated(senders))}")
+    if set(senders) != set(receivers):
+        raise Error(f"only a row or only a column is named {first_few(sorted(set(senders) ^ set(receivers)))}")
+    is_triangle = not any(any(row[index + 1 :]) for index, row in enumerate(body))
+    if is_triangle and not has_row_names and is_number(body[0][0]) and float(body[0][0]) > 0:
+        raise Error("its triangle may or may not include the diagonal, so each row must start with a name")
+    entries = []
+    for index, (sender, row) in enumerate(zip(senders, body)):
+        if any(row[size:]) or len(row) < (index if is_triangle else size):
+            raise Error(f"row {sender} has {len(row)} values, in a matrix of {size} rows")
+        entries += [(sender, receiver, cell) for receiver, cell in zip(receivers, row)]
+    return senders, entries
+
+
+def _are_names(cells: list[str]) -> bool:
+    values = [re.sub(r"[mu]?s$", "", cell) for cell in cells if cell.lower() not in NO_VALUE]
+    return bool(values) and not any(map(is_number, values))
+
+
+def _starts_with_names(rows: list[list[str]]) -> bool:
+    """The first row of a symmetric matrix equals its first column, as numeric names do. Raises Ambiguous for both."""
+    (_, *names), *body = rows
+    if _are_names(names):
+        return True
+    if len(names) > 1 and not repeated(names) and all(map(str.isdecimal, names)):
+        if sorted(names) == sorted(row[0] for row in body):
+            message = f"its first row and column ({first_few(names)}) may be names or values"
+            raise Ambiguous(message, ["--header"], ["--no-header"])
+    return False
 
 
 def read_object(path: Path, allow_pickle: bool = False) -> Any:

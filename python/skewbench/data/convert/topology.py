@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import io
+import math
 import re
 from pathlib import Path
 
 import networkx
-import numpy as np
 
 from skewbench import Error
 from skewbench.data.convert import reading
@@ -16,26 +16,29 @@ from skewbench.data.graphs import edge_list
 from skewbench.names import first_few
 
 GML_START = re.compile(r"(?m)^\s*graph\s*\[")
-MAX_COLUMNS = 4  # two nodes, a weight and a time
+MAX_COLUMNS = 4  # of an edge list without a header: two nodes, a weight and a time
+FORMAT_BY_SUFFIX = {".adjlist": "adjacency-list", ".edgelist": "edge-list", ".mtx": "edge-list"}
 
 
 def convert(
     path: Path,
     directed: bool | None,
     header: bool | None,
-    adjacency_list: bool | None,
+    format: str | None,
     largest_component: bool,
     notes: list[str],
 ) -> str:
-    """Returns the edge list, and adds every change to `notes`. None means auto-detect. Raises Error."""
+    """Returns the edge list, and adds every change to `notes`. None leaves an option to the file. Raises Error."""
     graph = read_graph_format(path)
     if graph is None:
         text = reading.read_text(path)
-        if adjacency_list is None:
-            adjacency_list = reading.uncompressed(path).suffix == ".adjlist"
-            if not adjacency_list:
-                _check_not_an_adjacency_list(text)
-        graph = _read_adjacency_list(text, header) if adjacency_list else _read_table(text, header, notes)
+        format = format or FORMAT_BY_SUFFIX.get(reading.uncompressed(path).suffix) or _only_possible_format(text)
+        if format == "adjacency-list":
+            graph = _read_adjacency_list(text, header)
+        elif format == "matrix":
+            graph = _read_matrix(text, header, notes)
+        else:
+            graph = _read_edge_list(text, header, notes)
         if directed is None:
             directed = _is_directed_table(text, graph, notes)
     elif directed is None:
@@ -78,6 +81,35 @@ def _parse_gml(text: str) -> networkx.Graph:
     return networkx.relabel_nodes(graph, labels)
 
 
+def _table_rows(text: str) -> list[list[str]]:
+    return reading.table_rows(re.sub(r"(?m)^(directed|weighted)\s*$", "", text))
+
+
+def _only_possible_format(text: str) -> str:
+    """Returns the format that the shape of a table allows. Raises Ambiguous unless it is certain."""
+    if text.lstrip().startswith(("{", "[", "<")):
+        raise Error("it is not an edge list, an adjacency matrix or list, GML or GraphML")
+    rows = _table_rows(text)
+    first, *others = rows
+    width = max(map(len, rows))
+    has_attributes = rows[-1][-1].endswith("}")  # as NetworkX writes them
+    if width <= 2 or has_attributes or reading.names_endpoints(first) or text.startswith("%%MatrixMarket"):
+        return "edge-list"
+    possible = []
+    if width <= MAX_COLUMNS and all(len(row) == width for row in others):
+        possible.append("edge-list")
+    if abs(len(rows) - width) <= 1 and all(is_number(cell) for row in others for cell in row[1:]):
+        if not is_number(first[-1]) and first[-1] in [row[0] for row in others]:  # it names its rows and columns
+            return "matrix"
+        possible.append("matrix")
+    if not reading.repeated(row[0] for row in others):
+        possible.append("adjacency-list")
+    if possible not in (["edge-list"], ["matrix"]):  # almost any text is a valid adjacency list
+        choices = [["--format", format] for format in possible or ("edge-list", "matrix", "adjacency-list")]
+        raise Ambiguous("its shape does not tell its format", *choices)
+    return possible[0]
+
+
 def _adjacency_rows(text: str) -> list[list[str]]:
     """NetworkX's own parser would split a name such as (0, 1) into two nodes."""
     lines = [re.sub(r"#.*|^%.*|:(?=\s|$)", "", line) for line in text.splitlines()]
@@ -85,33 +117,15 @@ def _adjacency_rows(text: str) -> list[list[str]]:
     return [list(map(reading.plain_name, row)) for row in rows if row]
 
 
-def _lists_neighbours(rows: list[list[str]]) -> bool:
-    """Returns whether no node starts two rows, and what would be the weights of edges are further nodes."""
-    further = {cell for row in rows for cell in row[2:]}
-    if len(further) < 2 or reading.repeated(row[0] for row in rows):
-        return False
-    if any(map(reading.repeated, rows)) and not all(reading.repeated(row) == row[:1] for row in rows):
-        return False  # a row repeats a node only if every node is its own neighbour
-    return further <= {cell for row in rows for cell in row[:2]}
-
-
-def _check_not_an_adjacency_list(text: str) -> None:
-    rows = _adjacency_rows(text)
-    if not rows or [cell.lower() for cell in rows[0][:2]] in reading.ENDPOINT_COLUMNS:
-        return
-    is_title = not any(rows[0][0] in row[1:] for row in rows) and not is_number(rows[0][0])
-    is_count = len(rows[0]) <= 2 and rows[0][0] == str(len(rows) - 1)
-    choices = [["--adjacency-list", "--header"]] if (is_title or is_count) and _lists_neighbours(rows[1:]) else []
-    if _lists_neighbours(rows):
-        choices.append(["--adjacency-list"])
-    if choices:
-        raise Ambiguous(
-            "its lines may list the neighbours of a node, or hold weights", *choices, ["--no-adjacency-list"]
-        )
-
-
 def _read_adjacency_list(text: str, header: bool | None) -> networkx.MultiDiGraph:
-    rows = _adjacency_rows(text)[1 if header else 0 :]
+    rows = _adjacency_rows(text)
+    if header is None and len(rows) > 1:
+        first, *others = rows
+        is_count = len(first) <= 2 and first[0] == str(len(others))
+        if is_count or set(first).isdisjoint(node for row in others for node in row):
+            raise Ambiguous(f"its first line '{' '.join(first)}' may be a header", ["--header"], ["--no-header"])
+    if header:
+        rows = rows[1:]
     graph = networkx.MultiDiGraph()
     for node, *neighbours in rows:
         graph.add_node(node)
@@ -121,16 +135,23 @@ def _read_adjacency_list(text: str, header: bool | None) -> networkx.MultiDiGrap
     return graph
 
 
-def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.MultiDiGraph:
-    """Reads an edge list or an adjacency matrix."""
-    if text.lstrip().startswith(("{", "[", "<")):
-        raise Error("it is not an edge list, an adjacency matrix, GML or GraphML")
-    rows = reading.table_rows(re.sub(r"(?m)^(directed|weighted)\s*$", "", text))
-    matrix = _as_adjacency_matrix(rows)
-    if matrix is not None:
-        notes.append("Read an adjacency matrix: a finite entry above 0 is an edge from its row to its column.")
-        return matrix
-    rows = reading.with_endpoints_first(rows)
+def _read_matrix(text: str, header: bool | None, notes: list[str]) -> networkx.MultiDiGraph:
+    nodes, entries = reading.matrix_entries(_table_rows(text), header)
+    notes.append("Read an adjacency matrix: a finite entry above 0 is an edge from its row to its column.")
+    graph = networkx.MultiDiGraph()
+    graph.add_nodes_from(nodes)
+    for sender, receiver, cell in entries:
+        if cell.lower() in reading.NO_VALUE:
+            continue
+        if not is_number(cell):
+            raise Error(f"the entry from {sender} to {receiver} is '{cell}', not a number")
+        if 0 < float(cell) < math.inf:
+            graph.add_edge(sender, receiver, **({} if float(cell) == 1 else {"weight": cell}))
+    return graph
+
+
+def _read_edge_list(text: str, header: bool | None, notes: list[str]) -> networkx.MultiDiGraph:
+    rows = reading.with_endpoints_first(_table_rows(text))
     if header is None:
         header = text.startswith("%%MatrixMarket") or _has_header(rows)
     first_row = rows.pop(0) if header and rows else []
@@ -143,7 +164,7 @@ def _read_table(text: str, header: bool | None, notes: list[str]) -> networkx.Mu
         if not _is_edge(row, first_row or rows[0], has_header=len(first_row) > 1):
             raise Error(
                 f"the line '{' '.join(row):.60}' is not an edge like the others; separate names that contain blanks "
-                "with commas or tabs, and pass --adjacency-list for an adjacency list"
+                "with commas or tabs, or pass another --format"
             )
         graph.add_edge(*map(reading.plain_name, row[:2]))
     if any(row[2:] not in ([], ["{}"]) for row in rows):
@@ -165,43 +186,11 @@ def _is_edge(row: list[str], first_row: list[str], has_header: bool) -> bool:
     return has_same_width and len(row) <= MAX_COLUMNS and has_whole_names
 
 
-def _is_adjacency_matrix(rows: list[list[str]]) -> bool:
-    """A narrow square of numbers is an edge list, unless it is symmetric or has no value above 1."""
-    if len(rows) < 3 or not all(len(row) == len(rows) and all(map(is_number, row)) for row in rows):
-        return False
-    values = np.array(rows, dtype=float)
-    is_symmetric = np.array_equal(values, values.T) and not values.diagonal().any()
-    return len(rows) > MAX_COLUMNS or is_symmetric or values.max() <= 1
-
-
-def _as_adjacency_matrix(rows: list[list[str]]) -> networkx.MultiDiGraph | None:
-    """The first row and column may name the nodes. Returns None for other tables."""
-    header, *body = rows
-    first_column, inner = [row[0] for row in body], [row[1:] for row in body]
-    numbers = [str(node) for node in range(len(rows))]
-    if _is_adjacency_matrix(rows):
-        senders, receivers, values = numbers, numbers, rows
-    elif _is_adjacency_matrix(inner) and sorted(first_column) == sorted(header[-len(body) :]):
-        senders, receivers, values = first_column, header[-len(body) :], inner
-    elif _is_adjacency_matrix(body):
-        names = header if len(set(header)) == len(body) else numbers[:-1]
-        senders, receivers, values = names, names, body
-    else:
-        return None
-    graph = networkx.MultiDiGraph()
-    graph.add_nodes_from(senders)
-    for sender, row in zip(senders, values):
-        for receiver, entry in zip(receivers, map(float, row)):
-            if 0 < entry < np.inf:
-                graph.add_edge(sender, receiver, **({} if entry == 1 else {"weight": entry}))
-    return graph
-
-
 def _has_header(rows: list[list[str]]) -> bool:
     if len(rows) < 2:
         return False
     first, *others = rows
-    if len(first) == 1 or not first[0] or [cell.lower() for cell in first[:2]] in reading.ENDPOINT_COLUMNS:
+    if len(first) == 1 or not first[0] or reading.names_endpoints(first):
         return True
     nodes = {cell for row in others for cell in row[:2]}
     if all(map(is_number, nodes)) and not is_number(first[0]) and not is_number(first[1]):
