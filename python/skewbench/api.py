@@ -25,7 +25,7 @@ from skewbench.report import evaluations
 from skewbench.results import results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
-from skewbench.sweep import case_state, current_task, driver, grid, runner, sweep_cases
+from skewbench.sweep import case_state, driver, grid, runner, sweep_cases
 from skewbench.sweep.grid import Request
 
 if TYPE_CHECKING:
@@ -44,23 +44,22 @@ def train(
     cases: Iterable[dict] | None = None,
     out: str | os.PathLike | None = None,
     callback: Callable[[dict], object] | None = None,
-    again: bool = False,
     progress: bool = True,
     **options: object,
 ) -> pandas.DataFrame:
     """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
 
-    A case that has a result in `out` is not trained again, unless its samples, settings or files have changed since.
+    Every call trains, and resumes an interrupted run. Functions are sent with cloudpickle. The ranks import your
+    modules from their files, so they miss an assignment such as `config.WIDTH = 64`.
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
             None trains the built-in model that the option `model` names.
         cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
         out: a folder, or NAME.h5 for a single case. The default is a folder that lasts as long as this interpreter.
-            No result is overwritten: one that is trained again first moves to the subfolder older-N.
-        callback: receives each evaluation as it happens, as a dict with the columns of read(). The rows of a stored
-            result come at once. An exception in it ends the run, and is passed on.
-        again: whether to train even the cases that have a result.
+            Nothing is overwritten: an earlier result of the same name first moves to the subfolder older-N.
+        callback: receives each evaluation as it happens, as a dict with the columns of read(). An exception in it
+            ends the run, and is passed on.
         progress: whether to print the runs' logs.
         **options: those of `skewbench train --help-all`, with underscores: workers=16, eval_every="50steps",
             ranks=2. True gives a flag, and None selects the default. `algorithm` may be a function algorithm(w), or a
@@ -81,7 +80,6 @@ def train(
     if callback is not None and not callable(callback):
         raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
     folder, file = _split_destination(out)
-    current_task.TASKS.start(Path.cwd(), _python_variables())
     outcomes = []
     with _scratch_folder(folder) as scratch:
         requests = grid.expand({"task": task, **options}, cases, Path(scratch))
@@ -93,7 +91,7 @@ def train(
             request.environment = _python_variables()
             if file:
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
-            outcomes.append(_load_or_train(request, Path(scratch), callback, again, progress))
+            outcomes.append(_train_case(request, Path(scratch), callback, progress))
     for outcome in outcomes:
         environment = outcome.required_run.environment
         if "warning" in environment:
@@ -103,27 +101,20 @@ def train(
     return _frame(outcomes)
 
 
-def _load_or_train(request: Request, scratch: Path, callback: Callable | None, again: bool, progress: bool) -> Outcome:
-    """Returns the outcome of a case, which is trained unless the parent of `scratch` has a current result."""
+def _train_case(request: Request, scratch: Path, callback: Callable | None, progress: bool) -> Outcome:
+    """Trains a case in the parent of `scratch`, and returns its outcome."""
     folder = scratch.parent
-    outcome = sweep_cases.find_case(folder, request)
-    file = folder / f"{request.stem}.h5"
+    file = folder / f"{case_state.Folder(folder).find(request)}.h5"
     monitor = _Monitor(file, scratch / f"{request.stem}.log", callback, progress)
-    if outcome.state == "UNREADABLE" or (file.exists() and not outcome.complete):
-        raise Error(
-            f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
-        )
     archived = None
-    if outcome.complete:
-        reason = "again=True" if again else _retraining_reason(outcome, request)
-        if not reason:
-            if progress:
-                print(f"not trained again: {file} has the result", flush=True)
-            monitor.deliver(outcome)
-            return outcome
+    if os.path.lexists(file):
+        try:
+            results_file.read_run(file)
+        except results_file.UnreadableResult as error:  # it may be any file of the user's
+            raise Error(f"{file} will not be overwritten, but {error}; choose another out=") from None
         archived = runner.archive(file)
         if progress:
-            print(f"training again ({reason}); the earlier result is now {archived}", flush=True)
+            print(f"the earlier result is now {archived}", flush=True)
 
     ranks = request.requested_ranks or (launch.default_ranks(True, 1) if request.on_device else None)
     task = runner.Task(request, folder, ranks, log=monitor.log_file)
@@ -135,29 +126,6 @@ def _load_or_train(request: Request, scratch: Path, callback: Callable | None, a
         warnings.warn(f"{file} is already outdated{user_code.edits_text([outcome])}", stacklevel=3)
     monitor.deliver(outcome)
     return outcome
-
-
-def _retraining_reason(outcome: Outcome, request: Request) -> str:
-    """Says why a stored result is not what the request would give now. Empty if it is."""
-    if outcome.edited:
-        return f"{outcome.edited[0]} has changed"
-    if outcome.outdated:
-        return "skewbench has changed"
-    if outcome.required_run.lacks_model(request.options.get("save-model")):
-        return "the model was not saved"
-    environment = {"threads": "1", **outcome.required_run.environment}
-    options = request.options | {"ranks": request.requested_ranks}
-    for name in ("ranks", "threads", "variant"):  # not part of the case, but they affect its timings
-        if options.get(name) and str(options[name]) != environment.get(name):
-            return f"it was not run with {name}={options[name]}"
-    if options.get("replica-check") == "all" and environment.get("replica_check") != "all":
-        return "it was not run with replica_check=all"
-    data = re.search(r" --data[= ](.*?)( --|$)", environment.get("argv", ""))
-    if (data[1] if data else "") != str(request.options.get("data", "")):
-        return "data= names another folder"
-    if "trace" in request.options and not os.path.exists(request.options["trace"]):
-        return "there is no trace"
-    return ""
 
 
 class _Monitor:
@@ -206,7 +174,7 @@ class _Monitor:
     def finish(self, outcome: Outcome) -> None:
         """Turns the messages in the log into warnings, or into an Error if the run has left no result."""
         if outcome.state == "INTERRUPTED":
-            raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
+            raise Error("the run was asked to stop; the same case resumes from its checkpoint")
         messages = [line.partition(": ")[2] for line in self._lines if line.startswith(_MESSAGE_PREFIXES)]
         output = "" if self._progress else "".join(f"{line}\n" for line in self._output)
         if not outcome.complete:
@@ -251,9 +219,9 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         - payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
         - virtual_seconds, mean_route_taken: the slowest worker's simulated time, and its all-reduce algorithm.
         - file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
-          "OUTDATED" if a module or data file of yours that the run has read is different now.
+          "OUTDATED" if a module of yours that the run has imported is different now.
         - data_skew: the option `skew`. Other names that pandas uses, such as a metric `median`, get a trailing `_`.
-        - sources: only if runs have read different versions of such a file. It names the version.
+        - sources: only if runs had different versions of such a module, or of a task's data. It names the version.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
 
@@ -281,7 +249,11 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
     for note in results.notes:
         warnings.warn(note, stacklevel=2)
-    return _frame(results.cases) if by is None else _frame_by(results.cases, by)
+    if by:
+        return _frame_by(results.cases, by)
+    rows = _frame(results.cases)
+    rows.attrs["notes"] += user_code.unchecked_notes(results.cases)
+    return rows
 
 
 def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:

@@ -6,6 +6,7 @@ import functools
 import os
 import re
 import subprocess
+import zlib
 from pathlib import Path
 
 from skewbench import Error
@@ -19,6 +20,8 @@ ROOT = PACKAGE.parents[1] if IN_CLONE else PACKAGE / "share"
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
 # The current folder at start-up. New results go to results/ below it.
 WORK = Path.cwd()
+
+SUBMITTED_PACKAGE = "SKEWBENCH_SUBMITTED_PACKAGE"  # this variable gives a job the package_checksum() of its submission
 
 EXAMPLES = "python/examples/"  # below ROOT
 # Some examples name their former folder, bench/python/examples. They cannot be edited: stored runs have their hashes.
@@ -47,6 +50,18 @@ def require_current(program: Path) -> None:
     if not record.exists() or record.read_bytes() != current:
         options = "" if build.resolve() == (ROOT / "build").resolve() else f" BUILD={build}"
         raise Error(f"the sources have changed since {relative(program)} was built; run `make build{options}` first")
+
+
+def package_checksum() -> str:
+    """Returns a checksum of the modules that run beside the driver, and so must be of its version."""
+    files = sorted([*PACKAGE.glob("*.py"), *PACKAGE.glob("pytorch/**/*.py")])
+    return f"{zlib.crc32(b''.join(file.read_bytes() for file in files)):08x}"
+
+
+def require_submitted_package() -> None:
+    """Raises Error in a job whose copy of the driver is of another version than this package."""
+    if SUBMITTED_PACKAGE in os.environ and os.environ[SUBMITTED_PACKAGE] != package_checksum():
+        raise Error(f"{PACKAGE} has changed since this job was submitted; submit the case again")
 
 
 def find(path: str | os.PathLike) -> Path:

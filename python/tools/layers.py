@@ -42,10 +42,10 @@ IMPORTS = [
     ["leaderboard", "bench", "papers"],
     ["sweep"],
     ["report"],
-    ["launch", "pytorch worker pickled_task"],
+    ["launch", "pytorch worker"],
     ["results"],
     ["data"],
-    ["file_names hdf5_file names option_values packages paths spinner toml_file user_sources"],
+    ["file_checksum file_names hdf5_file names option_values paths spinner toml_file user_sources"],
 ]
 # {a folder or module of the package: its row and its group}
 PLACES = {name: (row, group) for row, groups in enumerate(IMPORTS) for group in groups for name in group.split()}

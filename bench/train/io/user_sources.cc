@@ -3,7 +3,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <iterator>
 #include <map>
 #include <set>
@@ -47,11 +46,9 @@ void require_same_sources(const std::string& sources) {
     const std::size_t first = word.find(':'), last = word.rfind(':');
     const std::string checksum = word.substr(0, first), key = word.substr(first, last - first);
     const std::string path = word.substr(last + 1);
-    std::error_code ignored;
-    const bool is_file = path.starts_with('/') && !std::filesystem::is_directory(path, ignored);
-    if (!is_file || !(key.starts_with(":algorithm:") || path.ends_with(".py"))) continue;
+    if (!path.starts_with('/')) continue;  // the task, which LoadedCase compares
     const std::string& expected = checksums.emplace(key, checksum).first->second;
-    REQUIRE(checksum == expected, "the ranks have read different versions of {}; copy one to all hosts", path);
+    REQUIRE(checksum == expected, "the ranks have imported different versions of {}; copy one to all hosts", path);
   }
 }
 

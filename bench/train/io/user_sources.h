@@ -1,4 +1,4 @@
-// The modules and data files of the user's that a run has read. python/skewbench/user_sources.py records them.
+// The checksums of the user's modules and task. python/skewbench/user_sources.py computes them.
 #pragma once
 
 #include <string>
@@ -10,18 +10,17 @@ namespace skewbench::train {
 
 class PythonProcess;
 
-/// Collective. Returns a word for each file that any rank has read so far, sorted, each after a blank.
-/// The files of an `earlier` such text count as read, with their present content.
+/// Collective. Returns words for the task and the modules that any rank has imported, sorted, each after a blank.
+/// The modules of an `earlier` such text count as imported, with their present content.
 /// `processes` are this rank's; null pointers are skipped, and must be null on all ranks.
 /// Python also completes its replica check, so call this before writing a checkpoint or a result.
 std::string gather_user_sources(const exchange::Communicator& communicator,
                                 const std::vector<PythonProcess*>& processes, const std::string& earlier);
 
-/// Throws if a text of gather_user_sources() has two versions of a module, or of a file that the algorithm has read.
-/// A task's data is compared by its samples instead.
+/// Throws if a text of gather_user_sources() has two versions of a module.
 void require_same_sources(const std::string& sources);
 
-/// Returns the path of the first file of `earlier` that `present` lacks or has with another content, or "".
+/// Returns the path of the first source of `earlier` that `present` lacks or has with another content, or "".
 /// Files may have moved.
 std::string first_changed_source(const std::string& earlier, const std::string& present);
 

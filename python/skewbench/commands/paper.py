@@ -79,7 +79,7 @@ def run(
     files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
     if cluster and slurm.read_cluster(cluster).reserves_gpus:
         files = [file.on_gpus() for file in files]
-    parts = training.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run))
+    parts = training.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run), dry_run=dry_run)
     if cluster:
         training.submit_table(parts, cluster, dry_run)
         return

@@ -51,9 +51,9 @@ def command() -> None:
 )
 @click.option(
     "--again",
-    metavar="all|REGEX",
+    metavar="outdated|all|REGEX",
     callback=shared.check_pattern,
-    help="Replace the outdated results of these cases.",
+    help="Replace the outdated results. With all or REGEX, also repeat every such case that runs your Python code.",
 )
 @shared.store
 @shared.dry_run
@@ -73,9 +73,12 @@ def run(
     Results and logs go to ./results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
-    sweep = sweeps.load(sweep_file.load(file, overrides), only)
-    runner = Runner(Settings(jobs, ranks, timeout, again="" if again == "all" else again, store=store))
-    sweeps.run(runner, sweep, dry_run)
+    sweep = sweeps.load(sweep_file.load(file, overrides), only, build_tasks=not dry_run)
+    pattern = "" if again in ("outdated", "all") else again
+    runner = Runner(Settings(jobs, ranks, timeout, again=pattern, store=store))
+    sweeps.run(runner, sweep, dry_run, repeated=None if again == "outdated" else pattern)
+    if runner.is_stopped and again not in (None, "outdated"):
+        say("To keep the new results when you resume, pass --again outdated instead.")
     if not (dry_run or sweep.brief or runner.is_stopped):
         advise("For a table and figures", ["report", file])
     sys.exit(runner.finish())
@@ -143,4 +146,4 @@ def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bo
     grid = sweep_file.load(file, overrides)
     if slurm.read_cluster(cluster).reserves_gpus:
         grid = grid.on_gpus()
-    slurm.submit_sweep(sweeps.load(grid, only), cluster, dry_run)
+    slurm.submit_sweep(sweeps.load(grid, only, build_tasks=not dry_run), cluster, dry_run)

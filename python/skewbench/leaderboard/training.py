@@ -21,7 +21,7 @@ from skewbench.results import stored
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import Run, read_run
 from skewbench.spinner import Spinner
-from skewbench.sweep import case_state, driver, inputs, sweep_cases, sweeps
+from skewbench.sweep import case_state, current_task, driver, inputs, sweep_cases, sweeps
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep, cases_of
 from skewbench.sweep.runner import Runner
@@ -91,9 +91,12 @@ class LeaderboardRuns:
         """Returns the runs that have to be trained, each once."""
         folder_state = case_state.Folder(self.folder)
         distinct = {trial.case.name: trial for trial in self.unstored()}.values()
-        return [
-            trial for trial in distinct if runner.is_due(sweep_cases.find_case(self.folder, trial.case, folder_state))
-        ]
+        pending = []
+        for trial in distinct:
+            outcome = sweep_cases.find_case(self.folder, trial.case, folder_state)
+            if runner.is_due(current_task.checked(trial.case, outcome)):
+                pending.append(trial)
+        return pending
 
     def train(self, runner: Runner) -> None:
         """Trains the pending runs. With --store, it also stores those that had already finished."""

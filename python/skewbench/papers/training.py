@@ -13,7 +13,9 @@ from skewbench.sweep.sweeps import Part
 from skewbench.sweep.tune import first_trials
 
 
-def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_gpu_here: bool) -> list[Part]:
+def table_parts(
+    name: str, files: list[SweepFile], tune: bool, only: str, needs_gpu_here: bool, dry_run: bool
+) -> list[Part]:
     """Returns those sweeps of a table that have a case matching `only`. Raises Error.
 
     A sweep with published learning rates leaves out its untuned cases, unless `tune` is set.
@@ -30,7 +32,7 @@ def table_parts(name: str, files: list[SweepFile], tune: bool, only: str, needs_
         )
     parts = []
     for file in files:
-        check_tasks(file)
+        check_tasks(file, build=not dry_run)
         untuned = file.untuned()
         if untuned and not tune and any("lr" in choice for choice in file.choices):
             say(f"{file.name}: published learning rates only; --tune also searches {len(untuned)} of our own")

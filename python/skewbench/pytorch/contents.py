@@ -1,4 +1,4 @@
-"""Computes a checksum of the contents of any Python object, and tells the user's modules from libraries.
+"""Computes a checksum of the contents of any Python object.
 
 Objects are traversed by the pickle protocol, or else through the garbage collector. Results record such a checksum of
 their task, so a change of the method makes them outdated.
@@ -7,7 +7,6 @@ their task, so a change of the method makes them outdated.
 from __future__ import annotations
 
 import ctypes
-import functools
 import gc
 import io
 import os
@@ -56,7 +55,7 @@ def _children(value: object) -> list:
     if isinstance(value, (types.ModuleType, types.CodeType, io.IOBase)):
         return []
     if isinstance(value, type):
-        if is_library(sys.modules.get(value.__module__)):
+        if _is_library(sys.modules.get(value.__module__)):
             return [value.__qualname__]
         return [*value.__bases__, *variables(value).items()]
     if isinstance(value, types.FunctionType):
@@ -88,16 +87,6 @@ def _visit_tensor(tensor: torch.Tensor, crc: int) -> tuple[int, list]:
     return crc, [f"{tensor.dtype}{tensor.shape}", tensor.grad if tensor.is_leaf else None]
 
 
-@functools.cache
-def names_in(code: types.CodeType) -> list[str]:
-    """Returns the globals, modules and attributes that code names."""
-    names = list(code.co_names)
-    for inner in code.co_consts:
-        if isinstance(inner, types.CodeType):
-            names += names_in(inner)
-    return names
-
-
 def variables(owner: object) -> dict[str, object]:
     """Returns the variables and functions of a module or class, without those that Python keeps there."""
     return {
@@ -107,14 +96,6 @@ def variables(owner: object) -> dict[str, object]:
     }
 
 
-def is_users(module: object) -> bool:
-    """Returns whether a module has a file of the user's. PyTorch has none, wherever it was built."""
-    if type(module) is not types.ModuleType or module.__name__.partition(".")[0] in ("torch", "__main__"):
-        return False
-    file = vars(module).get("__file__") or ""
-    return file.endswith(".py") and user_sources.is_users(os.path.abspath(file))
-
-
-def is_library(module: types.ModuleType | None) -> bool:
+def _is_library(module: types.ModuleType | None) -> bool:
     """Returns whether a module is neither the user's nor the main script."""
-    return module is not None and module.__name__ != "__main__" and not is_users(module)
+    return module is not None and module.__name__ != "__main__" and not user_sources.module_file(module)

@@ -29,10 +29,11 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 import skewbench
-from skewbench import Error, user_sources
+from skewbench import Error, paths, user_sources
 from skewbench.pytorch.rank import Connection, tensor_at
 from skewbench.pytorch.replica import Replica, protect_files
 from skewbench.pytorch.user_file import load_function, parse_arguments
+from skewbench.user_sources import Source
 
 if TYPE_CHECKING:
     from skewbench.pytorch.saved_model import Writer
@@ -91,6 +92,8 @@ class TaskServer:
         self._synchronise = lambda: None
         self._initial_model: str | None = None
         self._model_writer: Writer | None = None
+        self._task_checksums: dict[str, str] = {}  # of TASK and COMMON_TASK
+        self._modules = user_sources.ImportedModules("task", file)
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Handles a request, and waits for the device. The rank may then use the vectors on its own stream."""
@@ -98,9 +101,11 @@ class TaskServer:
         self._synchronise()
         return reply or ()
 
-    def check(self) -> None:
-        """Completes the check for hidden state."""
+    def sources(self, earlier: list[Source]) -> list[Source]:
+        """Completes the check for hidden state, and returns the checksums of the user's modules and of the task."""
         self._runner.check()
+        tasks = [Source(crc, "task", name, user_sources.TASK) for name, crc in self._task_checksums.items() if crc]
+        return self._modules.sources(earlier) + tasks
 
     def _start_from(self, path):
         self._initial_model = os.fsdecode(bytes.fromhex(path))
@@ -109,25 +114,30 @@ class TaskServer:
         seed, options = int(seed), (int(threads), device, precision)
         torch = configure_pytorch(int(threads), "cpu", precision)  # CUDA must not be initialised before a fork
         importlib.import_module("skewbench.pytorch.tasks.task_runner")  # once for all processes
+        if user_sources.ANSWER_FILE in os.environ:
+            Path(os.environ[user_sources.ANSWER_FILE]).write_text(self._build(seed, *options))
+            os._exit(0)
         is_common = seed == user_sources.COMMON_SEED
         common, reference, replica_error = "", None, None
-        if user_sources.ANSWER_FILE not in os.environ:
-            if not is_common:
-                with contextlib.suppress(Error), contextlib.closing(Replica(self)) as replica:
-                    common = replica.call("_build", user_sources.COMMON_SEED, *options)
-            try:
-                with contextlib.closing(Replica(self)) as replica:
-                    reference = replica.call("_reference", seed, *options)
-            except Error as error:
-                replica_error = error  # if this process fails too, it has the traceback
+        if not is_common:
+            with contextlib.suppress(Error), contextlib.closing(Replica(self)) as replica:
+                common = replica.call("_build", user_sources.COMMON_SEED, *options)
+        try:
+            with contextlib.closing(Replica(self)) as replica:
+                reference = replica.call("_reference", seed, *options)
+        except Error as error:
+            replica_error = error  # if this process fails too, it has the traceback
         checksum = self._build(seed, *options, reference)
         if replica_error:
             raise replica_error
-        user_sources.RECORDER.note_task(checksum, checksum if is_common else common)
+        self._task_checksums = {
+            user_sources.TASK: checksum,
+            user_sources.COMMON_TASK: checksum if is_common else common,
+        }
         return (
             platform.python_version(),
             torch.__version__,
-            self._runner.fingerprint(),
+            self._fingerprint,
             int(self._runner.has_accuracy),
             int(self._takes_images),
             self._runner.eval_batch,
@@ -147,8 +157,7 @@ class TaskServer:
 
         self._rank.use_in_this_process()
         self._data = Data(self._rank, self._seed, self._folder)
-        with user_sources.RECORDER.loading():
-            task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
+        task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
         modules_checksum = task_checksum.modules_checksum(task) if isinstance(task, TorchTask) else 0
         if self._initial_model and isinstance(task, TorchTask):
             from skewbench.pytorch import saved_model
@@ -173,6 +182,9 @@ class TaskServer:
         self._runner = TaskRunner(task, device, reference, self._check_all)
         seed_generators(self._seed)
         samples_checksum = task_checksum.samples_checksum(task, self._runner.samples_repeat)
+        self._fingerprint = self._runner.fingerprint()  # the ranks compare it, as they do the initial parameters
+        if self._runner.samples_repeat:
+            self._fingerprint += f"{samples_checksum:08x}"
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None
         self._train_count = len(task.train)
@@ -259,6 +271,7 @@ class AlgorithmServer:
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
+        self._modules = user_sources.ImportedModules("algorithm", file)
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Handles a request, and returns the words of the reply."""
@@ -266,9 +279,10 @@ class AlgorithmServer:
             return self._load(*words)
         return getattr(self._runner, request)(*words) or ()
 
-    def check(self) -> None:
-        """Completes the check for hidden state."""
+    def sources(self, earlier: list[Source]) -> list[Source]:
+        """Completes the check for hidden state, and returns the checksums of the user's modules."""
         self._check.flush()
+        return self._modules.sources(earlier)
 
     def repeat(self, *arguments: Any) -> list[int]:
         """Runs AlgorithmRunner.repeat() in the replica."""
@@ -304,8 +318,7 @@ class AlgorithmServer:
         from skewbench.pytorch.algorithm_runner import AlgorithmRunner
 
         seed_generators(self._run.seed)
-        with user_sources.RECORDER.loading():
-            function = load_function(self._file, "algorithm", self._arguments)
+        function = load_function(self._file, "algorithm", self._arguments)
         self._runner = AlgorithmRunner(function, self._arguments, self._run, check)
 
 
@@ -355,7 +368,6 @@ def main(kind: str, file: str, *more: str) -> None:
     threading.Thread(target=exit_with_rank, daemon=True).start()
     survive_sigterm()
     keep_freed_memory()
-    user_sources.RECORDER.start(kind, file)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
     rank = Connection(SOCKET)
@@ -363,9 +375,11 @@ def main(kind: str, file: str, *more: str) -> None:
     while True:
         request = rank.receive()
         try:
+            if request[0] == "load":
+                paths.require_submitted_package()
             if request[0] == "sources":  # precedes every checkpoint and the result
-                server.check()
-                reply = "done", *user_sources.RECORDER.words(user_sources.parse(" ".join(request[1:])))
+                sources = server.sources(user_sources.parse(" ".join(request[1:])))
+                reply = "done", *(source.word() for source in sources)
             else:
                 reply = "done", *server.answer(*request)
         except BaseException as error:  # includes a sys.exit() in the user's code

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from skewbench import Error, user_sources
+from skewbench import Error, file_checksum
 from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, worker_graphs
 from skewbench.report.curves import Curve, Quantity
 from skewbench.report.figure_style import QUIET, plt, ticker
@@ -57,7 +57,7 @@ def save_drawings(named: Iterator[tuple[str, Drawing | None]], folder: Path) -> 
             if drawing is not None:
                 files = [folder / f"{name}.{kind}" for kind in ("svg", "pdf", "png")]
                 figure_style.save(drawing.figure, *files)
-                drawn.writelines(f"{user_sources.checksum(str(file))} {file.name}\n" for file in files)
+                drawn.writelines(f"{file_checksum.checksum(str(file))} {file.name}\n" for file in files)
                 drawings[name] = drawing
     return drawings
 
@@ -69,7 +69,7 @@ def _remove_earlier_figures(folder: Path) -> None:
     for line in (folder / DRAWN).read_text(encoding="utf-8", errors="replace").splitlines():
         checksum, _, name = line.partition(" ")
         file = folder / Path(name).name
-        if file.is_file() and user_sources.checksum(str(file)) == checksum:
+        if file.is_file() and file_checksum.checksum(str(file)) == checksum:
             file.unlink(missing_ok=True)
 
 

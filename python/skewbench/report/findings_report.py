@@ -104,7 +104,7 @@ def _notes(claim: Claim) -> list[str]:
         notes.append(note)
     if len(runs) < len(cases):
         edited = any(case.edited for case in cases)
-        command = f"skewbench sweep run {claim.path}{' --again all' if edited else ''}"
+        command = f"skewbench sweep run {claim.path}{' --again outdated' if edited else ''}"
         notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing or outdated: `{command}`")
     return notes
 

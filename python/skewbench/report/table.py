@@ -385,7 +385,8 @@ def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
         if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
             reason = f" ({case.reason})" if case.reason else ""
             notes.append(f"{state_text(case.state)}: {case.name}{reason}")
-    return notes + stored.notes(grid.cases) + user_code.report_notes(grid.cases) + sweep.notes
+    notes += stored.notes(grid.cases) + user_code.report_notes(grid.cases) + user_code.unchecked_notes(grid.cases)
+    return notes + sweep.notes
 
 
 def _warning_notes(grid: Grid) -> list[str]:
@@ -433,7 +434,7 @@ def _mark_notes(grid: Grid) -> list[str]:
     if len(grid.cells) < len(grid.rows) * len(grid.skews):
         notes.append(f"a dot ({NO_CASE}) means that there is no such case")
     if any(case.outdated for case in grid.cases):
-        command = "skewbench sweep run FILE --again all"
+        command = "skewbench sweep run FILE --again outdated"
         edits = user_code.edits_text(grid.cases)
         notes.append(f"{OUTDATED_MARK} outdated: made by different code{edits}; `{command}` repeats them")
     return notes

@@ -49,7 +49,6 @@ class Outcome:
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
     edited: list[str] = field(default_factory=list)  # the user's files among them
-    task_is_verified: bool = False  # the user's task was compared with the current one, and is the same
 
     def __post_init__(self):
         self.options = dict(self.options)

@@ -149,7 +149,7 @@ class Run:
 
     @functools.cached_property
     def user_sources(self) -> list[user_sources.Source]:
-        """The user's modules and data files that the run has read."""
+        """The checksums of the user's modules and task."""
         return user_sources.parse(self.environment.get("user_sources", ""))
 
     @property

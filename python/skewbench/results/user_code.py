@@ -1,4 +1,4 @@
-"""Separates runs that have read different versions of the user's modules or data files."""
+"""Tells apart the runs of different versions of the user's files, modules and tasks."""
 
 from __future__ import annotations
 
@@ -6,14 +6,21 @@ import collections
 import os
 import re
 import zlib
+from typing import NamedTuple
 
-from skewbench import user_sources
+from skewbench import file_checksum, user_sources
 from skewbench.names import first_few
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run
 
 OPTION = "sources"
 _VERSIONED_FILE = re.compile(r"([^/]+\.py)@([0-9a-f]{8})")  # a task or an algorithm in a case string
+
+
+class _Version(NamedTuple):
+    key: tuple  # versions with the same key should have the same checksum
+    name: str
+    checksum: str
 
 
 def file_versions(case_name: str) -> list[str]:
@@ -32,17 +39,16 @@ def edited_files(run: Run) -> list[str]:
     edited = []
     for path in re.findall(r"[^ =']+\.py\b", run.environment.get("argv", "")):
         name = os.path.basename(path)
-        checksum = user_sources.checksum(path) if f"/{name}@" in run.case else ""
+        checksum = file_checksum.checksum(path) if f"/{name}@" in run.case else ""
         if checksum and f"{name}@{checksum}" not in versions:
             edited.append(name)
     return edited
 
 
 def report_notes(outcomes: list[Outcome]) -> list[str]:
-    """Says how tasks define their test loss, which files have several versions, and what was not checked."""
+    """Says how tasks define their test loss, and which files have several versions."""
     notes = []
     versions = collections.defaultdict(set)
-    unchecked = set()
     for outcome in outcomes:
         if outcome.run is None:
             continue
@@ -52,17 +58,24 @@ def report_notes(outcomes: list[Outcome]) -> list[str]:
                 notes.append(f"{task}: {note}")
         for version in file_versions(outcome.case):
             versions[without_versions(version)].add(version)
-        if task_checksums(outcome.run) and not outcome.task_is_verified and not outcome.edited:
-            unchecked.add(task.partition(":")[0])
     for file, hashes in versions.items():
         if len(hashes) > 1:
             notes.append(f"{file} differs between these runs: the hash after @ identifies its {len(hashes)} versions")
-    if unchecked:
-        notes.append(
-            f"not checked, because it would run your code: whether {first_few(sorted(unchecked))} still builds the "
-            "same data and model (`sweep status` and skewbench.train check that)"
-        )
     return list(dict.fromkeys(notes))
+
+
+def unchecked_notes(outcomes: list[Outcome]) -> list[str]:
+    """Names the tasks whose results count as current only because nobody has built them again."""
+    unchecked = set()
+    for outcome in outcomes:
+        if outcome.run and task_checksums(outcome.run) and not outcome.edited:
+            unchecked.add(without_versions(outcome.options.get("model", "")).partition(":")[0])
+    if not unchecked:
+        return []
+    return [
+        f"not checked, because it would run your code: whether {first_few(sorted(unchecked))} still builds the same "
+        "samples and model (`sweep run` and `sweep submit` check that)"
+    ]
 
 
 def edits_text(outcomes: list[Outcome]) -> str:
@@ -72,30 +85,26 @@ def edits_text(outcomes: list[Outcome]) -> str:
 
 
 def label_versions(outcomes: list[Outcome]) -> list[str]:
-    """Sets the option "sources" if runs of one model differ in a file, so that no row averages them. Returns a note."""
-    by_model = collections.defaultdict(list)
-    for outcome in outcomes:
-        by_model[outcome.options.get("model")].append(outcome)
-    names: set[str] = set()
-    for same_model in by_model.values():
-        conflicting = _conflicting([source for outcome in same_model for source in _sources(outcome)])
-        names.update(os.path.basename(source.path) for source in conflicting)
-        if conflicting:
-            _label(same_model, conflicting)
-    current = {outcome.options.get(OPTION, "") for outcome in outcomes if not outcome.edited}
-    for outcome in _with_older_task(outcomes):
-        if outcome.options.get(OPTION, "") in current or user_sources.TASK in outcome.edited:
-            names.add(user_sources.TASK)
-            outcome.options[OPTION] = f"{user_sources.TASK}@{min(task_checksums(outcome.required_run))}"
-    for outcome in _with_inconsistent_seeds(outcomes):
-        names.add(user_sources.TASK)
-        version = f"{user_sources.COMMON_TASK}@{_common_checksum(outcome.required_run)}"
-        outcome.options[OPTION] = f"{outcome.options.get(OPTION, '')}+{version}".removeprefix("+")
-    if not names:
+    """Sets the option "sources" if runs differ in a module or a task, so that no row averages them. Returns a note."""
+    with_run = [outcome for outcome in outcomes if outcome.run]
+    with_run.sort(key=lambda outcome: (not outcome.outdated, outcome.required_run.started))
+    versions = [_versions(outcome.required_run) for outcome in with_run]
+    checksums = collections.defaultdict(set)
+    for own in versions:
+        for version in own:
+            checksums[version.key].add(version.checksum)
+    if all(len(found) == 1 for found in checksums.values()):
         return []
+
+    names = set()
+    latest = {}
+    for outcome, own in zip(with_run, versions):
+        differing = [version for version in own if len(checksums[version.key]) > 1]
+        names.update(version.name for version in differing)
+        outcome.options[OPTION] = latest[_method(outcome)] = _label(differing)
     for outcome in outcomes:
-        outcome.options.setdefault(OPTION, "")
-    return [f"the runs read different versions of {first_few(sorted(names))}; the column '{OPTION}' distinguishes them"]
+        outcome.options.setdefault(OPTION, latest.get(_method(outcome), ""))  # it has yet to run
+    return [f"the runs had different versions of {first_few(sorted(names))}; the column '{OPTION}' distinguishes them"]
 
 
 def task_checksums(run: Run) -> set[str]:
@@ -109,66 +118,28 @@ def task_key(config: dict) -> tuple:
     return tuple(config.get(name) for name in names)
 
 
-def _with_older_task(outcomes: list[Outcome]) -> list[Outcome]:
-    """Returns the outcomes whose task differs from the current one, or from that of a later run."""
-    known = [(outcome, outcome.run) for outcome in outcomes if outcome.run and task_checksums(outcome.run)]
-    known.sort(key=lambda pair: (not pair[0].edited, pair[1].started))
-    latest = {task_key(run.config): task_checksums(run) for _, run in known}
-    return [
-        outcome
-        for outcome, run in known
-        if user_sources.TASK in outcome.edited or task_checksums(run).isdisjoint(latest[task_key(run.config)])
-    ]
+def _versions(run: Run) -> list[_Version]:
+    """Returns what a run must share with others to be averaged or compared with them."""
+    model = run.config.get("model")
+    versions = []
+    for source in run.user_sources:
+        if source.path != user_sources.TASK:
+            name = os.path.basename(source.path)
+            versions.append(_Version((model, source.role, source.name), name, source.checksum))
+            versions.append(_Version((model, source.path), name, source.checksum))
+    if task_checksums(run):
+        own = min(task_checksums(run))
+        common = min((one.checksum for one in run.user_sources if one.name == user_sources.COMMON_TASK), default=own)
+        versions.append(_Version(task_key(run.config | {"seed": None}), user_sources.TASK, common))
+        versions.append(_Version((*task_key(run.config), common), user_sources.TASK, own))  # data of this seed alone
+    return versions
 
 
-def _common_checksum(run: Run) -> str:
-    """Returns the checksum of a run's task under the common seed. The fallback is that of its own seed."""
-    common = {source.checksum for source in run.user_sources if source.name == user_sources.COMMON_TASK}
-    return min(common or task_checksums(run))
+def _label(versions: list[_Version]) -> str:
+    texts = sorted({f"{version.name}@{version.checksum}" for version in versions})
+    label = "+".join(texts)
+    return f"{len(texts)} sources@{zlib.crc32(os.fsencode(label)):08x}" if len(texts) > 1 else label
 
 
-def _with_inconsistent_seeds(outcomes: list[Outcome]) -> list[Outcome]:
-    """Returns the outcomes that cannot be shown to have the task of the other seeds: the current one, or the latest."""
-    groups = collections.defaultdict(list)
-    for outcome in outcomes:
-        if outcome.run and task_checksums(outcome.run):
-            groups[task_key(outcome.run.config | {"seed": ""}), outcome.options.get(OPTION, "")].append(outcome)
-    inconsistent = []
-    for group in groups.values():
-        newest = max(group, key=lambda outcome: (outcome.task_is_verified, outcome.required_run.started))
-        expected = _common_checksum(newest.required_run)
-        unchecked = [outcome for outcome in group if not outcome.task_is_verified]
-        inconsistent += [outcome for outcome in unchecked if _common_checksum(outcome.required_run) != expected]
-    return inconsistent
-
-
-def _sources(outcome: Outcome) -> list[user_sources.Source]:
-    """Excludes the task's checksum, which differs between seeds."""
-    sources = outcome.run.user_sources if outcome.run else []
-    return [source for source in sources if source.path != user_sources.TASK]
-
-
-def _conflicting(sources: list[user_sources.Source]) -> set[user_sources.Source]:
-    """Returns the sources whose name or path also occurs with another checksum."""
-    by_name = collections.defaultdict(set)
-    by_path = collections.defaultdict(set)
-    for source in sources:
-        by_name[source.role, source.name].add(source.checksum)
-        by_path[source.path].add(source.checksum)
-    return {one for one in sources if len(by_name[one.role, one.name] | by_path[one.path]) > 1}
-
-
-def _label(outcomes: list[Outcome], conflicting: set[user_sources.Source]) -> None:
-    current = {}  # by algorithm, for the cases that have yet to run
-    for outcome in outcomes:
-        own = conflicting.intersection(_sources(outcome))
-        versions = sorted({f"{os.path.basename(source.path)}@{source.checksum}" for source in own})
-        label = "+".join(versions)
-        if len(versions) > 1:
-            label = f"{len(versions)} files@{zlib.crc32(os.fsencode(label)):08x}"
-        outcome.options[OPTION] = label
-        if outcome.run and not outcome.outdated:
-            current[outcome.options.get("algorithm")] = label
-    for outcome in outcomes:
-        if not outcome.run:
-            outcome.options[OPTION] = current.get(outcome.options.get("algorithm"), "")
+def _method(outcome: Outcome) -> tuple:
+    return outcome.options.get("model"), outcome.options.get("algorithm")

@@ -22,6 +22,7 @@ class Case:
     stated: dict[str, str] = field(default_factory=dict)  # the options as the sweep file spells them
     label: str = ""  # the parts of the name that differ within the sweep
     build: Path = field(default_factory=lambda: paths.BUILD)  # its driver is bin/train in this folder
+    names_build: bool = False  # its MPI setting has chosen that folder
     environment: dict = field(default_factory=dict)  # variables that its MPI setting gives every rank
     launcher: str = ""  # the launcher that its MPI setting requires under Slurm
     stem: str = ""  # file name without suffix; case_state.Folder.find() replaces it with that of existing files
@@ -71,6 +72,13 @@ class Case:
     @property
     def train(self) -> Path:
         return self.build / "bin/train"
+
+    def train_for_launcher(self, dry_run: bool) -> Path:
+        """Returns the driver whose MPI library decides the launcher.
+
+        Finding that starts the mpirun beside the library, so a dry run avoids a build that the sweep file names.
+        """
+        return paths.BUILD / "bin/train" if dry_run and self.names_build else self.train
 
     def program(self, folder: Path) -> list[str]:
         """Returns the command of one rank, which writes its result to `folder`."""

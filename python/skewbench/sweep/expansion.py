@@ -6,11 +6,13 @@ import collections
 import os
 import re
 import shlex
+import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from skewbench import Error, file_names, paths, user_sources
 from skewbench.file_names import LAUNCH
+from skewbench.launch.progress import say
 from skewbench.names import unknown
 from skewbench.option_values import KEEP_THE_RATE, as_texts
 from skewbench.sweep import current_task, driver, inputs
@@ -67,32 +69,39 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
         file.current_defaults[key] = defaults
 
 
-def check_tasks(file: SweepFile, build_tasks: bool = True) -> None:
-    """Makes the file discard the learning rates that were tuned with other defaults or another task."""
+def check_defaults(file: SweepFile) -> None:
+    """Makes the file discard the learning rates that were tuned with other defaults of the driver."""
     choices = file.rate_keys()
     tuned = {key: choices[key] for key in file.tuned()}
-    if not tuned:
+    if tuned:
+        ask_defaults(file, tuned)
+
+
+def check_tasks(file: SweepFile, build: bool = True) -> None:
+    """Does check_defaults(), and runs the user's task() to discard the learning rates that were tuned with another.
+
+    Without `build`, it says that it has not done the latter.
+    """
+    check_defaults(file)
+    with_task = {rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK}
+    keys = with_task.intersection(file.tuned())
+    if keys and not build:
+        say("not checked, because it would run your code: whether the tuned tasks still are the same", sys.stderr)
         return
-    ask_defaults(file, tuned)
-    if not build_tasks:
-        return
-    keys_with_task = {
-        rate.key for rate in file.recorded_rates() for one in rate.sources if one.path == user_sources.TASK
-    }
-    for key in keys_with_task.intersection(file.tuned()):
+    choices = file.rate_keys()
+    for key in keys:
         (trial,) = cases_of(file.for_trials(), [choices[key] | file.tune])
-        file.current_tasks[key] = current_task.TASKS.checksum(trial)
+        file.current_tasks[key] = current_task.checksum(trial)
 
 
-def expand(file: SweepFile, untuned: str = "error", build_tasks: bool = True) -> Sweep:
-    """Returns the distinct cases, with their tuned learning rates.
+def expand(file: SweepFile, untuned: str = "error") -> Sweep:
+    """Returns the distinct cases, with their tuned learning rates. It starts nothing that the file names.
 
     Args:
         untuned: what becomes of a case without a tuned learning rate. "error" raises Error, "skip" omits the
             case, and "guess" gives it the lowest value of [tune].
-        build_tasks: whether to run the user's task(), to check that it is the one that was tuned.
     """
-    check_tasks(file, build_tasks)
+    check_defaults(file)
     choices = []
     for choice in file.tuned_choices():
         key = file.rate_key(choice)
@@ -143,6 +152,7 @@ def _case(file: SweepFile, options: dict, launch: dict, resolved: driver.Resolve
     if "mpi" in launch:
         case.environment = dict(file.content["mpi"][launch["mpi"]])
         case.launcher = case.environment.pop("launcher", "")
+        case.names_build = "build" in case.environment
         case.build = paths.WORK / case.environment.pop("build", case.build)
     return case
 

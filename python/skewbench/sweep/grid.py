@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import sys
-import tempfile
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error, toml_file, user_sources
+from skewbench import Error, toml_file
 from skewbench.sweep import expansion, sweep_file
 from skewbench.sweep.case import Case
 
@@ -23,15 +21,7 @@ SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model",
 class Request(Case):
     """A case of skewbench.train."""
 
-    pickled: tuple[str, ...] = ()  # those of FUNCTIONS that were objects
     requested_ranks: int | None = None  # unlike `ranks` in a [[grid]], not part of its name
-
-    @property
-    def search_folders(self) -> dict[str, list[str]]:
-        folders = user_sources.search_folders(self.options)
-        folders |= {role: user_sources.interpreter_folders() for role in self.pickled}
-        libraries = [folder for folder in sys.path if not user_sources.is_users(folder)]  # whatever SKEWBENCH_PYTHON is
-        return {role: own + libraries for role, own in folders.items()}
 
 
 def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[Request]:
@@ -67,7 +57,6 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
 def _request(case: Case, combination: dict) -> Request:
     request = Request(**vars(case))
     request.working_folder = Path.cwd()
-    request.pickled = tuple(role for role in FUNCTIONS if _is_object(combination.get(role)))
     request.config.update(re.findall(r"([^,=]+)=?([^,]*)", str(case.options.get("variant", ""))))
     ranks, workers = combination.get("ranks"), int(case.config["workers"])
     if ranks is not None:
@@ -120,7 +109,7 @@ def _driver_options(combination: dict, scratch: Path, files: dict[tuple[str, int
             from skewbench.pytorch import pickled_task  # imports PyTorch
 
             if (name, id(value)) not in files:
-                files[name, id(value)] = pickled_task.write(value, Path(tempfile.mkdtemp(dir=scratch)), name)
+                files[name, id(value)] = pickled_task.write(value, scratch, name)
             value = files[name, id(value)]
         if value is False and name not in SWITCHES:
             raise Error(f"{name}= needs a value, not False; None leaves it at its default")

@@ -7,62 +7,48 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-import json
 import os
 import sys
 import tempfile
-import time
 from pathlib import Path
 
-from skewbench import paths, user_sources
+from skewbench import paths
 from skewbench.launch import repository
 from skewbench.launch.progress import say
 from skewbench.sweep.case import Case
 
 
 class JobFiles:
-    """The copies of the drivers, the body of the job script, and the versions of the user's files, in `folder`."""
+    """The copies of the drivers and the body of the job script, in `folder`."""
 
     def __init__(self, cases: list[Case], folder: Path):
         self._folder = folder
-        self._texts: dict[Path, str] = {}
         self._revisions = {train: _revision(train) for train in {case.train for case in cases}}
         self._builds = {train: self._build_folder(train) for train in self._revisions}
-        self.body = self._add("job", ".bash", (paths.ROOT / "jobs/slurm_job.sh").read_text())
-        self._variables = {}
-        searched: set[str] = set()
-        for case in cases:
-            for folders in case.search_folders.values():
-                searched.update(folders)
-        if searched:
-            versions = json.dumps(user_sources.snapshot(searched), indent=0, sort_keys=True)
-            # Each submission has its own file, whose modification time the jobs need.
-            snapshot = self._add(f"sources-{time.time_ns()}", ".json", versions)
-            self._variables[user_sources.SUBMITTED_FILE] = paths.relative(snapshot)
+        self._body_text = (paths.ROOT / "jobs/slurm_job.sh").read_text()
+        self.body = folder / f"job-{_digest(self._body_text.encode())}.bash"
+        self._package_checksum = paths.package_checksum()
 
     def apply(self, case: Case) -> Case:
         """Returns a case that uses these files."""
-        return dataclasses.replace(case, build=self._builds[case.train], environment=case.environment | self._variables)
+        environment = dict(case.environment)
+        if case.runs_user_code:
+            environment[paths.SUBMITTED_PACKAGE] = self._package_checksum
+        return dataclasses.replace(case, build=self._builds[case.train], environment=environment)
 
     def write(self) -> None:
         """Writes the missing files, each atomically. Raises OSError."""
         self._folder.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=self._folder) as scratch:
             partial = Path(scratch, "partial")
-            for path, text in self._texts.items():
-                if not path.exists():
-                    partial.write_text(text)
-                    partial.rename(path)
+            if not self.body.exists():
+                partial.write_text(self._body_text)
+                partial.rename(self.body)
             for train, build in self._builds.items():
                 if not build.exists():
                     repository.copy_build(train, partial)
                     (partial / "bin/revision").write_text(self._revisions[train])
                     partial.rename(build)
-
-    def _add(self, name: str, suffix: str, text: str) -> Path:
-        path = self._folder / f"{name}-{_digest(text.encode())}{suffix}"
-        self._texts[path] = text
-        return path
 
     def _build_folder(self, train: Path) -> Path:
         build = train.parents[1]

@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from skewbench import Error, paths, user_sources
+from skewbench import Error, file_checksum, paths, user_sources
 from skewbench.option_values import same_value
 from skewbench.toml_file import read_toml
 
@@ -28,7 +28,7 @@ class Rate(NamedTuple):
     case: dict[str, str]  # the options that the key does not state
     trials: dict[str, str]  # the [tune] table; empty if the file does not say what it was tuned for
     defaults: dict[str, str]  # the driver's values of the options and parameters that the case does not state
-    sources: list[user_sources.Source]  # the user's files, as the trials read them
+    sources: list[user_sources.Source]  # the user's modules and task, as the trials found them
 
 
 def read(path: Path | None) -> list[Rate]:
@@ -79,7 +79,7 @@ def option_text(value: object, data: str = "") -> str:
         return text
     file = found[1] or found[2] or found[3]
     in_data = os.path.join(data, file)
-    checksum = user_sources.checksum(in_data if data and os.path.isfile(in_data) else str(paths.find(file)))
+    checksum = file_checksum.checksum(in_data if data and os.path.isfile(in_data) else str(paths.find(file)))
     before = found[0].removesuffix(file)
     return f"{before}{os.path.basename(file)}@{checksum}{text[found.end() :]}"
 

@@ -23,8 +23,9 @@ from pathlib import Path
 from skewbench import Error, paths
 from skewbench.launch import launch, repository
 from skewbench.launch.progress import Bars, duration, say
+from skewbench.names import first_few
 from skewbench.results.outcome import Outcome, state_text
-from skewbench.sweep import case_state, sweep_cases
+from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.attempt import Attempt
 from skewbench.sweep.case import Case
 
@@ -140,7 +141,8 @@ class Runner:
         """Prints the launch command of each task, and starts nothing."""
         self._check_gpus(tasks)
         for number, task in enumerate(tasks):
-            print(shlex.join(self._command(task, slot=number % self.settings.jobs)))
+            print(shlex.join(self._command(task, slot=number % self.settings.jobs, dry_run=True)))
+        note_named_builds([task.case for task in tasks])
 
     def run(self, tasks: list[Task]) -> list[Outcome]:
         """Runs the tasks, and those that follow from them. Returns the outcomes in completion order."""
@@ -188,7 +190,7 @@ class Runner:
         if jobs > 1 and any(task.case.on_device for task in tasks) and 0 < launch.gpus() < jobs:
             raise Error(f"--jobs {jobs} needs a GPU for each job, but only {launch.gpus()} can be seen")
 
-    def _command(self, task: Task, slot: int) -> list[str]:
+    def _command(self, task: Task, slot: int, dry_run: bool = False) -> list[str]:
         """Returns the launch command. Only a case that has all cores to itself is pinned to them."""
         case = replace(task.case)
         paths.require_current(case.train)
@@ -205,7 +207,8 @@ class Runner:
             default = min(default, ranks_per_job)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
         bind = parallel_jobs == 1 and ranks * threads >= launch.cores()
-        command = launch.find_launcher(case.train).start(case.program(task.folder), ranks, bind, threads)
+        launcher = launch.find_launcher(case.train_for_launcher(dry_run))
+        command = launcher.start(case.program(task.folder), ranks, bind, threads)
         if case.on_device and parallel_jobs > 1:
             visible = os.environ.get("CUDA_VISIBLE_DEVICES")
             devices = visible.split(",") if visible else list(map(str, range(available)))
@@ -284,7 +287,7 @@ class Runner:
         return len(running) < self.settings.jobs
 
     def _start(self, task: Task) -> None:
-        outcome = sweep_cases.find_case(task.folder, task.case)
+        outcome = current_task.checked(task.case, sweep_cases.find_case(task.folder, task.case))
         is_replaced = task.again and outcome.complete and outcome.outdated
         if not is_replaced and not self.is_due(outcome):  # an earlier or a concurrent runner has taken it
             self._report(task, outcome, seconds=0)
@@ -376,6 +379,13 @@ class Runner:
             cases_left = self._total() - done - saved
             text += f", about {duration(seconds_per_case * cases_left)} left"
         return [*bars, (done / self._total(), text)]
+
+
+def note_named_builds(cases: list[Case]) -> None:
+    """Says that a dry run has not looked for the launcher of the builds that a sweep file names."""
+    builds = sorted({str(case.build) for case in cases if case.names_build})
+    if builds:
+        say(f"not checked, because it would start a program: which launcher {first_few(builds)} needs", sys.stderr)
 
 
 def _note_checkpoints(tasks: list[Task]) -> None:

@@ -26,6 +26,7 @@ from skewbench.sweep.case import Case
 from skewbench.sweep.cluster_file import Allocation, Cluster, check_warning, read_cluster
 from skewbench.sweep.expansion import Sweep
 from skewbench.sweep.job_files import JobFiles
+from skewbench.sweep.runner import note_named_builds
 
 DEFAULT_ARRAY_SIZE = 1001  # Slurm's MaxArraySize; the highest task index is one less
 # sbatch prints this at the site's MaxJobCount, and would then try for two minutes.
@@ -163,10 +164,10 @@ def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
     return min(limit for limit in (by_cores, by_memory, cluster.cases_per_node, cluster.at_once) if limit)
 
 
-def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool) -> str:
+def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool, dry_run: bool) -> str:
     if case.launcher:
         cluster = dataclasses.replace(cluster, launcher=case.launcher)
-    launcher = shlex.join(cluster.launch_prefix(case.train, ranks, shares_job))
+    launcher = shlex.join(cluster.launch_prefix(case.train_for_launcher(dry_run), ranks, shares_job))
     if shares_job:
         launcher += " $confine"
     *program, out, result = command  # slurm_job.sh expects the result file last
@@ -176,7 +177,7 @@ def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], s
 
 
 def _job_arrays(
-    cases: list[Case], cluster: Cluster, folder: Path, max_ranks: int | None, files: JobFiles
+    cases: list[Case], cluster: Cluster, folder: Path, max_ranks: int | None, files: JobFiles, dry_run: bool
 ) -> list[JobArray]:
     """Puts the cases that need the same resources into one array, or several if the site limits their size."""
     groups: dict[Allocation, list[tuple[Case, int]]] = {}
@@ -194,7 +195,7 @@ def _job_arrays(
         per_job = math.ceil(len(group) / jobs)  # all jobs have one size: 5 + 4 cases reserve less than 8 + 1
         lines = []
         for case, ranks in group:
-            lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1))
+            lines.append(_launch_line(case, cluster, ranks, files.apply(case).program(folder), per_job > 1, dry_run))
         array = JobArray(dataclasses.replace(full, cases=per_job), lines, files.body, is_plain_job=max_jobs == 0)
         arrays += array.split(max(max_jobs, 1))
     return arrays
@@ -235,9 +236,9 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
         raise Error(f"the jobs cannot be written to {relative(folder)}: {error.strerror}") from None
 
 
-def _due_cases(sweep: Sweep, snapshot: case_state.Folder) -> list[Case]:
+def _due_cases(sweep: Sweep, snapshot: case_state.Folder, dry_run: bool) -> list[Case]:
     """Returns the cases to submit, and reports on the others."""
-    outcomes = sweeps.read_outcomes(sweep, snapshot)
+    outcomes = sweeps.read_outcomes(sweep, snapshot, build_tasks=not dry_run)
     due = [case for case, outcome in zip(sweep.cases, outcomes) if outcome.state in case_state.DUE]
     skipped = [outcome for outcome in outcomes if outcome.state not in case_state.DUE]
     sweeps.print_cases(sweep, outcomes, ("UNREADABLE",))
@@ -245,6 +246,8 @@ def _due_cases(sweep: Sweep, snapshot: case_state.Folder) -> list[Case]:
         action = "skipping" if due else "nothing to submit;"
         say(f"{sweep.name}: {action} {sweeps.count_states(skipped)}")
     sweeps.explain_kept_results(outcomes)
+    if dry_run:
+        sweeps.explain_unchecked(outcomes)
     for message in sweep_cases.missing_models(snapshot.folder, sweep.cases):
         note(message)
     return due
@@ -252,7 +255,7 @@ def _due_cases(sweep: Sweep, snapshot: case_state.Folder) -> list[Case]:
 
 def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> None:
     snapshot = case_state.Folder(folder)
-    due = _due_cases(sweep, snapshot)
+    due = _due_cases(sweep, snapshot, dry_run)
     if not due:
         return
     for case in due:
@@ -271,10 +274,11 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
         note(f"{_count(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
 
     files = JobFiles(due, folder / "slurm")
-    arrays = _job_arrays(due, cluster, folder, sweep.ranks, files)
+    arrays = _job_arrays(due, cluster, folder, sweep.ranks, files, dry_run)
     if dry_run:
         _print_job(sweep.name, cluster, arrays[0], _next_script(folder))
         _print_summary(sweep.name, arrays)
+        note_named_builds(due)
     else:
         files.write()
         _submit_arrays(sweep.name, cluster, arrays, snapshot)

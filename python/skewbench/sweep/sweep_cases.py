@@ -16,7 +16,7 @@ from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import UNSTATED, Outcome
 from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
-from skewbench.sweep import case_state, current_task, driver, sweep_file
+from skewbench.sweep import case_state, driver, sweep_file
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import expand, unnamed_cases
 
@@ -46,7 +46,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
     problem = None
     try:
-        expected = expand(file, build_tasks=False).cases
+        expected = expand(file).cases
     except Error as error:
         expected, problem = unnamed_cases(file), error
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
@@ -262,19 +262,14 @@ def _failure_notes(now: case_state.Folder) -> list[str]:
 def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
     """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse.
 
-    It runs the user's task(), to check that a result still has its data and model.
+    It compares files only; current_task.checked() also compares the task's samples and model.
     """
     now = now or case_state.Folder(folder)
     runs = []
     for path in now.result_files(now.find(case)):
         with contextlib.suppress(UnreadableResult):  # _case_outcome() explains a damaged result
             runs.append(read_run(path))
-    outcome = _case_outcome(case, _best_run_per_case(runs, []).get(case.name), now)
-    if outcome.run and not outcome.edited:
-        if current_task.TASKS.differs(case, outcome.run):
-            return _run_outcome(outcome.run, case.build_hash, now, edited=[user_sources.TASK])
-        outcome.task_is_verified = True
-    return outcome
+    return _case_outcome(case, _best_run_per_case(runs, []).get(case.name), now)
 
 
 def missing_models(folder: Path, cases: list[Case]) -> list[str]:

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import re
+import sys
 import time
 from collections import Counter
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from skewbench import Error
 from skewbench.launch.progress import duration, say
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.spinner import Spinner
-from skewbench.sweep import case_state, sweep_cases
+from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import Sweep, cases_of, expand
-from skewbench.sweep.runner import Runner, Task
+from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand
+from skewbench.sweep.runner import Runner, Task, archive
 from skewbench.sweep.sweep_cases import RUNS
 from skewbench.sweep.sweep_file import SweepFile
 
@@ -45,9 +47,13 @@ class Part:
         return bool(re.search(self.only, case.name, re.IGNORECASE))
 
 
-def load(file: SweepFile, only: str) -> Sweep:
-    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned."""
+def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
+    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned.
+
+    With `build_tasks`, it runs the user's task(), to check that it is the one that was tuned.
+    """
     with Spinner("Preparing the cases"):
+        check_tasks(file, build_tasks)
         sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")
@@ -72,8 +78,11 @@ def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
     return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)
 
 
-def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
-    """Runs the cases that lack a result. A runner that stores skips the stored cases, and stores all others."""
+def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | None = None) -> None:
+    """Runs the cases that lack a result. A runner that stores skips the stored cases, and stores all others.
+
+    The cases of the user's code that match the pattern `repeated` start over, even if nothing seems to have changed.
+    """
     began = time.monotonic()
     folder = RUNS / sweep.name
     snapshot = case_state.Folder(folder)
@@ -82,7 +91,12 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     for case in sweep.cases:
         if case.name in known:
             continue
-        outcome = known[case.name] = sweep_cases.find_case(folder, case, snapshot)
+        outcome = sweep_cases.find_case(folder, case, snapshot)
+        if repeated is not None and case.runs_user_code and re.search(repeated, case.name):
+            outcome = _start_over(case, outcome, folder, dry_run)
+        if not dry_run:
+            outcome = current_task.checked(case, outcome)
+        known[case.name] = outcome
         if (case.nodes or 1) > 1 and not outcome.complete:
             multi_node += 1
         elif runner.settings.store or runner.is_due(outcome) or not outcome.complete:
@@ -94,6 +108,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
         say(f"{multi_node} cases need several nodes; run them with `skewbench sweep submit`")
     if dry_run:
         runner.print_commands(due)
+        explain_unchecked([known[case.name] for case in sweep.cases])
         return
 
     complete = sum(known[case.name].complete for case in sweep.cases)
@@ -107,6 +122,25 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
         runner.fail(message)
 
 
+def _start_over(case: Case, outcome: Outcome, folder: Path, dry_run: bool) -> Outcome:
+    """Moves a case's result and checkpoints to older-N. Doing so before any training lets a plain run resume."""
+    if not outcome.complete and outcome.state not in case_state.DUE:
+        return outcome
+    files = list(folder.glob(f"{case.stem}.step-*.checkpoint"))
+    if outcome.complete:
+        files.append(outcome.required_run.path)
+    if not dry_run:
+        for file in files:
+            archive(file)
+    return Outcome(case.config, case.text, "MISSING")
+
+
+def explain_unchecked(outcomes: list[Outcome]) -> None:
+    """Says which tasks a command that compares only files could not check."""
+    for message in user_code.unchecked_notes(outcomes):
+        say(message, sys.stderr)
+
+
 def explain_kept_results(outcomes: list[Outcome]) -> None:
     """Says how to replace unreadable and outdated results, which no command overwrites by itself."""
     if any(outcome.state == "UNREADABLE" for outcome in outcomes):
@@ -115,13 +149,16 @@ def explain_kept_results(outcomes: list[Outcome]) -> None:
     if outdated:
         edits = user_code.edits_text(outcomes)
         say(f"Outdated: {outdated} came from other sources{edits}")
-        say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
+        say("Move their files away and repeat the command. For a sweep file, `sweep run --again outdated` does both.")
 
 
-def read_outcomes(sweep: Sweep, snapshot: case_state.Folder) -> list[Outcome]:
-    """Returns the outcome of each case, as the runner would find it."""
+def read_outcomes(sweep: Sweep, snapshot: case_state.Folder, build_tasks: bool = False) -> list[Outcome]:
+    """Returns the outcome of each case. With `build_tasks`, it runs the user's task(), as the runner would."""
     with Spinner("Reading the results"):
-        return [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
+        outcomes = [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
+        if build_tasks:
+            outcomes = list(map(current_task.checked, sweep.cases, outcomes))
+    return outcomes
 
 
 def print_cases(sweep: Sweep, outcomes: list[Outcome], states: tuple[str, ...]) -> None:
@@ -169,3 +206,4 @@ def status(sweep: Sweep) -> None:
     if not snapshot.knows_jobs and any(state in case_state.DUE for state in states.values()):
         say("squeue does not answer, so the cases without a result may still be queued.")
     explain_kept_results(outcomes)
+    explain_unchecked(outcomes)

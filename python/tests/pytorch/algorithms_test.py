@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 import torch
 
-from skewbench import Error, user_sources
+from skewbench import Error
 from skewbench.pytorch import algorithm_runner, replica
 from skewbench.report import methods
 from skewbench.results import results_file
@@ -341,15 +341,6 @@ def test_rare_steps_that_communicate_are_repeated(check_all):
     source = "e = []\ndef algorithm(w):\n if w.step % 100 == 99:\n  e.append(1)\n  yield w.x + len(e)"
     with pytest.raises(Error, match=f"step 199 of worker 0 {MISMATCH}"):
         take_steps(source, 200, check_all=check_all)
-
-
-def test_an_algorithms_files_count_among_the_caches_too(installed, tmp_path, monkeypatch):
-    monkeypatch.setattr(user_sources, "_CACHES", f"{tmp_path}/")
-    torch.save(0, "e.pt")
-    recorder = user_sources.Recorder()
-    recorder._role = "algorithm"
-    recorder._on_open("e.pt", 0)
-    assert any(word.endswith("/e.pt") for word in recorder.words())
 
 
 @pytest.mark.parametrize(

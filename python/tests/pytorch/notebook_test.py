@@ -16,13 +16,13 @@ assert [len(panel.lines) for panel in axes] == [4, 4]
 """
 
 
-def test_the_notebook_trains_four_cases_once(tmp_path, monkeypatch):
+def test_the_notebook_trains_four_cases(tmp_path, monkeypatch):
     notebook = json.loads((ROOT / "python/examples/clipped_gossip.ipynb").read_text(encoding="utf-8"))
     cells = [cell for cell in notebook["cells"] if cell["cell_type"] == "code"]
     assert not any(cell["outputs"] for cell in cells)
     sources = ["".join(cell["source"]) for cell in cells]
     monkeypatch.setenv("MPLBACKEND", "agg")
-    script = f"for cell in {[*sources, *sources, CHECKS]!r}: exec(cell)"
+    script = f"for cell in {[*sources, CHECKS]!r}: exec(cell)"
     code, output = capture([sys.executable, "-c", script], cwd=tmp_path)
     assert code == 0, output
     assert [path.suffix for path in (tmp_path / "runs").iterdir()] == [".h5"] * 4

@@ -4,14 +4,12 @@ import contextlib
 import functools
 import linecache
 import os
-import pickle
 import re
 import shlex
 import signal
 import subprocess
 import sys
 import threading
-import types
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -58,54 +56,10 @@ def folder(tmp_path):
     return path
 
 
-def test_the_place_of_the_code_does_not_change_the_digest():
-    assert pickled_task.digest(task_of(CELL)) == pickled_task.digest(task_of(f"# moved\n{CELL}", "another cell"))
-
-
-@pytest.mark.parametrize(
-    "old, edited",
-    [("2 *", "3 *"), ("2 *", "2 +"), ("seed(1)", "seed(2)"), ('"d"', '"e"'), ("mse_", "l1_"), ("x[:1]", "x[2:]")],
-)
-def test_code_values_and_weights_change_the_digest(old, edited):
-    assert pickled_task.digest(task_of(CELL)) != pickled_task.digest(task_of(CELL.replace(old, edited)))
-
-
-@pytest.mark.parametrize(
-    "source",
-    [
-        "import enum\nclass Size(enum.Enum):\n    WIDE = 1\ndef task(data): return Size.WIDE.value",
-        "class Meta(type):\n    size = 1\nclass Net(metaclass=Meta): pass\ndef task(data): return Net.size",
-        "class Net:\n    @property\n    def size(self): return 1\ndef task(data): return Net().size",
-        "class Base:\n    size = staticmethod(lambda: 1)\nclass Net(Base): pass\ndef task(data): return Net.size()",
-        "import typing\nclass Sizes(typing.NamedTuple):\n    wide: int = 1\ndef task(data): return Sizes().wide",
-        "import numpy\nx = numpy.arange(9)[1]\ndef inner(): return x\ndef task(data): return [inner() for _ in data]",
-        "import pandas\ntable = pandas.DataFrame({'a': [1], 'b': 'x'})\ndef task(data): return table",
-        "def task(data, *, size=1): return size",
-        "def make(size): return lambda data: size\ntask = make(1)",
-    ],
-)
-def test_the_digest_follows_every_kind_of_reference(source):
-    digest = pickled_task.digest(task_of(source))
-    assert digest == pickled_task.digest(task_of(source, "another cell"))
-    assert digest != pickled_task.digest(task_of(source.replace("1", "2")))
-
-
-def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch):
-    module = types.ModuleType("imported")
-    monkeypatch.setitem(sys.modules, "imported", module)
-    exec("def task(data): pass", vars(module))
-    module.__file__ = str(write_file(folder / "imported.py", "before"))
-    before = pickled_task.digest(module.task)
-    write_file(folder / "imported.py", "after")
-    assert pickled_task.digest(module.task) != before
-
-
-def test_a_generated_file_keeps_its_text_and_an_old_pickle_gives_advice(folder):
-    file = Path(pickled_task.write(task_of(CELL), folder))
-    assert file.read_text().endswith(".\nfrom skewbench import pickled_task\n\ntask = pickled_task.load(__file__)\n")
-    file.with_suffix(".pickle").write_bytes(pickle.dumps(sys.path) + b"cskewbench.tasks.torch_task\nTorchTask\n.")
-    with pytest.raises(skewbench.Error, match="another version of skewbench"):
-        pickled_task.load(file)
+def test_another_function_gets_another_file(folder):
+    files = [pickled_task.write(task_of(f"task = lambda data: {number}"), folder) for number in (1, 2)]
+    assert Path(files[0]).read_text() != Path(files[1]).read_text()
+    assert [pickled_task.load(file)(None) for file in files] == [1, 2]
 
 
 def test_the_readme(cli, tmp_path):
@@ -119,7 +73,7 @@ def test_the_readme(cli, tmp_path):
     assert last.accuracy > 0.4
 
 
-def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
+def test_a_script_without_a_guard_gives_the_same_bits(folder):
     options = dict(workers=2, ranks=1, batch=4, lr=0.01)
     write_file(folder / "analysis.py", "MINE = 1")
     script = f"{CELL}\nskewbench.train(task, out='a.h5', **{options})\nfrom analysis import MINE"
@@ -127,7 +81,7 @@ def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
     assert code == 0, output
     assert "100%       3.00" in output
     rows = skewbench.train(task_of(CELL), progress=False, **options)
-    assert rows[["case", "loss"]].to_dict() == skewbench.read(folder)[["case", "loss"]].to_dict()
+    assert rows.loss.equals(skewbench.read(folder).loss)
     assert rows.loss.iloc[-1] < 0.1 * rows.loss[0]
     assert "mean over batches" in rows.attrs["notes"][0]
 
@@ -187,8 +141,6 @@ def test_runs_share_a_folder_and_are_read_back(folder):
     for rate, state in ((0.1, "PASSED"), (1e30, "DIVERGED")):
         rows = skewbench.train(lr=rate, epochs=20, eval_every=10, out=folder, **QUADRATICS)
         assert set(zip(rows.lr, rows.eval_every, rows.state)) == {(rate, 10, state)}
-    with pytest.raises(skewbench.Error, match="not be overwritten"):
-        skewbench.train(out=rows.file[0], **QUADRATICS)
     assert skewbench.read(rows.file[0]).equals(rows)
     by_worker = skewbench.read(rows.file[0], by="worker")
     assert by_worker.groupby("step").virtual_seconds.max().tolist() == rows.virtual_seconds.tolist()
@@ -197,6 +149,8 @@ def test_runs_share_a_folder_and_are_read_back(folder):
         skewbench.read(rows.file[0], by="class")
 
     write_file(folder / "torn.h5", "torn")
+    with pytest.raises(skewbench.Error, match="not be overwritten"):
+        skewbench.train(out=folder / "torn.h5", **QUADRATICS)
     with pytest.warns(UserWarning, match="torn.h5"):
         assert skewbench.read(f"{folder}/*.h5").query("lr == 0.1").step.tolist() == [0, 10, 20]
     for name, message in (("torn.h5", "not an HDF5 file"), ("*.absent", "no file")):
@@ -204,7 +158,7 @@ def test_runs_share_a_folder_and_are_read_back(folder):
             skewbench.read(folder / name)
 
 
-def test_a_grid_is_trained_once_and_checked_before(folder):
+def test_a_grid_is_checked_before_it_is_trained(folder):
     pairs = [dict(algorithm="d_psgd", topology="ring"), dict(algorithm="relaysgd", topology="chain")]
     options = QUADRATICS | dict(workers=4, epochs=2, out=folder)
     with pytest.raises(skewbench.Error, match="--algorithm absent.*pairs values"):
@@ -217,22 +171,21 @@ def test_a_grid_is_trained_once_and_checked_before(folder):
         skewbench.train(cases=[dict(out="elsewhere")], **options)
     assert list(folder.iterdir()) == []
 
-    first = skewbench.train(**options)
     seen = []
     rows = skewbench.train(cases=pairs, lr=[0.05, 0.01, 0.010], callback=seen.append, **options)
     last = rows.query("step == 2")
     assert list(zip(last.algorithm, last.topology, last.lr)) == [
         (pair["algorithm"], pair["topology"], rate) for pair in pairs for rate in (0.05, 0.01)
     ]
-    assert rows.seconds_total[:3].equals(first.seconds_total)
     assert [(row["case"], row["loss"]) for row in seen] == list(zip(rows.case, rows.loss))
-    assert seen[0].keys() == set(first.columns)
+    assert seen[0].keys() == set(rows.columns)
 
 
-def test_without_out_results_last_as_long_as_the_interpreter():
-    rows = skewbench.train(epochs=7, **QUADRATICS)
-    assert skewbench.train(epochs=7, **QUADRATICS).equals(rows)
-    assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
+def test_every_call_trains_and_overwrites_nothing():
+    first, second = (skewbench.train(epochs=7, **QUADRATICS) for _ in range(2))
+    assert second.loss.equals(first.loss) and not second.seconds_total.equals(first.seconds_total)
+    file = Path(first.file[0])
+    assert skewbench.read(file.parent / "older-1" / file.name).seconds_total.equals(first.seconds_total)
 
 
 def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
@@ -247,7 +200,7 @@ def test_a_rejected_run_leaves_the_earlier_result_in_place(folder):
     options = QUADRATICS | dict(epochs=2, out=folder / "run.h5", trace=folder / "trace.json")
     skewbench.train(**options)
     with pytest.raises(skewbench.Error, match="trace.json exists"):
-        skewbench.train(again=True, **options)
+        skewbench.train(**options)
     assert (folder / "run.h5").exists()
 
 
@@ -299,7 +252,7 @@ def test_labels_that_are_not_the_targets_give_no_accuracy_by_class(tmp_path):
     assert rows["accuracy"].notna().all() and skewbench.read(tmp_path, by="class")["accuracy"].isna().all()
 
 
-def test_a_collapse_on_unequal_classes_is_a_warning_also_for_stored_rows(tmp_path):
+def test_a_collapse_on_unequal_classes_is_a_warning(tmp_path):
     source = """
 import skewbench, torch
 def task(data):
@@ -308,10 +261,9 @@ def task(data):
 """
     file = tmp_path / "blind.py"
     file.write_text(source)
-    for _ in range(2):
-        with pytest.warns(UserWarning, match="every evaluated worker ended at chance level"):
-            rows = skewbench.train(file, workers=1, batch=8, lr=0.5, out=tmp_path / "runs", progress=False)
-        assert rows["accuracy"].iloc[-1] == 0.875
+    with pytest.warns(UserWarning, match="every evaluated worker ended at chance level"):
+        rows = skewbench.train(file, workers=1, batch=8, lr=0.5, out=tmp_path / "runs", progress=False)
+    assert rows["accuracy"].iloc[-1] == 0.875
     assert rows["accuracy_worst_class"].iloc[-1] == 0
     by_class = skewbench.read(rows.file[0], by="class")
     assert by_class[["class", "accuracy"]].tail(2).values.tolist() == [[0, 1], [1, 0]]

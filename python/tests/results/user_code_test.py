@@ -6,7 +6,7 @@ import h5py
 import pytest
 
 from skewbench.report.result_table import Grid
-from skewbench.sweep import current_task, sweep_cases, sweeps
+from skewbench.sweep import sweep_cases, sweeps
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep
 from tests.report.example_sweep import ExampleSweep
@@ -53,11 +53,18 @@ def test_the_report_of_a_folder_names_an_edited_file(runs):
         assert sweep_cases.load_folder(runs.folder, check_build=True).cases[0].edited == edited
 
 
-def test_a_report_builds_no_task_and_repeats_the_note_on_the_test_loss(runs, monkeypatch):
-    monkeypatch.setattr(current_task, "TASKS", None)
+def test_a_report_says_what_it_has_not_checked_and_repeats_the_note_on_the_test_loss(runs):
     with h5py.File(runs.write(options=options(1, 1)), "r+") as file:
         file["environment"].attrs["user_sources"] = "0000000a:task:task():task()"
         file["environment"].attrs["task_notes"] = "dropped input\nthe test loss is a mean over batches"
     text = runs.text(options(1, 1))
     assert "not checked" in text and "mine.py: the test loss is a mean over batches" in text
     assert "dropped input" not in text
+
+
+def test_runs_of_one_seed_with_other_data_are_told_apart(runs):
+    for algorithm, seed, checksum in (("d2", 1, "a"), ("d2", 2, "b"), ("d_psgd", 2, "c")):
+        with h5py.File(runs.write(options=options(1, seed) | {"algorithm": algorithm}), "r+") as file:
+            file["environment"].attrs["user_sources"] = f"{checksum}:task:task():task() a:task:task(seed1):task()"
+    labels = [outcome.options["sources"] for outcome in sweep_cases.load_runs([runs.folder], "").cases]
+    assert sorted(labels) == ["", "task()@b", "task()@c"]

@@ -49,10 +49,9 @@ def test_user_modules_may_have_the_names_of_our_folders(tmp_path, layout):
     if layout == "package":
         files += [write_file(file.with_name("__init__.py"), "") for file in files]
     script = f"""
-from skewbench.user_sources import RECORDER
-RECORDER.start("task", "task.py")
+from skewbench.user_sources import ImportedModules
 import {", ".join(modules)}
-print(*RECORDER.words())
+print(*(source.word() for source in ImportedModules("task", "task.py").sources()))
 """
     recorded = subprocess.check_output([sys.executable, "-Bc", script], cwd=tmp_path, text=True)
     assert set(map(str, files)) <= {source.path for source in user_sources.parse(recorded)}

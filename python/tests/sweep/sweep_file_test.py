@@ -9,7 +9,6 @@ from skewbench.papers import published
 from skewbench.results import input_names
 from skewbench.sweep import current_task, sweep_cases, sweep_file
 from skewbench.sweep.expansion import ask_defaults, check_tasks, expand
-from tests.fixture import write_file
 
 TUNED = {
     "name": "s",
@@ -130,24 +129,15 @@ def test_a_learning_rate_without_its_case_is_refused(half_tuned):
 def test_a_learning_rate_ends_when_its_task_returns_other_samples(half_tuned, monkeypatch):
     task = user_sources.Source("old", "task", user_sources.TASK, user_sources.TASK)
     half_tuned.save_rate("skew=label:100", 0.5, sources=[task])
-    monkeypatch.setattr(current_task.TASKS, "checksum", lambda case: "old")
+    monkeypatch.setattr(current_task, "checksum", lambda case: "old")
+    check_tasks(half_tuned)
     assert "0.5" in rates(expand(half_tuned))
     for present in ("new", ""):  # the second cannot be built
-        monkeypatch.setattr(current_task.TASKS, "checksum", lambda case, present=present: present)
+        monkeypatch.setattr(current_task, "checksum", lambda case, present=present: present)
+        file = half_tuned.with_overrides([])
+        check_tasks(file)
         with pytest.raises(Error, match="has changed"):
-            expand(half_tuned.with_overrides([]))
-
-
-@pytest.mark.parametrize("options", [{"dataset": "quadratics"}, {"task": "mine.py"}])
-def test_checking_a_task_does_not_start_the_driver_that_a_sweep_names(tmp_path, monkeypatch, options):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("SKEWBENCH_PYTHON", "false")
-    write_file(tmp_path / "mine.py", "")
-    write_file(tmp_path / "other/bin/train", f"#!/bin/sh\ntouch {tmp_path}/started\n", executable=True)
-    content = {"name": "s", "mpi": {"a": {"build": f"{tmp_path}/other"}}, "grid": [options | {"mpi": "a"}]}
-    (case,) = expand(sweep_file.SweepFile(content)).cases
-    assert current_task.TaskChecksums().checksum(case) == ""
-    assert not (tmp_path / "started").exists()
+            expand(file)
 
 
 def test_a_learning_rate_without_the_drivers_defaults_is_refused(half_tuned):

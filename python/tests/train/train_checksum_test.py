@@ -12,7 +12,7 @@ import h5py
 import numpy as np
 import pytest
 
-from skewbench import paths, user_sources
+from skewbench import file_checksum, paths
 from skewbench.data import fetch, published_splits
 from skewbench.hdf5_file import read_attributes
 from skewbench.sweep import driver, expansion, inputs, sweep_file
@@ -126,13 +126,13 @@ def test_external_arrays_are_read_and_hashed(tmp_path):
 def test_the_checksum_of_a_large_file_is_cached_until_its_ctime_changes(tmp_path, monkeypatch, reader):
     cache = tmp_path / "skewbench/checksums"
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(user_sources, "_CHECKSUM_CACHE", str(cache))
-    monkeypatch.setattr(user_sources, "LARGE_FILE", 10**7)
+    monkeypatch.setattr(file_checksum, "_CHECKSUM_CACHE", str(cache))
+    monkeypatch.setattr(file_checksum, "LARGE_FILE", 10**7)
     path = write_file(tmp_path / "large", b"")
     os.truncate(path, 10**9 if reader == "driver" else 10**7)
 
     def checksum():
-        return named("file:large", tmp_path)[-8:] if reader == "driver" else user_sources.checksum(str(path))
+        return named("file:large", tmp_path)[-8:] if reader == "driver" else file_checksum.checksum(str(path))
 
     first = checksum()
     (entry,) = cache.iterdir()
