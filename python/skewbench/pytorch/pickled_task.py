@@ -10,8 +10,10 @@ import contextlib
 import enum
 import functools
 import hashlib
+import io
 import json
 import linecache
+import marshal
 import pickle
 import re
 import sys
@@ -56,17 +58,18 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     arguments = ""
     if role == "algorithm" and isinstance(value, functools.partial):
         value, arguments = _split_numbers(value)
+    pickled = io.BytesIO()
     try:
-        pickled = cloudpickle.dumps(value)
+        _Pickler(pickled).dump(value)
     except Exception as error:  # an object's own __reduce__ may raise anything
         raise Error(f"the {role} cannot be sent to the ranks ({error}); create that object inside it") from None
-    digest = hashlib.sha256(role.encode() + pickled).hexdigest()[:16]
+    digest = hashlib.sha256(role.encode() + pickled.getvalue()).hexdigest()[:16]
     path = folder / digest / f"{name}.py"
     try:
         path.parent.mkdir(exist_ok=True)
         with open(path.with_suffix(".pickle"), "wb") as file:
-            pickle.dump((sys.path, _notebook_cells(), _module_variables()), file)
-            file.write(pickled)
+            pickle.dump((sys.path, _module_variables()), file)
+            file.write(pickled.getbuffer())
         path.write_text(_FILE.format(role=role, digest=digest))
     except OSError as error:
         raise Error(f"cannot write the {role} to {folder}: {error.strerror}") from None
@@ -76,9 +79,8 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
 def load(path: str) -> Callable:
     """Returns the function of a file from write(). Imports are resolved as in the process that wrote it."""
     with open(Path(path).with_suffix(".pickle"), "rb") as file:
-        sys.path[:], cells, callers_variables = pickle.load(file)
+        sys.path[:], callers_variables = pickle.load(file)
         value = pickle.load(file)
-    linecache.cache.update(cells)
     for name, checksum in _module_variables().items():
         if callers_variables.get(name, checksum) != checksum:
             print(
@@ -90,9 +92,20 @@ def load(path: str) -> Callable:
     return value
 
 
-def _notebook_cells() -> dict:
-    """Returns the entries of linecache without a file's time, so that tracebacks can quote them."""
-    return {name: entry for name, entry in linecache.cache.items() if len(entry) > 1 and entry[1] is None}
+class _Pickler(cloudpickle.CloudPickler):
+    """Sends code with its file name and source, which cloudpickle drops, so that tracebacks can quote it."""
+
+    def reducer_override(self, value: object) -> object:
+        if isinstance(value, types.CodeType):
+            marshalled = marshal.dumps(value, 2)  # later formats depend on reference counts
+            return _load_code, (marshalled, linecache.getlines(value.co_filename))
+        return super().reducer_override(value)
+
+
+def _load_code(marshalled: bytes, lines: list[str]) -> types.CodeType:
+    code = marshal.loads(marshalled)
+    linecache.cache[code.co_filename] = (0, None, lines, code.co_filename)  # an entry without a time never expires
+    return code
 
 
 def _module_variables() -> dict[str, int]:
