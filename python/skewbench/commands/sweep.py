@@ -53,7 +53,8 @@ def command() -> None:
     "--again",
     metavar="outdated|all|REGEX",
     callback=shared.check_pattern,
-    help="Replace the outdated results. With all or REGEX, also repeat every such case that runs your Python code.",
+    help="Replace the outdated results. `all` also repeats each case that runs your Python code, "
+    "and REGEX does both for the matching cases.",
 )
 @shared.store
 @shared.dry_run

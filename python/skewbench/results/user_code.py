@@ -96,7 +96,7 @@ def label_versions(outcomes: list[Outcome]) -> list[str]:
     if all(len(found) == 1 for found in checksums.values()):
         return []
 
-    names = set()
+    names: set[str] = set()
     latest = {}
     for outcome, own in zip(with_run, versions):
         differing = [version for version in own if len(checksums[version.key]) > 1]
