@@ -14,6 +14,7 @@ from skewbench.names import unknown
 from skewbench.option_values import as_text, same_value
 from skewbench.report import metrics
 from skewbench.report.intervals import Interval, mean_interval
+from skewbench.results import user_code
 from skewbench.results.outcome import UNSTATED, Outcome
 from skewbench.results.results_file import CLOCK, OLD_CLOCK
 from skewbench.toml_file import as_list, combinations
@@ -96,7 +97,10 @@ class Finding:
         seeds = [seed for seed, cases in self.cases_by_seed.items() if all(map(is_usable, cases))]
         if len(seeds) < 2:
             return Effect(INCONCLUSIVE, len(seeds), reason="too few seeds have run")
-        if self.metric == CLOCK and any(case.run and case.run.has_old_clock for case in self.cases):
+        runs = [case.required_run for seed in seeds for case in self.cases_by_seed[seed]]
+        if user_code.ambiguous_versions(runs):
+            return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in your modules or data")
+        if self.metric == CLOCK and any(run.has_old_clock for run in runs):
             return Effect(INCONCLUSIVE, len(seeds), reason=f"some runs were {OLD_CLOCK}")
         name = self.metric if self.target is None else f"{self.metric}@{self.target:g}"
         effects = []

@@ -6,6 +6,7 @@ import collections
 import os
 import re
 import zlib
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from skewbench import file_checksum, user_sources
@@ -84,22 +85,27 @@ def edits_text(outcomes: list[Outcome]) -> str:
     return f" (changed: {first_few(edited)})" if edited else ""
 
 
+def ambiguous_versions(runs: Iterable[Run]) -> set[tuple]:
+    """Returns a key for each module or task in which the runs differ. They may be pooled only if there is none."""
+    checksums = collections.defaultdict(set)
+    for run in runs:
+        for version in _versions(run):
+            checksums[version.key].add(version.checksum)
+    return {key for key, found in checksums.items() if len(found) > 1}
+
+
 def label_versions(outcomes: list[Outcome]) -> list[str]:
     """Sets the option "sources" if runs differ in a module or a task, so that no row averages them. Returns a note."""
     with_run = [outcome for outcome in outcomes if outcome.run]
     with_run.sort(key=lambda outcome: (not outcome.outdated, outcome.required_run.started))
-    versions = [_versions(outcome.required_run) for outcome in with_run]
-    checksums = collections.defaultdict(set)
-    for own in versions:
-        for version in own:
-            checksums[version.key].add(version.checksum)
-    if all(len(found) == 1 for found in checksums.values()):
+    ambiguous = ambiguous_versions(outcome.required_run for outcome in with_run)
+    if not ambiguous:
         return []
 
     names: set[str] = set()
     latest = {}
-    for outcome, own in zip(with_run, versions):
-        differing = [version for version in own if len(checksums[version.key]) > 1]
+    for outcome in with_run:
+        differing = [version for version in _versions(outcome.required_run) if version.key in ambiguous]
         names.update(version.name for version in differing)
         outcome.options[OPTION] = latest[_method(outcome)] = _label(differing)
     for outcome in outcomes:

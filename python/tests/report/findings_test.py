@@ -14,6 +14,7 @@ from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import read_run
 from skewbench.sweep import driver, sweep_cases, sweep_file
 from skewbench.sweep.expansion import unnamed_cases
+from skewbench.user_sources import TASK, Source
 from tests.results.example_results import write_example
 
 A, B, C = ({"algorithm": name} for name in "abc")
@@ -34,7 +35,11 @@ def judge(monkeypatch):
         cases = []
         for algorithm, values in zip("abc", (a, b, c)):
             for seed, value in enumerate(values, 1):
-                run = None if value is None else Mock(value=value, state="complete", evaluations=1)
+                run = (
+                    None
+                    if value is None
+                    else Mock(value=value, state="complete", evaluations=1, config={}, user_sources=[])
+                )
                 cases.append(Outcome({"algorithm": algorithm, "seed": str(seed)}, "", "PASSED", run))
         keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
         findings.check_keys(keys, "f")
@@ -103,6 +108,14 @@ def test_missing_or_nan_values_are_undecided(judge):
     assert "not positive" in judge([1] * 5, (1, 1, 0, 1, 1), **RATIO, below=1).effect.reason
     effect = judge((80, 80, 80, 80, None), [10] * 5).effect
     assert (effect.verdict, effect.seeds, effect.interval.low) == ("inconclusive", 4, 70)
+
+
+def test_runs_on_different_data_are_not_paired(judge):
+    cases = judge([80] * 5, [10] * 5).cases
+    for case in cases:
+        case.run.user_sources = [Source("new" if case is cases[0] else "old", "task", TASK, TASK)]
+    effect = findings.Finding(KEYS, cases, "f").effect
+    assert (effect.verdict, effect.reason) == ("inconclusive", "the runs differ in your modules or data")
 
 
 def test_a_target_that_is_never_reached(judge):
