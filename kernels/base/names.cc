@@ -44,7 +44,7 @@ T parse_exactly(std::string_view text, std::string_view what, const char* kind) 
 
 std::string two_columns(const std::string& label, const std::string& text, std::size_t indent) {
   std::string lines = fmt::format("{:<{}}", label, indent - 1);
-  const std::string next_line = "\n" + std::string(indent - 1, ' ');
+  const std::string next_line = fmt::format("\n{:{}}", "", indent - 1);
   if (label.size() >= indent) lines += next_line;
   std::istringstream words(text);
   for (std::string word; words >> word;) {
