@@ -19,6 +19,7 @@ INCLUDES = {
     "comm/topology": ["kernels/base", "kernels/testing"],
     "comm/exchange": ["comm/topology", "kernels/testing", "mpi.h"],
     "comm/codec": ["kernels/quantize"],
+    "comm/example": ["comm"],
     "comm/*": ["comm/exchange", "comm/codec", "kernels/mix"],
     "partitions": ["kernels/base", "kernels/testing"],
     "bench/harness": ["comm/exchange"],
