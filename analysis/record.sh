@@ -7,7 +7,8 @@ echo "date: $(date -u +%FT%TZ)"
 echo "processor: $(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -1), $(nproc) CPUs," $(grep -m1 -ow 'avx2\|avx512f' /proc/cpuinfo)
 echo "load before: $(cut -d' ' -f1 /proc/loadavg)"
 echo
+start=$(date +%s)
 PATH=$PWD/build/bin:$PATH "$@"
 code=$?
-printf '\nload after: %s\nexit code: %s\n' "$(cut -d' ' -f1 /proc/loadavg)" $code
+printf '\nseconds: %s\nload after: %s\nexit code: %s\n' $(($(date +%s) - start)) "$(cut -d' ' -f1 /proc/loadavg)" $code
 exit $code
